@@ -173,7 +173,8 @@ export class Copies {
     if (command.dueAt <= moment.now || command.caller?.destroyed) throw overdue(this.#core.self)
     if (command.token < 0) command.token = this.#core.ring.tokenOfRange(command)
     const { token } = command
-    if (this.#isAtHand(token) && this.#cuts.isKept(command)) {
+    const isNext = this.#waiting.order.ahead(command, origin) === undefined
+    if (isNext && this.#isAtHand(token) && this.#cuts.isKept(command)) {
       const executed = this.#execution.begin(command, done, sink)
       if (executed !== 'must-wait') return executed
     }
@@ -500,6 +501,7 @@ function newPendingCommand(
     done,
     dueAt: Math.min(dueAt, now + (origin === 'plain' ? settings.plainTimeoutMs : settings.commandTimeoutMs)),
     isAdmitted: false,
+    line: undefined,
     rank: 0,
     rankedBy: '',
     firstTriedAt: now,

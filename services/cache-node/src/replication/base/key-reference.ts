@@ -1,4 +1,4 @@
-/** What a spot is called in a Map, and about how many bytes it and what hangs on it take in a message. */
+/** What a key is called in a Map, and about how many bytes it and what hangs on it take in a message. */
 import type { Copy, KeyReference } from './peer-request.ts'
 
 /** What version, times and lengths take. */
@@ -10,6 +10,11 @@ export function keyReferenceBytes({ cache, key }: KeyReference): number {
 
 export function copyBytes(copy: Copy): number {
   return keyReferenceBytes(copy) + (copy.type === 'entry' ? copy.value.length + copy.contentType.length : 0)
+}
+
+export function isSameKey({ cache, key }: KeyReference, other: KeyReference): boolean {
+  const { key: otherKey } = other
+  return cache === other.cache && key.length === otherKey.length && key.every((byte, at) => byte === otherKey[at])
 }
 
 export function keyReferenceText({ cache, key }: KeyReference): string {

@@ -4,6 +4,7 @@
  */
 import type { CommandView } from '@ringhold/sdk/protocol'
 import type { Entry } from '../../store/store.ts'
+import { isSameKey } from '../base/key-reference.ts'
 import type { Write } from './write.ts'
 
 interface Run {
@@ -30,12 +31,10 @@ export class Increments {
   }
 
   /** last is the number as it will be, where all `inFlight` writes of the slot are increments of this key. */
-  last({ cache, key }: CommandView, slot: number, inFlight: number): Entry | undefined {
+  last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)
     if (run?.size !== inFlight) return undefined
     const { place, change } = run.last
-    const isSame =
-      place.cache === cache && place.key.length === key.length && place.key.every((byte, at) => byte === key[at])
-    return isSame && change.type === 'entry' ? change : undefined
+    return isSameKey(place, command) && change.type === 'entry' ? change : undefined
   }
 }

@@ -1,7 +1,17 @@
 /** PendingCommand is a command that cannot be answered in the call it came with, on its way through this node. */
 import type { CommandView, ErrorCode, Version } from '@ringhold/sdk/protocol'
+import type { KeyReference } from '../base/peer-request.ts'
 import type { Origin } from '../ownership/decide.ts'
 import type { Done } from './executed.ts'
+
+/** Line is what one client has sent to one key and is not done, see client-order.ts. */
+export interface Line extends KeyReference {
+  readonly client: number
+  /** How many have their turn, and whether that is a write. */
+  underWay: number
+  isWriting: boolean
+  readonly behind: PendingCommand[]
+}
 
 export interface PendingCommand {
   readonly command: CommandView
@@ -9,7 +19,9 @@ export interface PendingCommand {
   readonly origin: Origin
   readonly done: Done
   /** When its caller gets an error instead. */
-  readonly dueAt: number
+  dueAt: number
+  /** Where later commands of its client wait for it, or it for earlier ones. */
+  line: Line | undefined
   /** Whether it counts among those that wait. */
   isAdmitted: boolean
   /** The owner to ask next: those before it cannot be reached. It counts for the ring with this checksum only. */

@@ -63,12 +63,18 @@ export class Routing {
 
   /** start returns the outcome of a pending command where it is known at once; undefined: it is told later. Throws what refuses it. */
   start(pending: PendingCommand): Executed | undefined {
+    const { waiting } = this.#options
+    if (waiting.order.ahead(pending.command, pending.origin) !== undefined) {
+      pending.why = 'an earlier command of its client on this key waits'
+      waiting.admit(pending)
+      return undefined
+    }
     try {
       const executed = this.#route(pending)
-      if (executed !== undefined) this.#options.waiting.dismiss(pending)
+      if (executed !== undefined) waiting.dismiss(pending)
       return executed
     } catch (error) {
-      this.#options.waiting.dismiss(pending)
+      waiting.dismiss(pending)
       throw error
     }
   }
@@ -127,6 +133,7 @@ export class Routing {
   }
 
   #fail(pending: PendingCommand, error: RingholdError): void {
+    if (error.retryable) this.#options.waiting.sendBack(pending)
     this.#options.waiting.dismiss(pending)
     pending.done.fail(error)
   }

@@ -5,6 +5,7 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Core } from '../base/core.ts'
 import type { TokenSet } from '../base/token-set.ts'
+import { ClientOrder } from './client-order.ts'
 import type { PendingCommand } from './pending-command.ts'
 
 const retryAfterMs = 1_000
@@ -18,6 +19,7 @@ interface Stay {
 }
 
 export class Waiting {
+  readonly order = new ClientOrder()
   readonly #core: Core
   #stays: Stay[] = []
   #admitted = 0
@@ -44,6 +46,7 @@ export class Waiting {
     pending.isAdmitted = true
     this.#admitted++
     this.#bytes += bytes
+    this.order.enter(pending)
   }
 
   dismiss(pending: PendingCommand): void {
@@ -51,6 +54,12 @@ export class Waiting {
     pending.isAdmitted = false
     this.#admitted--
     this.#bytes -= bytesOf(pending)
+    for (const next of this.order.leave(pending)) this.#stays.push({ pending: next, until: this.#core.now })
+  }
+
+  /** sendBack has all fail that stands behind a write which its client will send again: they would overtake it. */
+  sendBack({ line }: PendingCommand): void {
+    if (line?.isWriting) for (const next of line.behind) next.dueAt = this.#core.now
   }
 
   /** stay keeps a pending command until something changes. */

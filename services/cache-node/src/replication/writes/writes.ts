@@ -17,6 +17,7 @@ import { type KeyRange, rangeOf } from '../../store/key-range.ts'
 import type { Change, Entry, Place, Refused, Written } from '../../store/store.ts'
 import { copyOf } from '../base/copy.ts'
 import type { Core } from '../base/core.ts'
+import { isSameKey } from '../base/key-reference.ts'
 import type { Evictions } from '../base/parts.ts'
 import type { Answers } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -346,7 +347,7 @@ export class Writes {
   /** Whether a higher version of its key was applied while it was in flight. */
   #isFollowed(slot: number, { change, place }: Write): boolean {
     const last = this.#applied.get(slot)
-    return last !== undefined && last.change.version > change.version && isSame(last.place, place)
+    return last !== undefined && last.change.version > change.version && isSameKey(last.place, place)
   }
 
   /** Whether a higher version of the key was here when this write was in flight already, and is evicted since. */
@@ -390,10 +391,6 @@ function outcomeOf({ outcome, derived, copies }: Write): Outcome {
 /** Without an entry these find nothing, whatever their condition. */
 function isOfPresent(type: CommandView['type']): boolean {
   return type === 'touch' || type === 'get-and-touch' || type === 'take'
-}
-
-function isSame(a: Place, b: Place): boolean {
-  return a.cache === b.cache && a.key.length === b.key.length && a.key.every((byte, at) => byte === b.key[at])
 }
 
 function keepIn(queues: Map<number, PendingCommand[]>, slot: number, pending: PendingCommand): void {

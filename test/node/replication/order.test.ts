@@ -1,0 +1,102 @@
+/** Commands that one client sends to one key, none of them awaited, come to what they would one after another. */
+import fc from 'fast-check'
+import { test } from 'tap'
+import { defaultCopiesSettings as settings } from '#node/replication/base/settings.js'
+import { dataParts } from '#node/replication/data-parts.js'
+import { type ByteCommand, CommandView, packTags, RingholdError } from '#sdk/protocol/index.js'
+import { holds } from '../../property.ts'
+import { type Answer, SmallNet, type SmallNode } from './small-net.ts'
+
+const kinds = ['get', 'set', 'tagged', 'if absent', 'ack one', 'delete', 'take'] as const
+type Kind = (typeof kinds)[number]
+
+function commandOf(kind: Kind, key: string, value: string): ByteCommand {
+  const place = { cache: 'default', key: Buffer.from(key) }
+  if (kind === 'get' || kind === 'delete' || kind === 'take') return { type: kind, ...place }
+  const set = { type: 'set', ...place, value: Buffer.from(value), contentType: 'text/plain' } as const
+  if (kind === 'tagged') return { ...set, tags: packTags(['tag']) }
+  if (kind === 'if absent') return { ...set, condition: { type: 'absent' } }
+  return kind === 'ack one' ? { ...set, ack: 'one' } : set
+}
+
+/** Returns what sends the commands of a client. */
+function clientOf(node: SmallNode, key: string, client = 4_711) {
+  let sequence = 0
+  return (kind: Kind, value = '') => {
+    const command = CommandView.of(commandOf(kind, key, value))
+    command.client = client
+    if (command.isWrite) command.sequence = ++sequence
+    return node.execute(command)
+  }
+}
+
+function found(answer: Answer | undefined): string {
+  if (answer === undefined) return 'no answer'
+  if (answer instanceof RingholdError) return answer.code
+  return answer.outcome.type === 'hit' ? Buffer.from(answer.outcome.value).toString() : 'nothing'
+}
+
+function fleet(): SmallNet {
+  const net = new SmallNet(['a', 'b'], { parts: dataParts, settings: { claimTokensMax: 2_048 } })
+  net.tell(net.all)
+  net.run(100)
+  return net
+}
+
+test('a write that waits until all members have said that they keep tags is not overtaken', async (t) => {
+  const net = fleet()
+  const key = net.keyOf('a', ['a', 'b'])
+  const send = clientOf(net.node('a'), key)
+  send('tagged', 'first')
+  send('set', 'second')
+  t.equal(found(clientOf(net.node('a'), key, 4_712)('get').answer), 'nothing', 'another client does not wait')
+  t.equal(found(clientOf(net.node('a'), net.keyOf('a', ['a', 'b'], 1))('get').answer), 'nothing', 'nor another key')
+  net.run(100)
+  t.strictSame([net.node('a').holding(key), net.node('b').holding(key)], ['second', 'second'])
+})
+
+test('a read between two writes finds the first', async (t) => {
+  const net = fleet()
+  const send = clientOf(net.node('a'), net.keyOf('a', ['a', 'b']))
+  send('set', 'first')
+  const read = send('get')
+  send('set', 'second')
+  net.run(10)
+  t.equal(found(read.answer), 'first')
+})
+
+test('what stands behind a write that is to be sent again is not executed ahead of it', async (t) => {
+  const net = fleet()
+  const key = net.keyOf('a', ['a', 'b'])
+  const send = clientOf(net.node('a'), key)
+  net.fate = ({ request }) => (request.type === 'cut' ? 'lost' : 1)
+  const first = send('tagged', 'first')
+  net.run(settings.plainTimeoutMs / 2)
+  const second = send('set', 'second')
+  net.run(settings.plainTimeoutMs)
+  for (const { answer } of [first, second]) t.match(answer, { retryable: true, executed: 'no' })
+  t.equal(net.node('a').holding(key), undefined)
+  t.equal(net.node('a').copies.status.waiting, 0)
+})
+
+test('the order holds at any node while a newcomer takes the key over', async (t) => {
+  const step = fc.record({ kind: fc.constantFrom(...kinds), pauseMs: fc.constantFrom(0, 0, 1, 2, 7) })
+  const steps = fc.array(step, { minLength: 10, maxLength: 30 })
+  const isInOrder = fc.property(fc.constantFrom('a', 'b', 'c'), fc.nat(20), steps, (asked, nth, steps) => {
+    const net = fleet()
+    net.add('c')
+    net.tell(net.all)
+    const send = clientOf(net.node(asked), net.keyOf('c', ['c'], nth))
+    let value = 'nothing'
+    const sent = [...steps, { kind: 'get', pauseMs: 500 } as const].map(({ kind, pauseMs }, at) => {
+      const expected = kind === 'get' || kind === 'take' ? value : 'nothing'
+      const box = send(kind, String(at))
+      if (kind === 'delete' || kind === 'take') value = 'nothing'
+      else if (kind !== 'get' && (kind !== 'if absent' || value === 'nothing')) value = String(at)
+      net.run(pauseMs)
+      return { box, expected }
+    })
+    return sent.every(({ box, expected }) => found(box.answer) === expected)
+  })
+  holds(t, 'each finds what those before it left', isInOrder, 25)
+})
