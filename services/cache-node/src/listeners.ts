@@ -20,6 +20,7 @@ import { rootRoute } from './http/root-route.ts'
 import { statsRoute } from './http/stats-route.ts'
 import { streamRoute } from './http/stream-route.ts'
 import { topologyRoute } from './http/topology-route.ts'
+import { Backlog } from './net/backlog.ts'
 import { endSeen } from './net/connection-end.ts'
 import { newListener } from './net/listener.ts'
 import { commandLog, traceOf } from './net/traces.ts'
@@ -82,9 +83,11 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     streams.sayGoodbye()
     done()
   })
+  const backlog = new Backlog(() => performance.now())
+  app.server.on('connection', () => backlog.accepted())
   // A write must not take effect when its caller has given it up.
   app.addHook('preHandler', (request, _reply, done) => {
-    if (request.method === 'GET' || !node.isBehind) done()
+    if (request.method === 'GET' || !(node.isBehind || backlog.isLong)) done()
     else void endSeen(request.raw.socket).then(() => done())
   })
   upgradeTo(app.server, offers, self)

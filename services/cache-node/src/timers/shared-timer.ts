@@ -35,7 +35,9 @@ export class SharedTimer {
 
   /** Whether the event loop is behind, or was a moment ago: what comes from sockets may have waited there for long. */
   get isBehind(): boolean {
-    return this.#beatAt - this.#lateAt < behindForMs
+    // Sockets may be read before the late beat comes.
+    const isLate = this.#timer !== undefined && performance.now() - this.#beatAt >= beatMs + behindMs
+    return isLate || this.#beatAt - this.#lateAt < behindForMs
   }
 
   /**
