@@ -80,7 +80,7 @@ function nodeSide(valueBytes) {
     self: 'a',
     limits: defaultLimits,
     pools: new BufferPools(memoryBytes),
-    execute: (command, origin, sink, heardAt) => executor.execute(command, origin, sink, heardAt),
+    execute: (command, origin, sink, heardAt) => executor.begin(command, origin, sink, heardAt),
     ahead: executor,
     ringChecksum: () => ring.checksum,
     onFault: fail,

@@ -117,10 +117,9 @@ export class FrameReader {
     this.#lent = undefined
   }
 
-  /** keep lets what is left of the frame be good for as long as its chunk: memory that is used again is left for that. */
+  /** keep gives what is left of the frame memory of its own: that of chunks and of room is used again. */
   keep(): void {
-    if (this.#lent === undefined && this.bytes !== this.#small) return
-    this.bytes = this.bytes.slice(this.at, this.end)
+    this.bytes = new Uint8Array(this.bytes.subarray(this.at, this.end))
     this.end -= this.at
     this.at = 0
     this.release()

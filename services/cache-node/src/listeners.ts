@@ -192,7 +192,7 @@ function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHand
     self: config.name,
     limits: limitsOf(config.caches),
     pools: node.pools,
-    execute: (command, origin, sink, heardAt) => executor.execute(command, origin, sink, clock.at(heardAt)),
+    execute: (command, origin, sink, heardAt) => executor.begin(command, origin, sink, clock.at(heardAt)),
     ahead: executor,
     watches: node.watches,
     isServing: () => node.answers(clock.now()) === 'yes',

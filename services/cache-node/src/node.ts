@@ -174,7 +174,7 @@ export class CacheNode {
       samples: this.samples,
       now: this.clock.now.bind(this.clock),
       wallMs: Date.now,
-      onEffects: () => this.replicator.performSoon(),
+      onEffects: (effects) => (effects === 'awaited' ? this.replicator.performSoon() : this.replicator.performLater()),
     })
     this.scans = new Scans({
       copies: this.#copies,

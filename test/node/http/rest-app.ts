@@ -1,4 +1,4 @@
-import { type ByteCommand, defaultLimits } from '@ringhold/sdk/protocol'
+import { defaultLimits } from '@ringhold/sdk/protocol'
 import { Ring } from '@ringhold/sdk/ring'
 import inject, { type InjectOptions, type Response } from 'light-my-request'
 import { pino } from 'pino'
@@ -11,17 +11,16 @@ import { keyRoutes } from '#node/http/key-routes.js'
 import { KeyWrites } from '#node/http/key-writes.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { newListener } from '#node/net/listener.js'
-import type { HitSink } from '#node/replication/base/hit-sink.js'
 import { Copies } from '#node/replication/copies.js'
 import { Executor } from '#node/replication/executor.js'
-import type { Answers, Origin } from '#node/replication/ownership/decide.js'
+import type { Answers } from '#node/replication/ownership/decide.js'
 import { newCounters } from '#node/replication/writes/counters.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Store } from '#node/store/store.js'
 import { smallStore } from '../store/small-store.ts'
 
 export interface RestApp {
-  readonly execute: Executor['execute']
+  readonly execute: Executor['begin']
   /** Takes requests without a connection, as the listener does those of its server. */
   readonly app: { inject(request: InjectOptions): Promise<Response> }
   readonly store: Store
@@ -49,8 +48,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     now: 0,
     answers: 'yes',
     pools,
-    execute: ((command: ByteCommand, origin: Origin, sink: HitSink, heardAt?: number) =>
-      executor.execute(command, origin, sink, heardAt)) as Executor['execute'],
+    execute: (...command) => executor.begin(...command),
   }
   const moment = () => ({ now: rest.now, wallMs: 1_700_000_000_000 + rest.now })
   const copies = new Copies({

@@ -39,6 +39,14 @@ test('copies of values are what they were made of; small ones are left to the co
   }
 })
 
+test('small copies share memory, and none overwrites another', async (t) => {
+  const room = new PeerBufferPool(0)
+  const values = Array.from({ length: 500 }, (_, at) => new Uint8Array(at).fill(at))
+  const copies = values.map((value) => room.copy(value))
+  t.ok(Buffer.concat(copies).equals(Buffer.concat(values)))
+  t.ok(new Set(copies.map(({ buffer }) => buffer)).size < 10)
+})
+
 test('what a writer borrows doubles while it is little, and grows in steps then', async (t) => {
   const { writers } = new PeerBufferPool(0)
   t.strictSame(

@@ -99,9 +99,24 @@ test('the memory of a read goes back when nothing of it is needed any more', asy
   const copies = messages(1, large)
   read().connection.receive(copies)
   t.equal(copies.buffer.byteLength, 0, 'copies are in the store')
-  const others = messages(3, large)
-  read().connection.receive(others)
-  t.ok(others.buffer.byteLength > large, 'of other replies something may be needed')
+})
+
+test('of a read that is lent, what has to wait is copied', async (t) => {
+  const { connection, taken, errors } = read(() => connection.hold())
+  const bytes = messages(10)
+  const lent = new Uint8Array(100)
+  for (let at = 0; at < bytes.length; at += lent.length) {
+    const part = bytes.subarray(at, at + lent.length)
+    lent.set(part)
+    connection.receiveLent(lent.subarray(0, part.length))
+    lent.fill(0)
+  }
+  t.same(taken, [1])
+  for (let turns = 0; turns < 20; turns++) {
+    connection.release()
+    await turn()
+  }
+  t.same({ taken, errors }, { taken: all, errors: [] })
 })
 
 test('of a message in several reads, each read goes back', async (t) => {

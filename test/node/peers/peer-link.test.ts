@@ -1,4 +1,4 @@
-import { connect, type Socket } from 'node:net'
+import { connect, Socket } from 'node:net'
 import { test } from 'tap'
 import { headersTo } from '#node/peers/copy-protocol.js'
 import type { PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
@@ -26,14 +26,14 @@ test('each request gets its own reply, whatever their order, and the envelope of
 })
 
 test('all that is asked in one turn leaves in one write', async (t) => {
-  const { url, server } = await peerListener(t, (_request, reply) => reply(noted))
-  let reads = 0
-  server.prependListener('upgrade', (_request, socket) => socket.on('data', () => reads++))
+  const { url } = await peerListener(t, (_request, reply) => reply(noted))
+  const connects = t.capture(Socket.prototype, 'connect', Socket.prototype.connect)
   const { ask } = asker(t, url)
   await ask(reclaim(0))
-  reads = 0
+  const { returned: socket } = connects()[0] as { returned: Socket }
+  const writes = t.capture(socket, 'write', socket.write)
   await Promise.all([1, 2, 3, 4, 5].map((token) => ask(reclaim(token))))
-  t.equal(reads, 1)
+  t.equal(writes().length, 1)
 })
 
 test('what is asked before there is a connection says as much as what is asked over one', async (t) => {

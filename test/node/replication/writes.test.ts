@@ -417,6 +417,21 @@ test('the copy of a value is released where the write comes to nothing', async (
   t.equal(memory.lent.size, 0)
 })
 
+test('copies that gather are not sent by what peers say meanwhile, but by the next tick at the latest', async (t) => {
+  const net = fleet(['a', 'b'])
+  const [a, b] = [net.node('a'), net.node('b')]
+  const key = net.keyOf('a', ['a', 'b'])
+  begin(a, { ...setOf(key, 'x'), ack: 'one' })
+  t.ok(a.copies.isGathering)
+  b.set(net.keyOf('b', ['b', 'a']), 'y')
+  net.run(5)
+  t.equal(b.holding(key), undefined)
+  net.run(settings.tickIntervalMs)
+  t.equal(b.holding(key), 'x')
+  for (let count = 0; count < 100; count++) begin(a, { ...setOf(key, 'x'), ack: 'one' })
+  t.notOk(a.copies.isGathering, 'many do not wait for more')
+})
+
 test('a process that stands still before it has sent a write sends what was written', async (t) => {
   const memory = spoilingMemory()
   const net = fleet(['a', 'b'], { memory, settings: { pageBytesMax: 1 } })

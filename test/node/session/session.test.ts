@@ -3,6 +3,7 @@ import { BufferPools } from '#node/net/buffer-pools.js'
 import { sliceMs } from '#node/net/slice.js'
 import { TurnClock } from '#node/net/turn-clock.js'
 import type { Executed } from '#node/replication/executor.js'
+import { Later } from '#node/replication/writes/later.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { portionLooks, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import { defaultLimits, FrameWriter, RingholdError, writeRing, writeSignal } from '#sdk/protocol/index.js'
@@ -12,6 +13,19 @@ import { loneHandler } from './lone-handler.ts'
 type Execute = SessionHandler['execute']
 const miss: Executed = { outcome: { type: 'miss' }, by: 'n1' }
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
+
+/** An outcome that comes when the test calls what is added to `waiting`. */
+function later(waiting: ((executed: Executed) => void)[]): Later {
+  const outcome = new Later()
+  waiting.push((executed) => outcome.succeed(executed))
+  return outcome
+}
+
+function failing(error: RingholdError): Later {
+  const outcome = new Later()
+  queueMicrotask(() => outcome.fail(error))
+  return outcome
+}
 
 /** A session whose other side is the test. */
 function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
@@ -89,7 +103,7 @@ test('who has not taken the answers before is not sent portions', async (t) => {
 test('a command that waits holds up none behind it, and answers that come one by one leave together', async (t) => {
   const waiting: ((executed: Executed) => void)[] = []
   const { session, listener, log } = talk(({ key }) => {
-    return key[0] === 0x77 ? new Promise((resolve) => waiting.push(resolve)) : miss
+    return key[0] === 0x77 ? later(waiting) : miss
   })
   session.receive(helloBytes())
   session.receive(bytesOf([commands.get('wait'), commands.get('a'), commands.get('wait'), commands.get('b')]))
@@ -208,7 +222,7 @@ test('who does not read gets nothing more, and what it sends is not read', async
 
 test('not too many commands wait at a time', async (t) => {
   const waiting: ((executed: Executed) => void)[] = []
-  const { session, listener } = talk(() => new Promise((resolve) => waiting.push(resolve)))
+  const { session, listener } = talk(() => later(waiting))
   session.receive(helloBytes())
   session.receive(bytesOf(Array.from({ length: waitingMax + 10 }, () => commands.get('k'))))
   t.equal(waiting.length, waitingMax)
@@ -224,7 +238,7 @@ test('a command that fails is answered with its code, our own fault without tell
   let calls = 0
   const { session, listener, faults } = talk(() => {
     if (++calls === 1) throw new RingholdError('RINGHOLD_WRONG_OWNER', { ring: 'r2', owner: 'n2' })
-    if (calls === 2) return Promise.reject(new RingholdError('RINGHOLD_OWNER_TIMEOUT'))
+    if (calls === 2) return failing(new RingholdError('RINGHOLD_OWNER_TIMEOUT'))
     if (calls === 3) throw new Error('secret')
     return miss
   })
@@ -281,7 +295,7 @@ test('a value that the client does not read is refused, not sent', async (t) => 
 
 test('a session that is finished ends when all is answered, and with an error within a frame', async (t) => {
   const waiting: ((executed: Executed) => void)[] = []
-  const whole = talk(() => new Promise((resolve) => waiting.push(resolve)))
+  const whole = talk(() => later(waiting))
   whole.session.receive(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
   whole.session.finish()
   t.notOk(whole.log.includes('end'))

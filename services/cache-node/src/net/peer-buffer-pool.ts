@@ -17,6 +17,8 @@ import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /** Smaller things cost the garbage collector less than room does. */
 const roomyBytesMin = 32_768
+/** The smallest share memory of this size, which the collector frees: to allocate some for each takes longer than to store it. */
+const slabBytes = 16_384
 const stepBytes = 262_144
 /** Share of the memory for entries that it is, and its limits. */
 const share = 1 / 32
@@ -37,6 +39,8 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
   /** Memory of its own that is lent. */
   readonly #own = new Set<ArrayBufferLike>()
   #ownBytes = 0
+  #slab = new ArrayBuffer(slabBytes)
+  #slabUsed = 0
 
   /** `memoryBytes` is the memory for entries. */
   constructor(memoryBytes: number) {
@@ -75,8 +79,7 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
 
   /** copy makes a copy of a value. */
   copy(value: Uint8Array): Uint8Array {
-    if (value.length < roomyBytesMin) return new Uint8Array(value)
-    const copy = this.take(value.length)
+    const copy = value.length < roomyBytesMin ? this.#small(value.length) : this.take(value.length)
     copy.set(value)
     return copy
   }
@@ -84,6 +87,16 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
   /** release takes a copy back. Nobody may look at it any more. */
   release(copy: Uint8Array): void {
     if (copy.length >= roomyBytesMin) this.give(copy)
+  }
+
+  #small(bytes: number): Uint8Array {
+    if (bytes > slabBytes / 4) return new Uint8Array(bytes)
+    if (this.#slabUsed + bytes > slabBytes) {
+      this.#slab = new ArrayBuffer(slabBytes)
+      this.#slabUsed = 0
+    }
+    this.#slabUsed += bytes
+    return new Uint8Array(this.#slab, this.#slabUsed - bytes, bytes)
   }
 }
 

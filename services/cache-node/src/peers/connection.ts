@@ -13,12 +13,16 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { sliceMs } from '../net/slice.ts'
 import { freeRead } from '../tuning/free.ts'
+import { lendReads } from '../tuning/lent-reads.ts'
 import type { Bond } from './keyring.ts'
 import type { MessageReader, MessageWriter } from './protocol.ts'
 
 export interface ConnectionOptions {
   readonly socket: Duplex
-  readonly reader: Pick<MessageReader<unknown, unknown>, 'feed' | 'next' | 'close' | 'copiesRead' | 'isKept'>
+  readonly reader: Pick<
+    MessageReader<unknown, unknown>,
+    'feed' | 'next' | 'close' | 'copiesRead' | 'chunk' | 'unread' | 'keepChunk'
+  >
   /** It outlives the connection: what has not left is its owner's to send again. */
   readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
   readonly pool: Pick<PeerBufferPool, 'give'>
@@ -40,9 +44,11 @@ export interface ConnectionOptions {
 export const unreadBytesMax = 1_048_576
 
 export class Connection {
+  /** How often something has come. */
+  reads = 0
   readonly #options: ConnectionOptions
   readonly #socket: Duplex
-  readonly #chunks: Uint8Array[] = []
+  #chunks: Uint8Array[] = []
   /** The chunk that is being read. */
   #chunk: Uint8Array | undefined
   #isWorking = false
@@ -58,6 +64,7 @@ export class Connection {
     this.#options = options
     this.#socket = socket
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk))
+    lendReads(socket, (chunk) => this.receiveLent(chunk))
     socket.on('drain', () => {
       this.flush()
       this.#work(sliceMs)
@@ -74,12 +81,29 @@ export class Connection {
 
   /** receive takes a chunk, for good. */
   receive(chunk: Uint8Array): void {
-    if (this.#isOver) return
     // Not as a Buffer: its views take several times as long to make.
-    const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)
+    this.#receive(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))
+  }
+
+  /** receiveLent takes a chunk that is good until it returns: what cannot be taken now is copied. */
+  receiveLent(chunk: Uint8Array): void {
+    this.#receive(chunk)
+    if (this.#chunk === undefined && this.#chunks.length === 0) return
+    const { reader } = this.#options
+    if (this.#chunk?.buffer === chunk.buffer) {
+      reader.keepChunk()
+      this.#chunk = reader.chunk
+    }
+    this.#chunks = this.#chunks.map((left) => (left.buffer === chunk.buffer ? left.slice() : left))
+  }
+
+  #receive(bytes: Uint8Array): void {
+    if (this.#isOver) return
+    this.reads++
     const { bond } = this.#options
     try {
-      this.#chunks.push(...(bond?.unsealer.unseal(bytes) ?? [bytes]))
+      if (bond === undefined) this.#chunks.push(bytes)
+      else this.#chunks.push(...bond.unsealer.unseal(bytes))
     } catch (error) {
       this.#fail(error)
     }
@@ -100,10 +124,13 @@ export class Connection {
   flushSoon(): void {
     if (this.#isFlushing) return
     this.#isFlushing = true
-    process.nextTick(() => {
-      this.#isFlushing = false
-      this.flush()
-    })
+    if (!this.#isWorking) process.nextTick(this.#flushDue)
+  }
+
+  readonly #flushDue = (): void => {
+    if (!this.#isFlushing) return
+    this.#isFlushing = false
+    this.flush()
   }
 
   /** flush sends what was written now, unless the other side is behind: then it leaves when that has caught up. */
@@ -168,7 +195,10 @@ export class Connection {
       this.#fail(error)
     }
     this.#isWorking = false
-    if (!this.#mayTake) this.#socket.pause()
+    this.#flushDue()
+    // A socket that is paused does not tell that it was closed.
+    const isLeft = this.#chunks.length > 0 || this.#options.reader.unread > 0
+    if (!this.#mayTake && (isLeft || !this.#isHeld)) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()
   }
 
@@ -185,7 +215,7 @@ export class Connection {
       if (this.#chunk !== undefined) {
         if (reader.next()) return true
         // Left to the collector, the memory of what moves entries would come for it many times a second.
-        if (!reader.isKept) freeRead(this.#chunk, reader.copiesRead)
+        freeRead(this.#chunk, reader.copiesRead)
       }
       this.#chunk = this.#chunks.shift()
       if (this.#chunk === undefined) return false

@@ -46,7 +46,6 @@ export function gossipProtocol(traffic: Traffic): GossipProtocol {
 
 class GossipReader extends FrameReader implements MessageReader<PeerMessage, PeerMessage> {
   readonly copiesRead = 0
-  readonly isKept = false
   readonly #traffic: Traffic
 
   constructor(fault: ErrorCode, traffic: Traffic) {

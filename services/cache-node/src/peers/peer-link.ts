@@ -13,6 +13,7 @@
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { isRefused } from '../net/refused.ts'
+import { OpenRequests } from '../replication/base/open-requests.ts'
 import { Connection } from './connection.ts'
 import type { Bond, Keyring } from './keyring.ts'
 import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'
@@ -63,7 +64,7 @@ const numberMax = 0xffff_ffff
 export class PeerLink<Request, Reply> {
   readonly #options: PeerLinkOptions<Request, Reply>
   readonly #writer: MessageWriter<Request, Reply>
-  readonly #asked = new Map<number, Asked>()
+  readonly #asked = new OpenRequests<Asked>()
   readonly #abort = new AbortController()
   /** The numbers of what is not sent yet. */
   #unsent: number[] = []
@@ -85,6 +86,8 @@ export class PeerLink<Request, Reply> {
   #look = 0
   #lastAskedLook = 0
   #silentLooks = 0
+  /** Of the connection, at the last look. */
+  #reads = 0
 
   constructor(options: PeerLinkOptions<Request, Reply>) {
     this.#options = options
@@ -126,7 +129,7 @@ export class PeerLink<Request, Reply> {
       return
     }
     this.#lastAskedLook = this.#look
-    this.#asked.set(number, { id, look: this.#look })
+    this.#asked.add(number, { id, look: this.#look })
     this.#unsent.push(number)
     if (this.#connection !== undefined) {
       if (!this.#isRenewing) this.#connection.flushSoon()
@@ -136,15 +139,14 @@ export class PeerLink<Request, Reply> {
   /** look is to be called every second: it finds a peer that is silent, and replies that will not come. */
   look(): void {
     this.#look++
+    const reads = this.#connection?.reads ?? 0
+    if (reads !== this.#reads) this.#silentLooks = 0
+    this.#reads = reads
     this.#silentLooks = this.#asked.size === this.#unsent.length ? 0 : this.#silentLooks + 1
     const isIdle = this.#asked.size === 0 && this.#look - this.#lastAskedLook > idleLooksMax
     if (isIdle || this.#silentLooks > silentLooksMax) this.#cut()
     this.#renew()
-    const overdue: number[] = []
-    for (const [number, { look }] of this.#asked) {
-      if (this.#look - look <= answerLooksMax) break
-      overdue.push(number)
-    }
+    const overdue = this.#asked.numbers(({ look }) => this.#look - look > answerLooksMax)
     if (overdue.length === 0) return
     // Without numbers, a late reply would pass for that to the next request.
     if (this.#options.protocol.isOneByOne) this.#cut()
@@ -174,7 +176,7 @@ export class PeerLink<Request, Reply> {
     this.#cut()
     this.#unsent = []
     this.#writer.clear()
-    this.#settleAll([...this.#asked.keys()], 'failed')
+    this.#settleAll(this.#asked.numbers(), 'failed')
     this.#giveUpHeld('failed')
   }
 
@@ -266,9 +268,7 @@ export class PeerLink<Request, Reply> {
     this.#openedLook = this.#look
     this.#failure = undefined
     this.#silentLooks = 0
-    socket.on('data', () => {
-      this.#silentLooks = 0
-    })
+    this.#reads = 0
     this.#connection = new Connection({
       socket,
       reader,
@@ -294,12 +294,11 @@ export class PeerLink<Request, Reply> {
   #takeReply(reader: MessageReader<Request, Reply>): void {
     const number = reader.id
     const message = reader.reply()
-    const asked = this.#asked.get(number)
+    const asked = this.#asked.take(number)
     if (asked === undefined) {
       if (number === 0) throw reader.bad('nothing was asked')
       return
     }
-    this.#asked.delete(number)
     this.#options.onSettled(asked.id, { type: 'reply', message })
     this.#cutIfAnswered()
   }
@@ -309,16 +308,15 @@ export class PeerLink<Request, Reply> {
     this.#isRenewing = false
     if (!this.#isCut) this.#options.onLost?.()
     const unsent = new Set(this.#unsent)
-    const sent = [...this.#asked.keys()].filter((number) => !unsent.has(number))
+    const sent = this.#asked.numbers((_, number) => !unsent.has(number))
     this.#settleAll(sent, 'failed')
     void this.#connect()
   }
 
   #settleAll(numbers: readonly number[], type: 'refused' | 'failed'): void {
     for (const number of numbers) {
-      const asked = this.#asked.get(number)
+      const asked = this.#asked.take(number)
       if (asked === undefined) continue
-      this.#asked.delete(number)
       this.#options.onSettled(asked.id, { type })
     }
   }

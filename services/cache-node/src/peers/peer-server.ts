@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
+import { OpenRequests } from '../replication/base/open-requests.ts'
 import type { Offer, Welcome } from '../session/upgrade.ts'
 import { Connection } from './connection.ts'
 import type { Bond, Keyring } from './keyring.ts'
@@ -44,7 +45,7 @@ const outdatedMsMax = 30_000
 export class PeerServer<Request, Reply> {
   readonly #options: PeerServerOptions<Request, Reply>
   readonly #peers = new Set<Peer<Request, Reply>>()
-  readonly #pending = new Map<number, Pending<Request, Reply>>()
+  readonly #pending = new OpenRequests<Pending<Request, Reply>>()
   #requests = 0
 
   constructor(options: PeerServerOptions<Request, Reply>) {
@@ -65,10 +66,8 @@ export class PeerServer<Request, Reply> {
 
   /** answer sends the reply to a request, unless the connection it came from is closed. */
   answer(requestId: number, reply: Reply): void {
-    const pending = this.#pending.get(requestId)
-    if (pending === undefined) return
-    this.#pending.delete(requestId)
-    this.#reply(pending, reply)
+    const pending = this.#pending.take(requestId)
+    if (pending !== undefined) this.#reply(pending, reply)
   }
 
   destroy(): void {
@@ -138,7 +137,7 @@ export class PeerServer<Request, Reply> {
       return
     }
     const requestId = ++this.#requests
-    this.#pending.set(requestId, pending)
+    this.#pending.add(requestId, pending)
     if (protocol.isOneByOne) peer.connection.hold()
     receive(requestId, request)
   }
@@ -158,6 +157,6 @@ export class PeerServer<Request, Reply> {
   #forget(peer: Peer<Request, Reply>): void {
     this.#peers.delete(peer)
     peer.writer.clear()
-    for (const [requestId, pending] of this.#pending) if (pending.peer === peer) this.#pending.delete(requestId)
+    for (const requestId of this.#pending.numbers((pending) => pending.peer === peer)) this.#pending.take(requestId)
   }
 }

@@ -12,10 +12,9 @@ import type { ErrorCode, FrameReader, FrameWriter, RingholdError } from '@ringho
 
 /** MessageReader finds messages in the chunks of a connection. What cannot be read throws a RingholdError. */
 export interface MessageReader<Request, Reply> extends FrameReader {
-  /** Since the last chunk: how many copies of entries were read, and whether somebody still needs the memory of the chunk. */
+  /** How many copies of entries were read since the last chunk. */
   readonly copiesRead: number
-  readonly isKept: boolean
-  /** request and reply read the message in which the reader stands. */
+  /** request and reply read the message in which the reader stands. What is needed beyond the next one has memory of its own. */
   request(): Request
   reply(): Reply
 }

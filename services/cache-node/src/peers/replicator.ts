@@ -48,6 +48,8 @@ export interface ReplicatorOptions {
 
 type Link = PeerLink<CopyRequest, CopyReply>
 
+/** How long a copy may wait for others where its write was answered without it. */
+const gatherMs = 2
 const lookIntervalMs = 1_000
 /** Until a connection to a peer stands. */
 const connectTimeoutMs = 1_000
@@ -62,6 +64,7 @@ export class Replicator {
   readonly #effects: Effect[] = []
   #isPerforming = false
   #isScheduled = false
+  #gathering: NodeJS.Timeout | undefined
   #nextTick: NodeJS.Timeout | undefined
   /** Whether ticks come with the shared timer, as rarely as may be at rest. */
   #isResting = false
@@ -106,6 +109,14 @@ export class Replicator {
     })
   }
 
+  /** performLater is for copies that nobody waits for: those of many turns leave together, and wake their replica once. */
+  performLater(): void {
+    this.#gathering ??= setTimeout(() => {
+      this.#gathering = undefined
+      this.#perform(this.#options.copies.takeEffects())
+    }, gatherMs)
+  }
+
   viewChanged(change: ViewChange): void {
     for (const [name, link] of this.#links) if (change.view.get(name)?.urls.peer !== link.url) this.#cut(name, link)
     this.#perform(this.#options.copies.viewChanged(change, this.#moment()))
@@ -122,6 +133,7 @@ export class Replicator {
   /** close stops the timers and cuts all connections. */
   close(): void {
     this.#isClosed = true
+    clearTimeout(this.#gathering)
     clearTimeout(this.#nextTick)
     this.#stopTicks()
     this.#stopLooks()
@@ -216,7 +228,10 @@ export class Replicator {
 
   #settled(id: number, settled: Settled<CopyReply>): void {
     if (this.#isClosed) return
-    const outcome = settled.type === 'reply' ? { type: settled.type, ...settled.message } : settled
+    const outcome =
+      settled.type === 'reply'
+        ? { type: settled.type, envelope: settled.message.envelope, reply: settled.message.reply }
+        : settled
     this.#perform(this.#options.copies.settled(id, outcome, this.#moment()))
   }
 }

@@ -79,6 +79,9 @@ export interface ViewChange {
   readonly mayHaveBeenDead?: boolean
 }
 
+/** So many copies are worth their messages. */
+const gatheredMax = 64
+
 export class Copies {
   readonly #core: Core
   readonly #answers: (now: number) => Answers
@@ -99,6 +102,8 @@ export class Copies {
   #rolesAreOld = false
   /** Whether the view changed in this input. */
   #isOtherView = false
+  /** Copies that commands had left for takeEffects when this input began. */
+  #gatheredBefore = 0
 
   /** `parts` makes what moves and compares entries; only tests give another. */
   constructor(options: CopiesOptions, parts: typeof dataParts = dataParts) {
@@ -232,6 +237,7 @@ export class Copies {
     this.#begin(moment)
     const { sync, repair, strays, evictions } = this.#data
     for (const part of [this.#core.asks, this.#claims, this.#reclaims, this.#hints, this.#cuts]) part.tick()
+    this.#replicas.flush()
     this.#core.leases.tick(moment.now)
     if (this.#rolesAreOld) this.#tellRoles()
     for (const part of [sync, repair, strays, evictions]) part.tick()
@@ -288,7 +294,12 @@ export class Copies {
 
   /** Whether there are effects to take. */
   get hasEffects(): boolean {
-    return this.#core.effects.length > 0 || this.#replicas.hasPending
+    return this.#core.effects.length > 0 || this.#replicas.gathered > 0
+  }
+
+  /** Whether these are only a few copies, which may as well wait for more if their writes are answered. */
+  get isGathering(): boolean {
+    return this.#core.effects.length === 0 && this.#replicas.gathered < gatheredMax
   }
 
   /** takeEffects hands over what execute caused. Once a turn is enough: the writes of a turn leave together. */
@@ -340,6 +351,7 @@ export class Copies {
   #begin({ now, wallMs }: Moment): void {
     this.#core.now = now
     this.#core.wallMs = wallMs
+    this.#gatheredBefore = this.#replicas.gathered
   }
 
   /** Goes on with what can go on now, and hands over the effects of the input. */
@@ -359,9 +371,10 @@ export class Copies {
       const resumable = this.#waiting.take(this.#isOtherView ? 'everything' : ownership.changed)
       this.#isOtherView = false
       if (hasChanged) ownership.changed.clear()
-      if (resumable.length === 0) return this.takeEffects()
+      if (resumable.length === 0) break
       for (const pending of resumable) this.#routing.resume(pending)
     }
+    return this.#replicas.gathered > this.#gatheredBefore ? this.takeEffects() : this.#core.takeEffects()
   }
 
   #serve(requestId: number, { from, clock }: Envelope, request: PeerRequest): void {

@@ -2,16 +2,17 @@
  * The one entrance of faces: execute(command, origin) → outcome. REST, streams and whatever comes later are thin faces
  * on it. It hands the command to Copies, which checks it and knows who executes it (writes/routing.ts).
  *
- * Reads, and writes that wait for nobody, are answered in the call; a promise is made only where the answer comes later.
+ * Reads, and writes that wait for nobody, are answered in the call; only what waits gets a Later, or a promise.
  */
-import { type ByteCommand, CommandView, KeysAhead, type RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, KeysAhead } from '@ringhold/sdk/protocol'
 import { type Caches, keepTo } from '../caches/caches.ts'
 import type { CommandSamples } from '../samples/command-samples.ts'
 import type { Store } from '../store/store.ts'
 import type { HitSink } from './base/hit-sink.ts'
 import type { Copies, Moment } from './copies.ts'
 import type { Origin } from './ownership/decide.ts'
-import { type Done, type Executed, HIT_IN_SINK } from './writes/executed.ts'
+import { type Executed, HIT_IN_SINK } from './writes/executed.ts'
+import { Later } from './writes/later.ts'
 
 export type { Executed } from './writes/executed.ts'
 
@@ -27,8 +28,8 @@ export interface Dependencies {
   readonly now: () => number
   /** Milliseconds since 1970 on the wall clock. */
   readonly wallMs: () => number
-  /** Called when there are effects to take from the copies: at the end of the turn is early enough, and cheaper. */
-  readonly onEffects: () => void
+  /** Called when there are effects to take from the copies: the later that is done, the more leave together. */
+  readonly onEffects: (effects: 'awaited' | 'unawaited') => void
 }
 
 /** Ahead is what prepares for commands that are about to come to execute. */
@@ -55,35 +56,34 @@ export class Executor implements Ahead {
     this.#dependencies = dependencies
   }
 
+  /** execute is begin for those who await: what comes later is a promise. */
+  execute(command: ByteCommand, origin: Origin): Executed | Promise<Executed>
+  execute(command: ByteCommand, origin: Origin, sink: HitSink): Executed | Promise<Executed> | undefined
+  execute(command: ByteCommand, origin: Origin, sink?: HitSink): Executed | Promise<Executed> | undefined {
+    const begun = this.begin(command, origin, sink)
+    return begun instanceof Later ? new Promise((succeed, fail) => begun.tell({ succeed, fail })) : begun
+  }
+
   /**
-   * execute runs a command here or where it belongs. Throws, or rejects with, a RingholdError. With a sink, a hit of this
+   * begin runs a command here or where it belongs. Throws, or fails later with, a RingholdError. With a sink, a hit of this
    * node goes there before it returns, and it returns undefined; everything else is returned as without one. `heardAt` is
    * when the command was in this process at the latest, in milliseconds on the monotonic clock. Default: now.
    */
-  execute(command: ByteCommand, origin: Origin): Executed | Promise<Executed>
-  execute(
-    command: ByteCommand,
-    origin: Origin,
-    sink: HitSink,
-    heardAt?: number,
-  ): Executed | Promise<Executed> | undefined
-  execute(
-    asked: ByteCommand,
-    origin: Origin,
-    sink?: HitSink,
-    heardAt?: number,
-  ): Executed | Promise<Executed> | undefined {
+  begin(asked: ByteCommand, origin: Origin, sink?: HitSink, heardAt?: number): Executed | Later | undefined {
     const { samples } = this.#dependencies
     const weight = samples === undefined ? 0 : samples.hotKeys.next()
     if (samples === undefined || weight === 0) return this.#execute(asked, origin, sink, heardAt)
-    const { now } = this.#dependencies
-    const begunAt = heardAt ?? now()
+    const begunAt = heardAt ?? this.#dependencies.now()
     const executed = this.#execute(asked, origin, sink, heardAt)
-    const took = samples.note(asked, weight)
-    const end = () => took(now() - begunAt)
-    if (executed instanceof Promise) executed.then(end, end)
-    else end()
+    this.#time(executed, begunAt, samples.note(asked, weight))
     return executed
+  }
+
+  /** Apart from begin, which would otherwise make room for what this function keeps with each command. */
+  #time(executed: Executed | Later | undefined, begunAt: number, took: (ms: number) => void): void {
+    const end = () => took(this.#dependencies.now() - begunAt)
+    if (executed instanceof Later) executed.onEnd(end)
+    else end()
   }
 
   #execute(
@@ -91,17 +91,17 @@ export class Executor implements Ahead {
     origin: Origin,
     sink: HitSink | undefined,
     heardAt: number | undefined,
-  ): Executed | Promise<Executed> | undefined {
+  ): Executed | Later | undefined {
     const { copies, caches, onEffects } = this.#dependencies
     const command = asked.type === 'get' ? asked : keepTo(caches ?? noCaches, CommandView.of(asked))
     this.#look(command.type === 'get' ? heardAt : undefined)
     const executed = copies.execute(command, origin, this.#moment, this.#later, sink)
-    if (copies.hasEffects) onEffects()
+    if (copies.hasEffects) onEffects(executed === undefined || !copies.isGathering ? 'awaited' : 'unawaited')
     if (executed === HIT_IN_SINK) return undefined
     if (executed !== undefined) return executed
     const later = this.#later
     this.#later = new Later()
-    return later.outcome()
+    return later
   }
 
   prepare(): void {
@@ -129,26 +129,5 @@ export class Executor implements Ahead {
     if (moment.now - this.#wallReadAt < wallReadEveryMs) return
     this.#wallReadAt = moment.now
     moment.wallMs = wallMs()
-  }
-}
-
-/** Later makes a promise of an outcome, once somebody wants it: before it is told, since that happens in a later turn. */
-class Later implements Done {
-  #resolve: (executed: Executed) => void = () => {}
-  #reject: (error: RingholdError) => void = () => {}
-
-  outcome(): Promise<Executed> {
-    return new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
-  }
-
-  succeed(executed: Executed): void {
-    this.#resolve(executed)
-  }
-
-  fail(error: RingholdError): void {
-    this.#reject(error)
   }
 }

@@ -3,6 +3,7 @@ import type { BufferPools } from '../net/buffer-pools.ts'
 import type { HitSink } from '../replication/base/hit-sink.ts'
 import type { Ahead, Executed } from '../replication/executor.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
+import type { Later } from '../replication/writes/later.ts'
 import type { Watches } from '../watches/watches.ts'
 
 /** SessionHandler is what a session needs of its node. */
@@ -20,7 +21,7 @@ export interface SessionHandler {
     origin: Origin,
     sink: HitSink,
     heardAt: number,
-  ) => Executed | Promise<Executed> | undefined
+  ) => Executed | Later | undefined
   /** ahead finds and prepares for the keys of commands that follow each other closely, before they are executed. */
   readonly ahead: Ahead
   /** Who wants to hear when keys change. */

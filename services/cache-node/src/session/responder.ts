@@ -18,7 +18,7 @@ import {
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
-import type { Executed } from '../replication/executor.ts'
+import { Later } from '../replication/writes/later.ts'
 import type { Watch } from '../watches/watches.ts'
 import { ClientClock } from './client-clock.ts'
 import type { SessionHandler } from './handler.ts'
@@ -102,7 +102,7 @@ export class Responder {
         executed = handler.execute(command, ...rest)
         return executed
       } finally {
-        if (executed instanceof Promise) executed.then(ended, ended)
+        if (executed instanceof Later) executed.onEnd(ended)
         else ended()
       }
     }
@@ -142,26 +142,32 @@ export class Responder {
       const executed = this.#handler.execute(command, isDirect ? 'direct' : 'plain', this.#hit, heardAt)
       if (executed === undefined) {
         if (this.#hit.isPutOff) this.putOff = command.kept()
-      } else if (executed instanceof Promise) this.#wait(id, executed, command.type === 'lease' ? 0 : 1)
+      } else if (executed instanceof Later) this.#wait(id, executed, command.type === 'lease' ? 0 : 1)
       else this.#answer(id, executed.outcome)
     } catch (error) {
       this.#refuse(id, error)
     }
   }
 
-  #wait(id: number, promise: Promise<Executed>, counts: number): void {
+  #wait(id: number, later: Later, counts: number): void {
     this.waiting++
     this.underWay += counts
-    promise
-      .then(
-        ({ outcome }) => this.#answer(id, outcome),
-        (error: unknown) => this.#refuse(id, error),
-      )
-      .finally(() => {
-        this.waiting--
-        this.underWay -= counts
-        this.#onAnswer()
-      })
+    later.tell({
+      succeed: ({ outcome }) => {
+        this.#answer(id, outcome)
+        this.#waited(counts)
+      },
+      fail: (error) => {
+        this.#refuse(id, error)
+        this.#waited(counts)
+      },
+    })
+  }
+
+  #waited(counts: number): void {
+    this.waiting--
+    this.underWay -= counts
+    this.#onAnswer()
   }
 
   #answer(id: number, outcome: Outcome): void {

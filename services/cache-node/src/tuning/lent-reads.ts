@@ -13,7 +13,9 @@ import type { Duplex } from 'node:stream'
 /** What Node reads at a time by itself. */
 const readBytes = 65_536
 
-const buffer = Buffer.allocUnsafeSlow(readBytes)
+/** No read fills all of its memory, so none is taken for one that may be given back (free.ts). */
+const memory = new ArrayBuffer(readBytes + 1)
+const buffer = Buffer.from(memory, 0, readBytes)
 /** The option works for any socket; its types know only of connect(). */
 const options: SocketConstructorOpts & { readonly onread: OnReadOpts } = { onread: { buffer, callback: () => true } }
 const model = new Socket(options)
@@ -38,7 +40,7 @@ export function lendReads(socket: Duplex, receive: (chunk: Uint8Array) => void):
   if (bufferKey === undefined || callbackKey === undefined || typeof handle?.useUserBuffer !== 'function') return false
   lending[bufferKey] = buffer
   lending[callbackKey] = (length: number) => {
-    receive(new Uint8Array(buffer.buffer, 0, length))
+    receive(new Uint8Array(memory, 0, length))
     return true
   }
   handle.useUserBuffer(buffer)

@@ -57,6 +57,22 @@ test('every request comes back as it was, with its id and who speaks', async (t)
   )
 })
 
+test('nothing but copies needs the memory of the chunk that it was read from', async (t) => {
+  const isOwn = fc.property(anyRequest, anyReply, (request, reply) => {
+    fc.pre(request.type !== 'apply' && reply.type !== 'copies')
+    const [writer, reader] = [newWriter(), newReader()]
+    writer.request(1, { envelope, request })
+    writer.reply(1, { envelope, reply })
+    const chunk = writer.take()
+    reader.feed(chunk)
+    const read = [reader.next() && reader.request(), reader.next() && reader.reply()]
+    const before = plain(read)
+    chunk.fill(0x21)
+    assert.deepEqual(plain(read), before)
+  })
+  holds(t, 'they stay as they were read', isOwn, 200)
+})
+
 test('the version that was reserved for a write goes with it', (t) => {
   const content = { value: Buffer.from('v'), contentType: 'text/plain' }
   const command = CommandView.of({ type: 'set', cache: 'c', key: Buffer.from('k'), ...content })

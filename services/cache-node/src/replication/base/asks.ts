@@ -4,6 +4,7 @@
  * a peer holds only the process counts that this node's view knows of: the one after it may have come up with nothing.
  */
 import type { Core } from './core.ts'
+import { OpenRequests } from './open-requests.ts'
 import type { AskSettled, PeerRequest } from './peer-request.ts'
 
 /** Requests for what a peer holds. They can be made again. */
@@ -20,7 +21,7 @@ const failed: AskSettled = { type: 'failed' }
 
 export class Asks {
   readonly #core: Core
-  readonly #open = new Map<number, { readonly ask: Ask; readonly dueAt: number }>()
+  readonly #open = new OpenRequests<{ readonly ask: Ask; readonly dueAt: number }>()
   #lastId = 0
   #lastSentId = 0
 
@@ -35,15 +36,14 @@ export class Asks {
   send(ask: Ask): void {
     const id = ++this.#lastId
     const { now, envelope, effects } = this.#core
-    this.#open.set(id, { ask, dueAt: now + ask.timeoutMs })
+    this.#open.add(id, { ask, dueAt: now + ask.timeoutMs })
     effects.push({ type: 'ask', id, to: ask.to, envelope, request: ask.request })
   }
 
   /** settle passes on how a request ended; an id that is not under way changes nothing. `incarnation`: of who answered. */
   settle(id: number, outcome: AskSettled, incarnation?: number): void {
-    const open = this.#open.get(id)
+    const open = this.#open.take(id)
     if (open === undefined) return
-    this.#open.delete(id)
     const { ask } = open
     const known = this.#core.view.get(ask.to)?.incarnation
     const isOther = incarnation !== undefined && known !== undefined && incarnation !== known
@@ -57,9 +57,7 @@ export class Asks {
 
   /** tick gives up what is due. */
   tick(): void {
-    for (const [id, { dueAt }] of this.#open) {
-      if (id > this.#lastSentId) break
-      if (dueAt <= this.#core.now) this.settle(id, failed)
-    }
+    const due = this.#open.numbers(({ dueAt }, id) => id <= this.#lastSentId && dueAt <= this.#core.now)
+    for (const id of due) this.settle(id, failed)
   }
 }

@@ -45,8 +45,8 @@ export class Replicas {
   readonly #lists: (readonly Link[])[] = [[]]
   readonly #numbers = new Map<string, number>()
   #pending: Link[] = []
-  /** Whether there is something to flush. */
-  hasPending = false
+  /** How many copies there are to flush. */
+  gathered = 0
   /** Bytes of keys and values that were sent. */
   bytesSent = 0
 
@@ -82,10 +82,8 @@ export class Replicas {
       }
       link.tryAt = now + settings.replicaTimeoutMs
     }
-    if (link.writes.length === 0) {
-      this.#pending.push(link)
-      this.hasPending = true
-    }
+    if (link.writes.length === 0) this.#pending.push(link)
+    this.gathered++
     link.copies.push(copy)
     link.writes.push(write)
     link.bytes += bytesOf(copy)
@@ -95,10 +93,10 @@ export class Replicas {
 
   /** flush sends what has come together. */
   flush(): void {
-    if (!this.hasPending) return
+    if (this.gathered === 0) return
     const pending = this.#pending
     this.#pending = []
-    this.hasPending = false
+    this.gathered = 0
     for (const link of pending) this.#flush(link)
   }
 

@@ -74,13 +74,15 @@ export class Writes {
     const isOrdered = command.condition !== undefined || isAgain || isDerived(command)
     if (!isOrdered && this.#queues.size === 0) return false
     const slot = slotOf(command.key)
-    if (!isAgain && this.#counted(command, slot) !== undefined) return false
+    if (!isAgain && this.#counted(command) !== undefined) return false
     return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
   }
 
   /** What an increment goes on from that is in flight; undefined: from what the store has. */
-  #counted(command: CommandView, slot = slotOf(command.key)): Entry | undefined {
-    if (command.type !== 'increment' || this.#size === 0 || this.#queues.has(slot)) return undefined
+  #counted(command: CommandView): Entry | undefined {
+    if (command.type !== 'increment' || this.#size === 0) return undefined
+    const slot = slotOf(command.key)
+    if (this.#queues.has(slot)) return undefined
     const { store, now } = this.#core
     const last = this.#increments.last(command, slot, this.#inFlight[slot] as number)
     // What waits for no replica is applied before those that do.
@@ -200,7 +202,7 @@ export class Writes {
 
   #newWrite(command: CommandView, derived: Derived | undefined, isBorrowed: boolean): Write {
     const { token, cache } = command
-    const key = isBorrowed ? new Uint8Array(command.key) : command.key
+    const key = isBorrowed ? keyOf(command) : command.key
     const lent = isBorrowed && command.type === 'set' ? this.#options.memory.copy(command.value) : undefined
     const change = this.#change(command, lent ?? command.value, derived)
     const place = { token, cache, key }
@@ -288,7 +290,7 @@ export class Writes {
     this.#inFlight[slot] = (this.#inFlight[slot] as number) - 1
     if (write.derived?.isCount) this.#increments.ended(write)
     this.#options.ownership.writeEnded(place.token)
-    if (this.#inFlight[slot] === 0) this.#applied.delete(slot)
+    if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied.delete(slot)
     const queue = this.#inFlight[slot] === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
     if (queue === undefined) return
     this.#queues.delete(slot)
@@ -391,6 +393,13 @@ function outcomeOf({ outcome, derived, copies }: Write): Outcome {
 /** Without an entry these find nothing, whatever their condition. */
 function isOfPresent(type: CommandView['type']): boolean {
   return type === 'touch' || type === 'get-and-touch' || type === 'take'
+}
+
+/** Byte by byte: a view to copy it from would take longer. */
+function keyOf({ bytes, from, to }: CommandView): Uint8Array {
+  const key = new Uint8Array(to - from)
+  for (let at = from; at < to; at++) key[at - from] = bytes[at] as number
+  return key
 }
 
 function keepIn(queues: Map<number, PendingCommand[]>, slot: number, pending: PendingCommand): void {

@@ -1,7 +1,7 @@
 /**
  * A peer reader finds requests and replies in the chunks of a stream. What it returns has been checked as far as it can be
- * without knowing the node: sizes, numbers, names. Keys and values are views of the chunks, which must not change any more
- * where `isKept` says so; those of copies to apply are good only until next() where memory is lent.
+ * without knowing the node: sizes, numbers, names. Copies are views of the chunk, good until next(); all else has memory of
+ * its own.
  * What cannot be read throws a RingholdError of the given code, and the reader is of no use then.
  */
 import {
@@ -41,9 +41,8 @@ export class PeerReader extends FrameReader {
   /** For the frames within frames. */
   readonly #inner: FrameReader
   readonly #names = new Names()
-  /** Copies to apply, and results of that, read since the last chunk was fed; and whether anything else was: that may be needed for longer. */
+  /** Copies to apply, and results of that, read since the last chunk was fed. */
   copiesRead = 0
-  isKept = false
 
   constructor({ limits, fault, room }: PeerReaderOptions) {
     super({ frameBytesMax: messageBytesMax, fault, ...(room && { room }) })
@@ -55,12 +54,11 @@ export class PeerReader extends FrameReader {
   override feed(chunk: Uint8Array): void {
     super.feed(chunk)
     this.copiesRead = 0
-    this.isKept = false
   }
 
   /** request reads the request in which the reader stands. */
   request(): { readonly envelope: Envelope; readonly request: PeerRequest } {
-    if (naming.has(this.type)) this.#keep()
+    if (naming.has(this.type)) this.keep()
     const envelope = this.#fields.envelope()
     const request = this.#request(envelope)
     this.done()
@@ -69,16 +67,11 @@ export class PeerReader extends FrameReader {
 
   /** reply reads the reply in which the reader stands. */
   reply(): { readonly envelope: Envelope; readonly reply: PeerReply } {
-    if (!settled.has(this.type)) this.#keep()
+    if (!settled.has(this.type)) this.keep()
     const envelope = this.#fields.envelope()
     const reply = this.#reply()
     this.done()
     return { envelope, reply }
-  }
-
-  #keep(): void {
-    this.keep()
-    this.isKept = true
   }
 
   #request({ clock }: Envelope): PeerRequest {

@@ -1,0 +1,25 @@
+import { isDeepStrictEqual } from 'node:util'
+import fc from 'fast-check'
+import { test } from 'tap'
+import { OpenRequests, ringSize } from '#node/replication/base/open-requests.js'
+import { holds } from '../../property.ts'
+
+test('open requests are what a Map of them would be, however long one stays open', async (t) => {
+  const step = fc.record({ added: fc.nat(ringSize), takenBack: fc.array(fc.nat(3 * ringSize), { maxLength: 40 }) })
+  const isAsMap = fc.property(fc.constantFrom(0, 2 ** 31 - 50, 2 ** 40), fc.array(step), (first, steps) => {
+    const [open, map] = [new OpenRequests<string>(), new Map<number, string>()]
+    let last: number = first
+    return steps.every(({ added, takenBack }) => {
+      for (let count = 0; count < added; count++) {
+        open.add(++last, `request ${last}`)
+        map.set(last, `request ${last}`)
+      }
+      for (const back of takenBack) {
+        if (open.take(last - back) !== map.get(last - back)) return false
+        map.delete(last - back)
+      }
+      return open.size === map.size && isDeepStrictEqual(open.numbers(), [...map.keys()])
+    })
+  })
+  holds(t, 'they are equal', isAsMap, 200)
+})
