@@ -83,9 +83,10 @@ export class PullFilter {
     this.#differences.toldToLetGo(source, token)
   }
 
-  /** Whether a value was followed by one that has expired here since: it must not come back. */
+  /** Whether a value was followed by one that has expired or was evicted here since: it must not come back. */
   #isOverwritten(place: Place, { type, version }: Copy): boolean {
-    return type === 'entry' && version < (this.#core.store.expiredVersion(place) ?? 0)
+    const { store } = this.#core
+    return type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 0) - 1)
   }
 
   /** by tells how a token is pulled for repair: in whole pages where nothing of it was ever let go. */
