@@ -14,7 +14,7 @@ interface CoreShare {
 
 const everyMs = 1_000
 /** Linux tells programs of times in hundredths of a second. */
-const tickMs = 10
+export const tickMs = 10
 /** Fields of /proc/PID/stat after the name of the program: time in user mode is the twelfth, in the system the thirteenth. */
 const userField = 11
 
@@ -82,7 +82,8 @@ async function busyTime(): Promise<number | undefined> {
   return (user + (nice ?? 0) + (system ?? 0) + (hard ?? 0) + (soft ?? 0)) * tickMs
 }
 
-async function ticksOf(pid: number): Promise<number | undefined> {
+/** ticksOf is the processor time that a process has used; undefined: it cannot be told. */
+export async function ticksOf(pid: number): Promise<number | undefined> {
   const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => undefined)
   const fields = text?.slice(text.lastIndexOf(')') + 2).split(' ')
   return fields === undefined ? undefined : Number(fields[userField]) + Number(fields[userField + 1])

@@ -1,5 +1,6 @@
 /** What a scenario plays on: its fleet, its clients, the checks that it makes and the figures that it leaves. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { CoreLimit } from './core-limit.ts'
 import { CoreShares } from './core-shares.ts'
 import { type Failures, failuresOf } from './failures.ts'
 import { Fleet, type FleetOptions } from './fleet.ts'
@@ -74,6 +75,13 @@ export class Stage {
     const client = await Client.connect(nodes, { ...(!this.isLong && { timeoutMs: patientMs }), ...options })
     this.#ends.push(() => client.close())
     return client
+  }
+
+  /** limit holds the nodes of a fleet together to a share of one core. */
+  limit(fleet: Fleet, share: number): CoreLimit {
+    const limit = new CoreLimit(fleet.running, share)
+    this.#ends.push(() => limit.lift())
+    return limit
   }
 
   load(options: OpenLoadOptions): OpenLoad {

@@ -7,13 +7,14 @@ import { fullMemory } from './full-memory.ts'
 import { killEach, killOne, killTwoOfThree } from './kills.ts'
 import { loss } from './loss.ts'
 import { killMidSync } from './mid-sync.ts'
+import { overload } from './overload.ts'
 import { join, rollingRestart } from './planned.ts'
 import { split } from './split.ts'
 
 /** scenarios are all of them, in the order in which they are played. */
 export const scenarios: readonly Scenario[] = [
   ...[killOne, killEach, killTwoOfThree, join, rollingRestart, killMidSync, freeze, split],
-  ...[deletes, deletesThroughSplit, wrongClocks, loss, fullMemory, cost, syncRate],
+  ...[deletes, deletesThroughSplit, wrongClocks, loss, fullMemory, overload, cost, syncRate],
 ]
 
 /** scenarioOf returns the scenario of a name. Throws a TypeError where there is none. */

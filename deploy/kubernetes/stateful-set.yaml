@@ -64,24 +64,25 @@ spec:
             limits:
               memory: 320Mi
           # A node has three minutes to start on a machine that is busy; then it has to answer.
+          # At the port for peers no probe waits behind the connections of clients.
           startupProbe:
             httpGet:
               path: /livez
-              port: clients
+              port: peers
             periodSeconds: 1
             timeoutSeconds: 3
             failureThreshold: 180
           livenessProbe:
             httpGet:
               path: /livez
-              port: clients
+              port: peers
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /readyz
-              port: clients
+              port: peers
             periodSeconds: 1
             timeoutSeconds: 3
             failureThreshold: 2

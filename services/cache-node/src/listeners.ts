@@ -8,7 +8,7 @@ import { batchRoute } from './http/batch-route.ts'
 import { documentRoutes } from './http/document-routes.ts'
 import { eventsRoute } from './http/events-route.ts'
 import { explainRoute } from './http/explain-route.ts'
-import { healthRoutes } from './http/health-routes.ts'
+import { type HealthOptions, healthRoutes } from './http/health-routes.ts'
 import { keyChanges } from './http/key-changes.ts'
 import { KeyOrder, type RestExecute } from './http/key-exchange.ts'
 import { KeyReads } from './http/key-reads.ts'
@@ -61,8 +61,10 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     order: new KeyOrder(),
   }
   const writes = new KeyWrites(keys)
+  const backlog = new Backlog(() => performance.now())
   const shortcut = new KeyReads({
     ...keys,
+    backlog,
     pool: pools.answers,
     ownCopy: (request, cache, key) => {
       gate.enter(request, { type: 'get', cache })
@@ -83,7 +85,6 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     streams.sayGoodbye()
     done()
   })
-  const backlog = new Backlog(() => performance.now())
   app.server.on('connection', () => backlog.accepted())
   // A write must not take effect when its caller has given it up.
   app.addHook('preHandler', (request, _reply, done) => {
@@ -131,7 +132,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   app.register(eventsRoute, { events: node.events, whenRevoked })
   app.register(documentRoutes, { folder: new URL('.', import.meta.url) })
   app.register(explainRoute, { explain: (cache, key) => explanationOf(node, cache, key) })
-  app.register(healthRoutes, { unreadiness: () => unreadinessOf(node), warnings: () => node.warnings })
+  app.register(healthRoutes, healthOf(node))
   return { app, streams }
 }
 
@@ -146,11 +147,17 @@ export function peerListener(node: CacheNode, logger: FastifyBaseLogger): Listen
   const tls = certificates && config.tls && { ...config.tls, certificates, isMutual: config.tls.ca !== undefined }
   const app = newListener({ self, logger, tls })
   upgradeTo(app.server, offers, self)
+  // Probes do not stand in line here behind the connections of clients.
+  app.register(healthRoutes, healthOf(node))
   const destroy = () => {
     gossipServer.destroy()
     server.destroy()
   }
   return { app, streams: { destroy } }
+}
+
+function healthOf(node: CacheNode): HealthOptions {
+  return { unreadiness: () => unreadinessOf(node), warnings: () => node.warnings }
 }
 
 /** Makes what returns the handler for whoever sent a request: one for each pass, which ends with it. */

@@ -1,4 +1,5 @@
 import { test } from 'tap'
+import { send } from '../http/wire.ts'
 import { asker as gossipAsker } from '../peers/gossip-peer.ts'
 import { keyringOf } from '../peers/peer-listener.ts'
 import { addNode, agree } from './in-process-fleet.ts'
@@ -17,6 +18,13 @@ test('a node that cannot prove itself changes neither members nor ring', async (
     t.equal(await ask(first.peerUrl), 'failed', 'nothing that it says is heard')
   }
   t.strictSame([first.ring.checksum, ...first.view.keys()], before)
+})
+
+test('the port for peers answers probes without a secret, and has no route for entries', async (t) => {
+  const node = await addNode(t, [], 'n1', { secrets: [secret] })
+  const paths = ['/livez', '/readyz', '/v1/topology', '/v1/caches/default/keys']
+  const statuses = await Promise.all(paths.map(async (path) => (await send(node.peerUrl, { path })).status))
+  t.strictSame(statuses, [200, 200, 404, 404])
 })
 
 test('while a fleet gets a secret, nodes without one, with it and with a newer one are one fleet', async (t) => {

@@ -18,8 +18,9 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
+import type { Backlog } from '../net/backlog.ts'
 import type { BufferPool } from '../net/buffer-pool.ts'
-import { cut, isCut } from '../net/connection-end.ts'
+import { cut, endSeen, isCut } from '../net/connection-end.ts'
 import type { Shortcut } from '../net/listener.ts'
 import { problemReply } from '../net/problems.ts'
 import { checkCoding, checkHead } from '../net/strictness.ts'
@@ -45,6 +46,8 @@ export interface KeyReadsOptions extends Answerer {
   /** A hit of this node goes to the sink, and undefined is returned. */
   readonly execute: RestExecute
   readonly order: KeyOrder
+  /** Default: connections never wait. */
+  readonly backlog?: Backlog
   /** Where large values are sent from. */
   readonly pool: BufferPool
   /** What this very node holds of a key. */
@@ -123,12 +126,15 @@ export class KeyReads implements Shortcut {
     }
     if (query !== '') throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'a read takes no query but copy=own' })
     const read = this.#readOf({ type: 'get', cache, key: Buffer.from(key) }, response)
-    const { order } = this.#options
+    const { order, backlog } = this.#options
     const place = `${cache}/${key}`
-    const before = order.before('read', request.socket, place)
+    const { socket } = request
+    // To answer callers that have given up would take the time of those who have not.
+    const mayBeGone = backlog?.isLong && socket.bytesWritten === 0
+    const before = order.before('read', socket, place) ?? (mayBeGone ? endSeen(socket) : undefined)
     const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))
     if (later === undefined) return
-    order.add('read', request.socket, place, later)
+    order.add('read', socket, place, later)
     later.catch((error: unknown) => this.#fail(error, response))
   }
 

@@ -1,0 +1,67 @@
+/** More requests by HTTP than the nodes have processor time for. */
+import { get } from 'node:http'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Fleet } from '../fleet.ts'
+import { RestLoad } from '../rest-load.ts'
+import type { Scenario } from '../scenario.ts'
+import { keysOf } from './play.ts'
+
+const coreShare = 1 / 3
+const times = 3
+const servedMin = 0.7
+const normalAfterS = 5
+/** As in deploy/kubernetes. */
+const probeTimeoutMs = 3_000
+/** Enough to leave no node idle. */
+const underWay = 48
+
+export const overload: Scenario = {
+  name: 'overload',
+  title: 'three nodes that share a third of a core are offered three times what they can do',
+  async play(stage) {
+    const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
+    const fleet = await stage.fleet({ size: 3 })
+    const keys = keysOf(1_000)
+    await stage.fill(await stage.client(fleet.urls), keys)
+    const load = new RestLoad(fleet.urls, keys)
+    // Capacity is that of nodes whose code is compiled.
+    await load.saturate(underWay, measureS)
+    const limit = stage.limit(fleet, coreShare)
+    const capacity = Math.round((await load.saturate(underWay, measureS)).served / measureS)
+
+    const usedMs = limit.usedMs
+    const [during, probes] = await Promise.all([load.offer(times * capacity, overloadS), probe(fleet, overloadS)])
+    stage.figure('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
+    await load.offer(capacity / 3, normalAfterS)
+    const after = await (await load.offer(capacity / 3, normalAfterS)).tally
+    await limit.lift()
+    load.close()
+
+    const tally = await during.tally
+    const share = Math.round((100 * tally.served) / overloadS / capacity) / 100
+    stage.check(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
+    const failed = after.refused + after.unanswered + after.unsent
+    stage.check(`${normalAfterS} s later nothing fails`, failed === 0 && after.served > 0, after)
+    stage.check('every probe is answered', probes.failed === 0, probes)
+    const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
+    stage.check('no member is declared dead', deaths === 0, { deaths })
+  },
+}
+
+/** Asks each node once a second whether it is ready, by a new connection each time. */
+async function probe(fleet: Fleet, seconds: number): Promise<{ readonly asked: number; readonly failed: number }> {
+  const answers: Promise<boolean>[] = []
+  for (let second = 0; second < seconds; second++) {
+    await pause(second === 0 ? 0 : 1_000)
+    answers.push(...fleet.running.map(({ peerUrl }) => isReady(peerUrl)))
+  }
+  return { asked: answers.length, failed: (await Promise.all(answers)).filter((isGood) => !isGood).length }
+}
+
+function isReady(url: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    get(`${url}/readyz`, { agent: false, signal: AbortSignal.timeout(probeTimeoutMs) })
+      .on('response', (reply) => resolve(reply.resume().statusCode === 200))
+      .on('error', () => resolve(false))
+  })
+}
