@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { test } from 'tap'
-import { plantedBugs } from './copies/planted-bugs.ts'
+import { clockBugs, plantedBugs } from './copies/planted-bugs.ts'
 
 test('every planted bug has its place: the text that it replaces is there, once', async (t) => {
   const folder = new URL('.', import.meta.resolve('#node/index.js'))
-  for (const { name, file, find } of plantedBugs) {
+  for (const { name, file, find } of [...plantedBugs, ...clockBugs]) {
     const text = readFileSync(new URL(`.${file}`, folder), 'utf8')
     t.equal(text.split(find).length, 2, name)
   }

@@ -19,6 +19,9 @@ const sometimes = [
   'compare',
   'compare-buckets',
   'evict',
+  'late fill',
+  'take',
+  'list of keys',
 ]
 const runsPerReport = 200
 const crowdedEvery = 10

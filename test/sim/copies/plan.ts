@@ -52,6 +52,8 @@ export interface Plan {
   readonly tombstoneGraceMs: number
   /** Whether tags are invalidated, and a cache is cleared. */
   readonly clears?: boolean
+  /** Whether values are loaded under leases, taken and listed. */
+  readonly hasTickets?: boolean
   /** Whether the last client is a plain caller of HTTP: it asks any node, once, and hangs up when its time is over. */
   readonly hasPlainCaller?: boolean
   readonly chaosMs: number
@@ -134,6 +136,7 @@ export function planOf(seed: number): Plan {
     expiring: oneOf(random, [0, 0.1, 0.4]),
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
+    ...(seed % 4 === 3 && { hasTickets: true }),
     chaosMs: Math.round(isSeedGone ? partedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
   }

@@ -1,11 +1,22 @@
 /** That the simulator bites: each planted bug is caught within 200 seeds. */
+import { spawnSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import t, { test } from 'tap'
 import { runCrew } from './crew.ts'
-import { plantedBugs } from './planted-bugs.ts'
+import { clockBugs, plantedBugs } from './planted-bugs.ts'
 import type { Line } from './worker.ts'
 
 t.setTimeout(1_800_000)
 const seedsMax = 200
+const execArguments = ['--import', new URL('plant.js', import.meta.url).href]
+
+for (const { name, ...plant } of clockBugs) {
+  test(`the simulator catches: ${name}`, async (t) => {
+    const words = [...execArguments, fileURLToPath(new URL('../suspend.test.js', import.meta.url))]
+    const { stdout } = spawnSync(process.execPath, words, { env: { SIM_PLANT: JSON.stringify(plant) } })
+    t.match(stdout.toString(), /not ok .*SIM_SEED=/)
+  })
+}
 
 for (const { name, seed = 1, ...plant } of plantedBugs) {
   test(`the simulator catches: ${name}`, { timeout: 900_000 }, async (t) => {
@@ -16,7 +27,7 @@ for (const { name, seed = 1, ...plant } of plantedBugs) {
       seeds,
       times: 1,
       isRace: true,
-      execArguments: ['--import', new URL('plant.js', import.meta.url).href],
+      execArguments,
       environment: { SIM_PLANT: JSON.stringify(plant) },
       onLine: (line) => {
         if (line.failure !== undefined) caught = line

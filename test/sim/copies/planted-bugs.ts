@@ -213,4 +213,41 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'command.dueAt <= moment.now',
     replace: 'false',
   },
+  {
+    name: 'a lease outlives a delete of its key',
+    seed: 3,
+    file: `${replication}base/core.js`,
+    find: 'this.leases.changed(place);',
+    replace: '',
+  },
+  {
+    name: 'a take does not wait for another one in flight',
+    seed: 15,
+    file: `${replication}writes/writes.js`,
+    find: '|| isAgain || isDerived(command);',
+    replace: "|| isAgain || (isDerived(command) && command.type !== 'take');",
+  },
+  {
+    name: 'keys are listed of tokens whose entries are still on their way',
+    seed: 27,
+    file: `${replication}scans/scan.js`,
+    find: '!isAtHand(token) ||',
+    replace: '',
+  },
+]
+
+/** clockBugs are for ../suspend.test.ts to catch. */
+export const clockBugs: readonly PlantedBug[] = [
+  {
+    name: 'the time in which a machine slept does not count',
+    file: '/timers/node-clock.js',
+    find: 'this.#addedMs += sleptMs;',
+    replace: '',
+  },
+  {
+    name: 'a gap between the clocks is no reason to ask the peers',
+    file: '/timers/node-clock.js',
+    find: 'if (doubtMs >= gapMsMin)',
+    replace: 'if (false)',
+  },
 ]

@@ -50,35 +50,28 @@ export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result 
 }
 
 function phases(world: World): void {
-  const { plan, schedule, chaos, traffic, counting, clearing, oracle } = world
+  const { plan, schedule, chaos, traffic, counting, clearing, tickets, oracle } = world
+  const loads = [traffic, counting, clearing, tickets]
   const isBroken = () => oracle.breaches.length > 0
   const wait = (ms: number) => !schedule.runUntil(world.now + ms, isBroken)
   for (const name of world.seedNames) world.start(name)
   if (!settle(world, 'at the start', startMsMax)) return
   oracle.isStrict = true
   world.isChaos = true
-  traffic.start()
-  counting.start()
-  clearing.start()
+  for (const load of loads) load.start()
   chaos.begin()
   if (!wait(plan.chaosMs)) return
   world.isChaos = false
   chaos.end()
   world.say('healed')
   if (!wait(1_000)) return
-  traffic.stop()
-  counting.stop()
-  clearing.stop()
+  for (const load of loads) load.stop()
   if (!wait(callMsMax) || !settle(world, 'after the chaos', calmMsMax)) return
   oracle.isStrict = true
   for (const history of oracle.histories) history.hideAll()
-  traffic.start()
-  counting.start()
-  clearing.start()
+  for (const load of loads) load.start()
   if (!wait(finalTrafficMs)) return
-  traffic.stop()
-  counting.stop()
-  clearing.stop()
+  for (const load of loads) load.stop()
   if (!wait(callMsMax) || !settle(world, 'in the end', calmMsMax)) return
   traffic.readAll()
   counting.check()

@@ -19,6 +19,7 @@ import { Copies } from '#node/replication/copies.js'
 import type { Cutting } from '#node/replication/cuts/cuts.js'
 import { isHandedOver } from '#node/replication/handover.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
+import type { ScanPage, ScanRequest } from '#node/replication/scans/scan.js'
 import { newCounters } from '#node/replication/writes/counters.js'
 import { type Executed, HIT_IN_SINK } from '#node/replication/writes/executed.js'
 import { HybridClock, marksMax } from '#node/store/hybrid-clock.js'
@@ -271,6 +272,14 @@ export class SimNode implements Server {
   cut(what: Cutting, reply: (isDone: boolean) => void): void {
     this.#input(() => {
       this.copies.cut(what, this.#moment, (error) => reply(error === undefined))
+      this.#perform(this.copies.takeEffects())
+    })
+  }
+
+  /** scan is a request for a page of keys. */
+  scan(request: ScanRequest, reply: (page: ScanPage | RingholdError) => void): void {
+    this.#input(() => {
+      this.copies.scan(request, this.#moment, reply)
       this.#perform(this.copies.takeEffects())
     })
   }

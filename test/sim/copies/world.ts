@@ -12,6 +12,7 @@ import { Schedule } from '../schedule.ts'
 import { Chaos, nameOf } from './chaos.ts'
 import { Clearing } from './commands/clearing.ts'
 import { Counting } from './commands/counting.ts'
+import { Tickets } from './commands/tickets.ts'
 import { Coordination } from './coordination.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
@@ -53,6 +54,7 @@ export class World {
   readonly traffic: Traffic
   readonly counting: Counting
   readonly clearing: Clearing
+  readonly tickets: Tickets
   readonly clients: readonly SimClient[]
   readonly keys: readonly SimKey[]
   readonly seedNames: readonly string[]
@@ -99,6 +101,7 @@ export class World {
     this.traffic = new Traffic(this, this.keys)
     this.counting = new Counting(this)
     this.clearing = new Clearing(this)
+    this.tickets = new Tickets(this)
     this.clients = Array.from({ length: plan.clients }, (_, index) => new SimClient(this, `client-${index + 1}`))
   }
 
@@ -185,12 +188,14 @@ export class World {
     this.say(`${node.name} has left`)
     this.oracle.ended(node)
     this.counting.ended(node)
+    this.tickets.ended(node)
   }
 
   ended(node: SimNode): void {
     this.say(`${node.name} ends (${node.condition})`)
     this.oracle.ended(node)
     this.counting.ended(node)
+    this.tickets.ended(node)
     this.coordination.gone(node)
     // Where the last one of a fleet left, it comes back.
     if (!this.isChaos && this.running.length === 0) this.schedule.after(100, () => this.start(node.name))
