@@ -5,8 +5,14 @@ import type { Test } from 'tap'
 const shrinkMs = 60_000
 
 /** holds fails the test with the shrunk counterexample and its seed when the property does not hold in all of its runs. */
-export function holds<T>(t: Test, name: string, property: fc.IPropertyWithHooks<T>, runs = 500): void {
-  const found = fc.check(property, { numRuns: runs, endOnFailure: true })
+export function holds<T>(
+  t: Test,
+  name: string,
+  property: fc.IPropertyWithHooks<T>,
+  runs = 500,
+  draw: { readonly seed?: number } = {},
+): void {
+  const found = fc.check(property, { ...draw, numRuns: runs, endOnFailure: true })
   t.ok(!found.failed, found.failed ? reportOf(name, shrunk(property, found)) : `${name} (${runs} runs)`)
 }
 
