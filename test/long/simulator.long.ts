@@ -5,10 +5,8 @@ import { holdIn, seedsFrom } from '../sim/plans.ts'
 const timeout = 1_800_000
 t.setTimeout(timeout)
 
-test(
-  '300 new plans, and all that ever failed, break no rule; two runs of one are equal event by event',
-  {
-    timeout,
-  },
-  (t) => holdIn(t, { seeds: [...Object.keys(keptPlans), ...seedsFrom(1, 300)], times: 2 }),
+test('no plan breaks a rule that once did, and two runs of one are equal event by event', { timeout }, (t) =>
+  holdIn(t, { seeds: Object.keys(keptPlans), times: 2 }),
 )
+
+test('300 new plans break no rule', { timeout }, (t) => holdIn(t, { seeds: seedsFrom(1, 300), times: 1 }))

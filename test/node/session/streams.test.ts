@@ -155,7 +155,7 @@ test('random bytes after the upgrade close that connection only', async (t) => {
 })
 
 test('hundreds of streams at once: each is answered, and nothing is left of them', async (t) => {
-  // Both ends are in this process, which may have only some hundred files open. Thousands: test/fleet/connections.test.ts.
+  // Both ends are in this process, which may have only some hundred files open. Thousands: test/long/connections.long.ts.
   const count = 400
   const { port, streams } = await streamNode(t)
   const all: Awaited<ReturnType<typeof openStream>>[] = []

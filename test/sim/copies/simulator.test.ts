@@ -1,5 +1,5 @@
 /**
- * The whole fleet in virtual time, under seeded faults. `npm run test:long` plays more plans, `npm run sim:long` as many as
+ * The whole fleet in virtual time, under seeded faults. `npm run test:long` plays more plans and all that ever failed, `npm run sim:long` as many as
  * wanted, and SIM_SEED=N repeats one.
  */
 import t, { test } from 'tap'
@@ -19,11 +19,7 @@ test('no new plan breaks a rule, and two runs of one are equal event by event', 
 )
 
 if (SIM_SEED === undefined) {
-  test('no plan breaks a rule that once did', { timeout }, (t) =>
-    holdIn(t, { seeds: Object.keys(keptPlans), times: 1 }),
-  )
-
-  test('these plans have every kind of fault', async (t) => {
+  test('these plans and those that are kept have every kind of fault', async (t) => {
     const plans = [...seeds.map(planOf), ...Object.values(keptPlans)]
     const seen = new Set(plans.flatMap(({ faults }) => faults.map(({ type }) => type)))
     t.strictSame(

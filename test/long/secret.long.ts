@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { Ringhold } from '@ringhold/sdk'
 import { test } from 'tap'
 import { until } from '#support/until.js'
+import { Application } from '../fleet/application.ts'
+import { RollingFleet } from '../fleet/rolling-fleet.ts'
 import { asker } from '../node/peers/gossip-peer.ts'
 import { keyringOf } from '../node/peers/peer-listener.ts'
-import { Application } from './application.ts'
-import { RollingFleet } from './rolling-fleet.ts'
 
 const [first, second] = ['the-first-secret-of-the-fleet', 'the-second-secret-of-the-fleet']
 const entries = Array.from({ length: 500 }, (_, at) => [`key-${at}`, { at }] as const)
