@@ -15,7 +15,7 @@ const writesMin = 200
 
 /** Writes and reads for a while, and returns what was read too late. */
 async function compare(t: Test, fleet: Fleet, meanwhile: () => Promise<void>): Promise<void> {
-  const options = { nodes: fleet.urls, timeoutMs: patienceMs }
+  const options = { nodes: fleet.urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
   await using writer = await Ringhold.connect(options)
   await using reader = await Ringhold.connect({ ...options, nearCache: {} })
   /** By key: when each count was acknowledged. */

@@ -4,6 +4,7 @@ import { devNull } from 'node:os'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import t, { test } from 'tap'
+import { plainNode } from '#support/plain-node.js'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
@@ -23,7 +24,7 @@ const benchmarks = {
 
 for (const [name, words] of Object.entries(benchmarks)) {
   test(`npm run bench:${name} prints figures`, { timeout }, async (t) => {
-    const { stdout } = await run(process.execPath, words, { cwd: root })
+    const { stdout } = await run('env', [...plainNode, ...words], { cwd: root })
     t.match(stdout, /\d/)
   })
 }

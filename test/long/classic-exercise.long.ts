@@ -77,7 +77,7 @@ async function heldBy(fleet: FleetUnderTest): Promise<Map<string, Holdings>> {
 
 async function readable(fleet: FleetUnderTest): Promise<number> {
   const urls = fleet.nodes.filter(({ phase }) => phase === 'running').map(({ url }) => url)
-  const client = await Ringhold.connect({ nodes: urls })
+  const client = await Ringhold.connect({ nodes: urls, connectTimeoutMs: patienceMs })
   try {
     const values = await client.getMany<Uint8Array>(keys, { timeoutMs: patienceMs })
     return keys.filter((key, at) => {
