@@ -34,7 +34,8 @@ test('what was noted is found with its outcome, as long as it is young', async (
 test('what is old makes room, and of what is young there is a most', async (t) => {
   const slow = new Outcomes()
   for (let sequence = 1; sequence <= 1_000; sequence++) {
-    slow.note({ client: 1, sequence }, 0, sequence * keptMs * versionsPerMs, 'created')
+    slow.note({ client: 1, sequence }, 0, sequence, 'created')
+    slow.tick(sequence * keptMs)
   }
   t.equal(slow.find({ client: 1, sequence: 1 }), 0)
   t.not(slow.find({ client: 1, sequence: 1_000 }), 0)
@@ -50,9 +51,19 @@ test('a write that came to nothing is not known, and what another node knows is 
   first.note({ client: 1, sequence: 2 }, 7, 20, 'under way')
   first.note({ client: 1, sequence: 3 }, 7, 30, 'deleted')
   first.note({ client: 1, sequence: 4 }, 8, 40, 'created')
-  const known = first.of(TokenSet.of([7]), 0)
+  const known = first.of(TokenSet.of([7]))
   t.strictSame(known, [{ client: 1, sequence: 3, token: 7, version: 30, type: 'deleted', answer: undefined }])
   for (const _ of [1, 2]) second.learn(known)
-  t.strictSame(second.of(TokenSet.of([7]), 0), known)
-  t.strictSame(second.of(TokenSet.of([7]), 31), [])
+  t.strictSame(second.of(TokenSet.of([7])), known)
+})
+
+test('an outcome gets old with time, however far versions leap', async (t) => {
+  const outcomes = new Outcomes()
+  const hour = 3_600_000 * versionsPerMs
+  for (let sequence = 1; sequence <= 1_000; sequence++)
+    outcomes.note({ client: 1, sequence }, 7, sequence * hour, 'created')
+  for (const now of [0, keptMs - 1]) outcomes.tick(now)
+  t.equal(outcomes.of(TokenSet.of([7])).length, 1_000)
+  outcomes.tick(keptMs)
+  t.strictSame(outcomes.of(TokenSet.of([7])), [])
 })

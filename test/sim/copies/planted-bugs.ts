@@ -196,8 +196,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'who claims tokens does not learn which numbers were counted up',
     seed: 238,
     file: `${replication}base/outcomes.js`,
-    find: "if (version < since || sequence === 0 || type === 'under way')",
-    replace: "if (version < since || sequence === 0 || type === 'under way' || this.#answers.has(number))",
+    find: "if (sequence === 0 || type === 'under way')",
+    replace: "if (sequence === 0 || type === 'under way' || this.#answers.has(number))",
   },
   {
     name: 'a write that was passed on is new to whoever executes it again',

@@ -239,6 +239,7 @@ export class Copies {
     for (const part of [this.#core.asks, this.#claims, this.#reclaims, this.#hints, this.#cuts]) part.tick()
     this.#replicas.flush()
     this.#core.leases.tick(moment.now)
+    this.#core.outcomes.tick(moment.now)
     if (this.#rolesAreOld) this.#tellRoles()
     for (const part of [sync, repair, strays, evictions]) part.tick()
     return this.#end()

@@ -9,7 +9,6 @@
  * and so does whoever gets its copy; answers to claims pass on what was noted of the tokens.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
-import { versionsPerMs } from '../../store/hybrid-clock.ts'
 import type { TokenSet } from './token-set.ts'
 
 /** outcomesMax is how many are kept at most; they take 40 bytes each. */
@@ -19,6 +18,7 @@ export const keptMs = 10_000
 /** answerBytesMax bounds the values among the answers that are kept. */
 export const answerBytesMax = 16_777_216
 const sizeAtFirst = 256
+const markEveryMs = 1_000
 
 /** outcomeTypes are the numbers of what writes come to; 'under way' before that is known. */
 export const outcomeTypes = ['under way', 'created', 'replaced', 'deleted', 'absent'] as const
@@ -54,6 +54,19 @@ export class Outcomes {
   /** By number. */
   readonly #answers = new Map<number, Outcome>()
   #answerBytes = 0
+  /** How far the numbers had come, and when. Versions tell no age: they leap with the clock of any peer. */
+  readonly #marks: { readonly at: number; readonly last: number }[] = []
+  /** The last number that is older than `keptMs`. */
+  #lastOld = 0
+
+  tick(now: number): void {
+    const marks = this.#marks
+    if (now - (marks.at(-1)?.at ?? Number.NEGATIVE_INFINITY) >= markEveryMs) marks.push({ at: now, last: this.#last })
+    while (marks[0] !== undefined && now - marks[0].at >= keptMs) {
+      this.#lastOld = marks[0].last
+      marks.shift()
+    }
+  }
 
   /** find returns the number of a write; 0: it is not known. */
   find({ client, sequence }: Identity): number {
@@ -72,11 +85,8 @@ export class Outcomes {
     if (sequence === 0) return 0
     const number = ++this.#last
     if (answer !== undefined) this.#keep(number, answer)
-    let at = number & (this.#size - 1)
-    if (this.#size < outcomesMax && version - (this.#versions[at] as number) < keptMs * versionsPerMs) {
-      this.#grow()
-      at = number & (this.#size - 1)
-    }
+    if (this.#size < outcomesMax && number - this.#size > this.#lastOld) this.#grow()
+    const at = number & (this.#size - 1)
     const head = this.#headOf(client, sequence)
     this.#before[at] = this.#heads[head] as number
     this.#heads[head] = number
@@ -108,18 +118,18 @@ export class Outcomes {
     return this.#versions[number & (this.#size - 1)] as number
   }
 
-  /** of lists what is known of tokens from this version on, of writes that are done. */
-  of(tokens: TokenSet, since: Version): Noted[] {
+  /** of lists what is known of tokens, of young writes that are done. */
+  of(tokens: TokenSet): Noted[] {
     const noted: Noted[] = []
     // Tens of thousands are looked at for a few: it is asked seldom, so that the engine hardly gets to know the loop.
-    for (let number = Math.max(1, this.#last - this.#size + 1); number <= this.#last; number++) {
+    for (let number = Math.max(this.#lastOld, this.#last - this.#size) + 1; number <= this.#last; number++) {
       const at = number & (this.#size - 1)
       const token = this.#tokens[at] as number
       if (!tokens.has(token)) continue
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
-      if (version < since || sequence === 0 || type === 'under way') continue
+      if (sequence === 0 || type === 'under way') continue
       const client = this.#clients[at] as number
       noted.push({ client, sequence, token, version, type, answer: this.#answers.get(number) })
     }

@@ -1,8 +1,6 @@
 /** The other side of a claim: giving tokens to the node that the ring gives them to. */
 
-import { versionsPerMs } from '../../store/hybrid-clock.ts'
 import type { Core } from '../base/core.ts'
-import { keptMs } from '../base/outcomes.ts'
 import type { Sync } from '../base/parts.ts'
 import type { PeerReply, PeerRequest, TokenDigest } from '../base/peer-request.ts'
 import { TokenSet } from '../base/token-set.ts'
@@ -39,8 +37,7 @@ export class Handoff {
     const held = this.#soleHoldings(claim.tokens)
     sync.released(claim.tokens)
     ownership.release(claim.tokens, () => {
-      const since = core.clock.last - keptMs * versionsPerMs
-      const outcomes = core.outcomes.of(claim.tokens, since)
+      const outcomes = core.outcomes.of(claim.tokens)
       reply({ type: 'released', held, digests: this.#digests(claim.tokens), outcomes, cuts: cuts.all() })
     })
   }
