@@ -49,4 +49,26 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         ],
       },
     },
+  'all nodes end and start anew while a client sends a write again: nobody is left who knows it': {
+    breach: /was written at \d+ and \d+ by one command/,
+    plan: {
+      seed: 8001456,
+      nodes: 2,
+      seedsKnown: 2,
+      copies: 2,
+      keys: 20,
+      clients: 3,
+      gapMs: 6,
+      latencyMs: [5, 60],
+      ordered: true,
+      duplicates: 0,
+      expiring: 0,
+      tombstoneGraceMs: 24000,
+      chaosMs: 3432,
+      faults: [
+        { type: 'leave', at: 1672, node: 1, ms: 2229 },
+        { type: 'leave', at: 2432, node: 2, ms: 2597 },
+      ],
+    },
+  },
 }

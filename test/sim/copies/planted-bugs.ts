@@ -180,7 +180,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'who claims tokens does not learn what was executed on them',
-    seed: 238,
+    seed: 125,
     file: `${replication}ownership/claims.js`,
     find: 'this.#core.outcomes.learn(reply.outcomes ?? []);',
     replace: 'void 0;',
@@ -194,7 +194,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'who claims tokens does not learn which numbers were counted up',
-    seed: 238,
+    seed: 125,
     file: `${replication}base/outcomes.js`,
     find: "if (sequence === 0 || type === 'under way')",
     replace: "if (sequence === 0 || type === 'under way' || this.#answers.has(number))",
@@ -222,14 +222,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a take does not wait for another one in flight',
-    seed: 15,
+    seed: 3,
     file: `${replication}writes/writes.js`,
     find: '|| isAgain || isDerived(command);',
     replace: "|| isAgain || (isDerived(command) && command.type !== 'take');",
   },
   {
     name: 'keys are listed of tokens whose entries are still on their way',
-    seed: 27,
+    seed: 55,
     file: `${replication}scans/scan.js`,
     find: '!isAtHand(token) ||',
     replace: '',
