@@ -9,8 +9,11 @@ export interface ListenAddress {
   readonly variable: string
 }
 
-/** How many connections may wait to be accepted: clients that all come back at once. The system may allow fewer (net.core.somaxconn). */
-const backlog = 2_048
+/**
+ * How many connections may wait to be accepted; the systems of further callers try again after a second. In a longer line all callers of
+ * an overloaded node have given up when their turn comes. The system may allow fewer (net.core.somaxconn).
+ */
+const backlog = 511
 
 /** listenOn opens a listener and returns its port. Rejects with RINGHOLD_PORT_IN_USE or RINGHOLD_BAD_CONFIG. */
 export async function listenOn(app: FastifyInstance, { host, port, variable }: ListenAddress): Promise<number> {
