@@ -217,7 +217,7 @@ export class Engine implements Dependencies {
     const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true }
     const call = new Call(this, command, () => undefined)
     // It stands in no line: those who do wait for it.
-    call.onEnd = () => {}
+    call.skipsLine = true
     return new Promise((resolve) => call.begin(settings, resolve, resolve))
   }
 

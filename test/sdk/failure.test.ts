@@ -1,4 +1,3 @@
-import { test } from 'tap'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { capabilities } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -61,14 +60,17 @@ overBoth(
   },
 )
 
-test('where nodes know a write again it is sent again, also by a client that has met only one of them', async (t) => {
-  const fleet = await smallFleet(t, 3)
-  for (const node of fleet.members) node.knows = capabilities.identity
-  await using cache = await Ringhold.connect({ nodes: fleet.urls })
-  fleet.owner('a').onCommand = breaks(1, 'nothing')
-  t.equal((await cache.set('a', 1, { ifAbsent: true })).stored, true)
-  t.equal(cache.stats().retries, 1)
-})
+overBoth(
+  'where nodes know a write again it is sent again, also by a client that has met only one of them',
+  async (t, transport) => {
+    const fleet = await smallFleet(t, 3)
+    for (const node of fleet.members) node.knows = capabilities.identity
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    fleet.owner('a').onCommand = breaks(1, 'nothing')
+    t.equal((await cache.set('a', 1, { ifAbsent: true })).stored, true)
+    t.equal(cache.stats().retries, 1)
+  },
+)
 
 overBoth(
   'a call in the seconds between a crash and the new ring succeeds, whatever it writes',

@@ -44,14 +44,16 @@ export interface Line {
 export class Exchange {
   readonly command: Command
   readonly isDirect: boolean
+  readonly hasIdentity: boolean
   readonly #id: number
   readonly #talk: SmallTalk
 
-  constructor(talk: SmallTalk, id: number, { command, isDirect }: { command: Command; isDirect: boolean }) {
+  constructor(talk: SmallTalk, id: number, { command, flags }: { command: Command; flags: number }) {
     this.#talk = talk
     this.#id = id
     this.command = command
-    this.isDirect = isDirect
+    this.isDirect = (flags & frameFlags.direct) !== 0
+    this.hasIdentity = (flags & frameFlags.identity) !== 0
   }
 
   get method(): string {
@@ -113,7 +115,7 @@ export class SmallTalk {
       if (!isCommand(type)) continue
       const { key, ...rest } = readCommand(this.#reader, new Names())
       const command = { ...rest, key: Buffer.from(key).toString() } as Command
-      exchanges.push(new Exchange(this, id, { command, isDirect: (flags & frameFlags.direct) !== 0 }))
+      exchanges.push(new Exchange(this, id, { command, flags }))
     }
     this.waiting += exchanges.length
     for (const exchange of exchanges) this.#node.take(exchange)

@@ -73,14 +73,17 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   peer: Peer | undefined = undefined
   routes: Routes | undefined = undefined
   sentMs = 0
+  /** Which of its client's calls it is. */
+  number = 0
   /** Of a write: by this number nodes know it again. */
   sequence = 0
   /** What was tried so far, how the last try failed, and whether one may have been executed. */
   attempts: Attempts = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
-  /** Called when it ends, if somebody waits for that. */
-  onEnd: (() => void) | undefined = undefined
+  /** Called when it ends, if it has stood in the line of its key; with the node that brought its outcome. */
+  onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
+  skipsLine = false
   /** The result, once it is there. */
   value: R | undefined = undefined
   #begunMs = 0
@@ -112,9 +115,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.settings = settings
     this.#resolve = resolve
     this.#reject = reject
-    counters.requests++
+    this.number = ++counters.requests
     if (this.command.type !== 'get') {
-      this.sequence = counters.requests >>> 0
+      this.sequence = this.number >>> 0
       near.wrote(this.command.key)
     }
     const { signal } = settings
@@ -156,7 +159,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
     const isLone = admission.calls === 1
-    this.#leave()
+    this.#leave(this.peer)
     if (isLone) busyWait.ended(now() - this.sentMs)
     try {
       this.value = this.#read(outcome as OutcomeOf<C>, this.command)
@@ -199,12 +202,12 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#reject(error, this)
   }
 
-  #leave(): void {
+  #leave(answeredBy?: Peer): void {
     const { admission, deadlines, near } = this.#dependencies
     deadlines.remove(this)
     // What was read meanwhile may be of before.
     if (this.sequence !== 0) near.wrote(this.command.key)
-    this.onEnd?.()
+    this.onEnd?.(answeredBy)
     admission.leave(this.bytes)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
   }

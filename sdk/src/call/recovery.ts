@@ -4,7 +4,8 @@
  *      failed ─► decide ─┬─► wait for a while, or for the ring ─► route ─► sent again
  *                        └─► the call rejects
  *
- * What is sent again is paid for by the retry budget. A call that ended meanwhile, by its deadline or signal, is left alone.
+ * What is sent again is paid for by the retry budget, once for all that follow a call in the line of its key. A call that ended meanwhile, by its deadline or signal,
+ * is left alone.
  */
 
 import type { Fleet, Peer } from '../fleet/fleet.ts'
@@ -15,6 +16,7 @@ import { now } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
 import type { Unanswered } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
+import { KeyLine, type Way } from './key-line.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 
@@ -30,8 +32,8 @@ export class Recovery {
   readonly #options: RecoveryOptions
   readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
 
-  /** By key, the end of the last write that is sent again: what its client sends later does not overtake it. */
-  readonly #ends = new Map<string, Promise<void>>()
+  /** By key, where a write is sent again. */
+  readonly #lines = new Map<string, KeyLine<Call>>()
   /** How many keys have such writes. */
   lines = 0
 
@@ -40,8 +42,8 @@ export class Recovery {
   }
 
   /** isBefore tells whether an earlier write of the same key is sent again. */
-  isBefore({ command, onEnd }: Call): boolean {
-    return onEnd === undefined && this.#ends.has(placeOf(command))
+  isBefore({ command, skipsLine }: Call): boolean {
+    return !skipsLine && this.#lines.has(placeOf(command))
   }
 
   /** recover goes on with a call whose attempt brought no outcome. */
@@ -55,9 +57,10 @@ export class Recovery {
     call.lastError = failure.error
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
     // What its client sends to this key meanwhile waits from here on.
-    const turn = call.onEnd === undefined ? this.#lineUp(call) : undefined
+    const line = call.skipsLine ? undefined : this.#enter(call)
     // Whether it can be sent again depends on all who may get it, and a young client has not met them.
     if (call.mayHaveRun && !isBlind(call.command)) await fleet.introduced()
+    if (call.isCancelled) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
     const situation = { call: this.#routed(call), ringSent, ringNow, random: Math.random() }
     const decision = decide({ ...failure, node }, situation)
@@ -65,18 +68,25 @@ export class Recovery {
       call.end(failure.error)
       return
     }
-    await turn
+    call.attempts = decision.attempts
+    const turn = (await line?.wait(call)) ?? 'alone'
+    if (turn === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
-    else if (decision.isFree) this.#countRetry(call)
+    else if (decision.isFree || turn === 'sent') this.#countRetry(call)
+    if (turn === 'sent') return
     // A node that answered knows best; one that did not is the last to ask.
     await this.#perform(decision, call, failure.type === 'reply' ? fleet.urls.get(node) : undefined)
-    await this.route(call)
+    await this.#findWay(call)
   }
 
-  /** route sends a call where the router says, as soon as there is somebody to send it to. */
+  /** route sends a new call that cannot go the usual way at once. */
   async route(call: Call): Promise<void> {
+    if (!this.isBefore(call) || (await this.#enter(call).wait(call)) === 'alone') await this.#findWay(call)
+  }
+
+  /** Sends a call where the router says, as soon as there is somebody to send it to. */
+  async #findWay(call: Call): Promise<void> {
     const { fleet, lateDeletes } = this.#options
-    if (this.isBefore(call)) await this.#lineUp(call)
     while (!call.isCancelled) {
       const { routes } = fleet
       if (routes === undefined) {
@@ -183,23 +193,35 @@ export class Recovery {
     return false
   }
 
-  /** Waits for the earlier writes of its key that are sent again; later calls wait for it, if it is a write. */
-  async #lineUp(call: Call): Promise<void> {
+  #enter(call: Call): KeyLine<Call> {
     const place = placeOf(call.command)
-    const before = this.#ends.get(place)
-    call.onEnd = () => {}
-    if (call.command.type !== 'get') {
-      const end = new Promise<void>((resolve) => {
-        call.onEnd = () => {
-          if (this.#ends.get(place) === end) this.#ends.delete(place)
-          this.lines = this.#ends.size
-          resolve()
-        }
-      })
-      this.#ends.set(place, end)
-      this.lines = this.#ends.size
+    const line = this.#lines.get(place) ?? this.#newLine(place)
+    line.enter(call)
+    call.onEnd = (answeredBy) => line.leave(call, answeredBy && this.#wayOf(call, answeredBy))
+    return line
+  }
+
+  #newLine(place: string): KeyLine<Call> {
+    const line = new KeyLine<Call>(() => {
+      this.#lines.delete(place)
+      this.lines = this.#lines.size
+    })
+    this.lines = this.#lines.set(place, line).size
+    return line
+  }
+
+  /** The way by which a call was answered; undefined where others cannot take it as it is. */
+  #wayOf({ command, routes, isDirect }: Call, peer: Peer): Way<Call> | undefined {
+    const { fleet, lateDeletes } = this.#options
+    const isOutdated = routes?.ring !== fleet.routes?.ring || peer.name === undefined
+    if (isOutdated || lateDeletes.before(command) !== undefined) return undefined
+    return {
+      isUsual: peer === fleet.coordinatorOf(command.key),
+      send: (call) => {
+        call.sentMs = now()
+        call.send(peer, isDirect || !this.#routed(call).isRepeatable)
+      },
     }
-    await before
   }
 
   /** Nodes that know a write again execute it once, whatever its condition. */

@@ -9,6 +9,7 @@
  */
 import type { NearCaches } from '../near-cache/near-caches.ts'
 import {
+  capabilityOf,
   defaultLimits,
   errorOf,
   FrameReader,
@@ -23,7 +24,7 @@ import {
   type Topology,
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { now, soon } from '../time/timers.ts'
+import { now, setImmediate, soon } from '../time/timers.ts'
 import { Waiters } from '../time/waiters.ts'
 import type { Attempt, Unanswered } from './attempt.ts'
 import { brokenOff } from './broken-off.ts'
@@ -50,7 +51,7 @@ export interface Connection {
   readonly url: string
   /** What the node knows, as far as it has said so, see capabilities.ts. */
   readonly knows: number
-  /** introduce resolves when the node has said what it knows, as it does on a stream, or has had the time to. */
+  /** introduce resolves when the node has said what it knows, or has had the time to. */
   introduce(): Promise<void>
   submit(attempt: Attempt): void
   /** distrust says that a call waited in vain from `sinceMs` until now: what brought nothing in that time is replaced. */
@@ -116,8 +117,9 @@ class NodeConnection implements Connection {
   #usesStreams: boolean
   /** Largest value that the node takes: as every node, until it says otherwise. */
   #valueBytesMax = defaultLimits.valueBytesMax
-  /** What waits for that. */
+  /** What waits for its greeting, and the request that asks for that. */
   #held: Attempt[] | undefined
+  #asking: Promise<Unanswered | undefined> | undefined
   /** When streams are tried again. */
   #retryMs = Number.POSITIVE_INFINITY
 
@@ -137,27 +139,20 @@ class NodeConnection implements Connection {
 
   #onHello({ limits, knows }: Hello): void {
     this.knows = knows
+    this.#posts.knows = knows
     this.#hasGreeted = true
     this.#greeting.notify()
     this.#valueBytesMax = limits.valueBytesMax
   }
 
   async introduce(): Promise<void> {
-    if (this.#hasGreeted || !this.#usesStreams) return
-    this.#streams.connect()
-    await this.#greeting.wait(introductionMs)
+    if (!this.#hasGreeted) await this.#greet(introductionMs)
   }
 
   submit(attempt: Attempt): void {
-    const { command } = attempt
-    const isLarge = command.type === 'set' && command.value.length > this.#valueBytesMax
     if (this.#held !== undefined) this.#held.push(attempt)
-    else if (isLarge) this.#submitLarge(attempt, command.value.length)
-    else if (this.#usesStreams || this.#streams.isOpen) this.#streams.submit(attempt)
-    else {
-      this.#posts.submit(attempt)
-      if (now() >= this.#retryMs) this.#retry()
-    }
+    else if (this.#needsGreeting(attempt)) void this.#hold(attempt)
+    else this.#send(attempt)
   }
 
   distrust(sinceMs: number): void {
@@ -200,13 +195,28 @@ class NodeConnection implements Connection {
     await Promise.all([this.#posts.destroy(), this.#streams.destroy(), this.#plainPool.destroy()])
   }
 
-  /** A node that cannot read a frame ends the connection, and with it what others have under way there. */
-  #submitLarge(attempt: Attempt, bytes: number): void {
-    if (!this.#hasGreeted) {
-      this.#held = [attempt]
-      void this.#submitHeld()
-      return
+  /** A stream waits for the greeting by itself. A request that went ahead of it would carry its writes without their identity. */
+  #needsGreeting({ command }: Attempt): boolean {
+    if (command.type === 'get') return false
+    if (this.#usesStreams || this.#streams.isOpen)
+      return !this.#hasGreeted && command.type === 'set' && command.value.length > this.#valueBytesMax
+    // Nothing tells between requests that the node was upgraded.
+    return !this.#hasGreeted || (capabilityOf(command) & ~this.knows) !== 0
+  }
+
+  #send(attempt: Attempt): void {
+    const { command } = attempt
+    if (command.type === 'set' && command.value.length > this.#valueBytesMax)
+      this.#refuseLarge(attempt, command.value.length)
+    else if (this.#usesStreams || this.#streams.isOpen) this.#streams.submit(attempt)
+    else {
+      this.#posts.submit(attempt)
+      if (now() >= this.#retryMs) this.#retry()
     }
+  }
+
+  /** A node that cannot read a frame ends the connection, and with it what others have under way there. */
+  #refuseLarge(attempt: Attempt, bytes: number): void {
     const detail = `the value has ${bytes} bytes, and the node takes ${this.#valueBytesMax}`
     const error = new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail, node: this.url })
     soon(() => {
@@ -214,37 +224,62 @@ class NodeConnection implements Connection {
     })
   }
 
-  /** What came behind a large value waits with it: commands on one key keep their order. */
-  async #submitHeld(): Promise<void> {
-    if (this.#usesStreams) {
-      this.#streams.connect()
-      await this.#greeting.wait(this.#connectTimeoutMs)
-    }
-    if (!this.#hasGreeted && !this.#usesStreams) await this.#greetByPost()
-    const held = this.#held ?? []
+  /** What comes behind an attempt that waits for the greeting waits with it: commands on one key keep their order. */
+  async #hold(first: Attempt): Promise<void> {
+    this.#held = [first]
+    const failure = await this.#greet(this.#connectTimeoutMs)
+    const held = this.#held
     this.#held = undefined
-    const cause = new Error('the node has not said what it takes')
     for (const attempt of held) {
-      if (this.#hasGreeted) this.submit(attempt)
-      else if (!attempt.isCancelled) attempt.fail(brokenOff(this.url, { isSent: false, cause }))
+      if (attempt.isCancelled) continue
+      if (failure === undefined) this.#send(attempt)
+      else attempt.fail(failure)
     }
   }
 
+  /** Has the node say what it knows, and returns why it did not. */
+  async #greet(timeoutMs: number): Promise<Unanswered | undefined> {
+    if (this.#usesStreams) {
+      this.#streams.connect()
+      await this.#greeting.wait(timeoutMs)
+      if (this.#hasGreeted) return undefined
+      if (this.#usesStreams) return this.#ungreeted()
+    }
+    this.#asking ??= this.#greetByPost(timeoutMs).finally(() => {
+      this.#asking = undefined
+    })
+    return this.#asking
+  }
+
   /** A request without commands is answered with the greeting alone. */
-  async #greetByPost(): Promise<void> {
+  async #greetByPost(timeoutMs: number): Promise<Unanswered | undefined> {
+    // The connection that has just brought the topology is free in the next turn.
+    await new Promise((resolve) => setImmediate(resolve))
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
-    const exchanged = await this.exchange(request, AbortSignal.timeout(this.#connectTimeoutMs))
-    if (exchanged.type !== 'answered' || exchanged.reply.status !== 200) return
-    const reader = new FrameReader({ frameBytesMax: replyBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
-    reader.feed(exchanged.reply.body)
-    if (reader.next() && reader.type === frameTypes.hello) this.#onHello(readHello(reader))
+    const exchanged = await this.exchange(request, AbortSignal.timeout(timeoutMs))
+    if (exchanged.type === 'aborted') return this.#ungreeted()
+    if (exchanged.type === 'lost') return this.#ungreeted(exchanged.error)
+    if (exchanged.type !== 'answered') return exchanged
+    try {
+      this.#onHello(helloOf(exchanged.reply))
+      return undefined
+    } catch (error) {
+      if (error instanceof RingholdError) return { type: 'reply', error, ring: error.facts.ring }
+      throw error
+    }
+  }
+
+  #ungreeted(cause = new Error('the node has not said what it takes')): Unanswered {
+    return brokenOff(this.url, { isSent: false, cause })
   }
 
   #declined(waiting: readonly Attempt[]): void {
     this.#usesStreams = false
     this.#greeting.notify()
     this.#planRetry()
-    for (const attempt of waiting) if (!attempt.isCancelled) this.#posts.submit(attempt)
+    // They were submitted before what is held.
+    if (this.#held !== undefined) this.#held = [...waiting, ...this.#held]
+    else for (const attempt of waiting) if (!attempt.isCancelled) this.submit(attempt)
   }
 
   #retry(): void {
@@ -255,6 +290,14 @@ class NodeConnection implements Connection {
   #planRetry(): void {
     this.#retryMs = now() + this.#declinedMs * (1 + Math.random() / 2)
   }
+}
+
+function helloOf(reply: HttpReply): Hello {
+  if (reply.status !== 200) throw errorOf(reply)
+  const reader = new FrameReader({ frameBytesMax: replyBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
+  reader.feed(reply.body)
+  if (reader.next() && reader.type === frameTypes.hello) return readHello(reader)
+  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the reply has no greeting' })
 }
 
 function topologyAnswerOf(exchanged: Exchanged): TopologyAnswer {

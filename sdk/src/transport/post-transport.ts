@@ -66,8 +66,8 @@ export class PostTransport implements Transport {
   /** When this pool brought something last; 0: it has not yet. */
   #heardMs = 0
   #isScheduled = false
-  /** What the node knows; undefined before it has said so. */
-  #knows: number | undefined
+  /** What the node knows; undefined before it has said so, here or elsewhere. */
+  knows: number | undefined
 
   constructor(options: PostTransportOptions) {
     this.#options = options
@@ -137,7 +137,7 @@ export class PostTransport implements Transport {
       keys,
       valueBytesMax: limits.valueBytesMax,
       onHello: (hello) => {
-        this.#knows = hello.knows
+        this.knows = hello.knows
         this.#options.onHello?.(hello)
       },
       onHeard: () => {
@@ -162,11 +162,11 @@ export class PostTransport implements Transport {
         keysLater.add(attempt, later)
         continue
       }
-      if (isRefused(attempt, this.#knows ?? allCapabilities, this.#options.url)) continue
+      if (isRefused(attempt, this.knows ?? allCapabilities, this.#options.url)) continue
       pending.take(attempt)
       keys.add(attempt, post)
       attempt.carrier = post
-      writeAttempt(writer, attempt, this.#knows ?? 0, sendingOf(attempt, this.#knows ?? 0))
+      writeAttempt(writer, attempt, this.knows ?? 0, sendingOf(attempt, this.knows ?? 0))
     }
     this.#queue = [...later, ...this.#queue.slice(taken)]
     if (pending.size === 0) return false

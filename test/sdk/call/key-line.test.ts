@@ -1,0 +1,66 @@
+import { test } from 'tap'
+import { KeyLine, type Lined, type Turn } from '#sdk/call/key-line.js'
+
+/** A line with calls by their numbers, and what became of them. */
+function lineOf(...types: string[]) {
+  const calls = types.map((type, number): Lined => ({ number, command: { type } }))
+  const seen = { alone: [] as number[], sent: [] as number[], ended: [] as number[], over: 0 }
+  const line = new KeyLine<Lined>(() => seen.over++)
+  const call = (number: number) => calls[number] as Lined
+  return {
+    seen,
+    enter: (number: number) => line.enter(call(number)),
+    async wait(...numbers: number[]) {
+      for (const number of numbers) {
+        line.enter(call(number))
+        void line.wait(call(number)).then((turn: Turn) => turn === 'sent' || seen[turn].push(number))
+      }
+    },
+    async leave(number: number, by?: 'coordinator' | 'replica') {
+      line.leave(call(number), by && { isUsual: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
+    },
+  }
+}
+
+test('one write finds the way, and all follow it at once in the order in which they were begun', async (t) => {
+  const { seen, wait, leave } = lineOf('set', 'set', 'get', 'set')
+  await wait(0, 3, 1, 2)
+  t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 0 })
+  await leave(0, 'coordinator')
+  await leave(1, 'coordinator')
+  t.strictSame(seen, { alone: [0], sent: [1, 2, 3], ended: [], over: 1 })
+})
+
+test('who ends while waiting lets nobody pass, and after a failure the next write goes alone', async (t) => {
+  const { seen, wait, leave } = lineOf('set', 'set', 'get', 'set', 'set')
+  await wait(0, 1, 2, 3, 4)
+  await leave(1)
+  t.strictSame(seen, { alone: [0], sent: [], ended: [1], over: 0 })
+  await leave(0)
+  t.strictSame(seen, { alone: [0, 2, 3], sent: [], ended: [1], over: 0 })
+})
+
+test('later calls wait for those that follow to a replica, also when these fail there', async (t) => {
+  const { seen, wait, leave } = lineOf('set', 'set', 'set', 'set')
+  await wait(0, 1, 2)
+  await leave(0, 'replica')
+  await wait(3, 2)
+  t.strictSame(seen, { alone: [0], sent: [1, 2], ended: [], over: 0 })
+  await leave(1, 'replica')
+  t.strictSame(seen, { alone: [0, 2], sent: [1, 2], ended: [], over: 0 })
+})
+
+test('nobody passes a call of which it is open whether it is sent again', async (t) => {
+  const { seen, enter, wait } = lineOf('increment', 'set')
+  enter(0)
+  await wait(1)
+  t.strictSame(seen.alone, [])
+  await wait(0)
+  t.strictSame(seen.alone, [0])
+})
+
+test('nobody waits for a read', async (t) => {
+  const { seen, wait } = lineOf('get')
+  await wait(0)
+  t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 1 })
+})

@@ -1,0 +1,58 @@
+import { test } from 'tap'
+import { Ringhold, RingholdError } from '#sdk/index.js'
+import { allCapabilities } from '#sdk/protocol/index.js'
+import { patienceMs, until } from '#support/until.js'
+import { overBoth, smallFleet } from '../small-fleet.ts'
+import type { Exchange } from '../small-talk.ts'
+
+const patient = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
+const stored = { type: 'replaced', version: 1, copies: 1 } as const
+
+overBoth('writes of one key that were sent back do not wait for the answer of each other', async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
+  const values = Array.from({ length: 200 }, (_, at) => `${at}`)
+  const open: Exchange[] = []
+  const taken = async (count: number) => {
+    await until(() => open.length >= count, `${count} commands have come`)
+    return open.splice(0)
+  }
+  fleet.owner('a').onCommand = (exchange) => open.push(exchange) > 0
+  const writes = Promise.all(values.map((value) => cache.set('a', value)))
+  for (const exchange of await taken(200)) exchange.answer(new RingholdError('RINGHOLD_RING_UNSETTLED'))
+  const first = await taken(1)
+  t.equal(first.length, 1, 'one finds out whether the node takes them now')
+  first[0]?.answer(stored)
+  const others = await taken(199)
+  for (const exchange of others) exchange.answer(stored)
+  await writes
+  const sent = [...first, ...others].map(({ command }) => command.type === 'set' && `${Buffer.from(command.value)}`)
+  t.strictSame(sent, values)
+  t.equal(cache.stats().retries, 200)
+})
+
+overBoth('without streams the very first write has its identity too', async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  const node = fleet.owner('a')
+  node.knows = allCapabilities
+  node.upgrades = false
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
+  const identified: boolean[] = []
+  node.onCommand = ({ hasIdentity }) => {
+    identified.push(hasIdentity)
+    return false
+  }
+  await cache.set('a', 1)
+  t.strictSame(identified, [true])
+})
+
+test('by requests a node is sent no command that it does not know, until it is upgraded', async (t) => {
+  const fleet = await smallFleet(t, 1)
+  const node = fleet.owner('a')
+  await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls, ...patient })
+  await t.rejects(cache.take('a'), { code: 'RINGHOLD_UNSUPPORTED' })
+  t.equal(node.requests('POST', '/v1/caches'), 0)
+  node.knows = allCapabilities
+  t.equal(await cache.take('a'), undefined)
+  t.equal(node.requests('POST', '/v1/caches'), 1)
+})
