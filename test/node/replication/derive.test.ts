@@ -83,3 +83,34 @@ test('a touch changes the time to live and the version; what is taken is gone, a
   t.match(run(net, a, key, { type: 'take' }, 9_999), hit)
   t.match(run(net, a, key, { type: 'take' }), { type: 'miss' })
 })
+
+test('a replica that gets a number late knows all increments that are counted in it', async (t) => {
+  const net = fleet(['a', 'b'])
+  const [a, b] = [net.node('a'), net.node('b')]
+  const key = net.keyOf('a', ['a', 'b'])
+  const increment = { type: 'increment', by: 1n } as const
+  net.fate = () => 'lost'
+  a.set(key, '0')
+  net.run(600)
+  const first = run(net, a, key, increment, 5_555)
+  run(net, a, key, increment)
+  net.fate = () => 1
+  net.run(2_000)
+  a.isDown = true
+  net.tell({ a: 'dead', b: 'alive' }, ['b'])
+  net.run(100)
+  t.same(run(net, b, key, increment, 5_555), first)
+  t.equal(b.holding(key), '2')
+})
+
+test('a value that is read and touched goes to its replica once', async (t) => {
+  const net = fleet(['a', 'b'])
+  const key = net.keyOf('a', ['a', 'b'])
+  net.node('a').set(key, 'x')
+  net.run(5)
+  const before = net.sent.length
+  run(net, net.node('a'), key, { type: 'get-and-touch' })
+  const [copy] = net.sent.slice(before).flatMap(({ request }) => (request.type === 'apply' ? request.copies : []))
+  t.equal(copy?.type, 'entry')
+  t.equal(copy?.identity?.answer, undefined)
+})

@@ -1,7 +1,8 @@
 import assert from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { keptMs, Outcomes, outcomesMax } from '#node/replication/base/outcomes.js'
+import { answerBytesMax } from '#node/replication/base/kept-answers.js'
+import { handedOverMax, keptMs, Outcomes, outcomesMax } from '#node/replication/base/outcomes.js'
 import { TokenSet } from '#node/replication/base/token-set.js'
 import { versionsPerMs } from '#node/store/hybrid-clock.js'
 import { holds } from '../../property.ts'
@@ -66,4 +67,45 @@ test('an outcome gets old with time, however far versions leap', async (t) => {
   t.equal(outcomes.of(TokenSet.of([7])).length, 1_000)
   outcomes.tick(keptMs)
   t.strictSame(outcomes.of(TokenSet.of([7])), [])
+})
+
+test('a count is told again as it was', async (t) => {
+  const anyCount = fc.record({
+    value: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+    created: fc.boolean(),
+    version: fc.maxSafeNat(),
+    ttlMs: fc.option(fc.nat(), { nil: undefined }),
+  })
+  const outcomes = new Outcomes()
+  const isKept = fc.property(anyIdentity, anyCount, (identity, count) => {
+    const answer = { type: 'counted', copies: 1, ...count } as const
+    outcomes.note({ ...identity, answer }, 7, count.version, 'replaced')
+    assert.deepStrictEqual(outcomes.answerOf(outcomes.find(identity)), answer)
+  })
+  holds(t, 'counts are kept', isKept)
+  for (let sequence = 1; sequence <= outcomesMax; sequence++) outcomes.note({ client: 9, sequence }, 7, 1, 'created')
+  const last = outcomes.find({ client: 9, sequence: outcomesMax })
+  t.equal(outcomes.answerOf(last), undefined, 'the write that has its place now is no count')
+})
+
+test('values that were taken make room for newer ones, and go with their outcomes', async (t) => {
+  const outcomes = new Outcomes()
+  const value = new Uint8Array(answerBytesMax / 2)
+  const answer = { type: 'hit', value, contentType: 'text/plain', version: 1 } as const
+  const numbers = [1, 2, 3].map((sequence) => outcomes.note({ client: 1, sequence, answer }, 7, 1, 'deleted'))
+  const areKept = () => numbers.map((number) => outcomes.answerOf(number) === answer)
+  t.strictSame(areKept(), [false, true, true])
+  for (let sequence = 1; sequence < outcomesMax; sequence++) outcomes.note({ client: 2, sequence }, 7, 1, 'created')
+  outcomes.tick(0)
+  t.strictSame(areKept(), [false, false, true])
+})
+
+test('of a token in heavy use the newest outcomes are handed over, and those of other tokens all the same', async (t) => {
+  const outcomes = new Outcomes()
+  outcomes.note({ client: 2, sequence: 1 }, 8, 1, 'created')
+  for (let sequence = 1; sequence <= handedOverMax + 5; sequence++)
+    outcomes.note({ client: 1, sequence }, 7, 1, 'created')
+  const handed = outcomes.of(TokenSet.of([7, 8]))
+  t.equal(handed.length, handedOverMax + 1)
+  t.match(handed.slice(0, 2), [{ token: 8 }, { token: 7, sequence: 6 }])
 })

@@ -1,3 +1,4 @@
+import { CommandView } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { test } from 'tap'
 import { defaultCopiesSettings as settings } from '#node/replication/base/settings.js'
@@ -184,6 +185,25 @@ test('a newcomer has those answer for its tokens that have them, until it claims
   const passedOn = c.get(key, 'forwarded')
   net.run(1_000)
   t.match(passedOn.answer, { by: 'c', outcome: { type: 'hit' } }, 'what was passed on has it claimed at once')
+})
+
+test('a newcomer claims a token ahead of its turn when commands line up for one of its keys', async (t) => {
+  const net = new SmallNet(['a', 'b'])
+  net.tell(net.all)
+  net.run(100)
+  const c = net.add('c')
+  net.fate = ({ request }) => (request.type === 'claim' ? 100 : 1)
+  net.tell(net.all)
+  let nth = 0
+  while (c.copies.ring.token(net.keyOf('c', ['c'], nth)) < tokenCount / 2) nth++
+  const key = Buffer.from(net.keyOf('c', ['c'], nth))
+  const boxes = Array.from({ length: 200 }, () => {
+    const command = CommandView.of({ type: 'increment', cache: 'default', key, by: 1n })
+    command.client = 1
+    return c.execute(command, 'direct')
+  })
+  net.run(300)
+  t.match(boxes.at(-1)?.answer, { by: 'c', outcome: { value: 200n } })
 })
 
 test('what a holder said before it released a token does not have it claimed once more', async (t) => {

@@ -166,6 +166,18 @@ test('while writes never let digests be equal, every token is confirmed all the 
   t.ok(listsSince(peers, before) <= 6 * 8, `${listsSince(peers, before)} lists in a minute`)
 })
 
+test('a token is confirmed whose owner is always ahead by the writes in flight', async (t) => {
+  const peers = new Peers({ names: ['a', 'b'] })
+  const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string
+  peers.claim()
+  for (let version = 1; version <= 3_000; version++) {
+    peers.put('a', key, { version })
+    peers.put('b', key, { version: version + 1 })
+    peers.run(1)
+  }
+  t.equal(underReplicated(peers), 0)
+})
+
 test('entries that expire now here and now there cause hardly any traffic and do not come back', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()

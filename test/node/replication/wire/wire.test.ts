@@ -340,3 +340,16 @@ test('a time to live travels rounded up, so that nothing expires early', async (
   const { request } = reader.request()
   t.match(request, { copies: [{ ttlMs: 1 }, { ttlMs: 0 }] })
 })
+
+test('of more outcomes than an answer to a claim holds, the newest come', async (t) => {
+  const answer = { type: 'counted', value: 1n, created: false, version: 1, copies: 1 } as const
+  const noted = { client: 1, token: 7, version: 1, type: 'replaced', answer } as const
+  const outcomes = Array.from({ length: 40_000 }, (_, at) => ({ ...noted, sequence: at + 1 }))
+  const writer = newWriter()
+  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], outcomes } })
+  const reader = newReader()
+  reader.feed(writer.take())
+  reader.next()
+  const { reply } = reader.reply()
+  t.equal(reply.type === 'released' && reply.outcomes?.at(-1)?.sequence, 40_000)
+})

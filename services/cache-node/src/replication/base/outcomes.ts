@@ -9,14 +9,16 @@
  * and so does whoever gets its copy; answers to claims pass on what was noted of the tokens.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import { tokenCount } from '@ringhold/sdk/ring'
+import { KeptAnswers } from './kept-answers.ts'
 import type { TokenSet } from './token-set.ts'
 
 /** outcomesMax is how many are kept at most; they take 40 bytes each. */
 export const outcomesMax = 262_144
 /** keptMs is for how long they are kept as long as there is room. */
 export const keptMs = 10_000
-/** answerBytesMax bounds the values among the answers that are kept. */
-export const answerBytesMax = 16_777_216
+/** handedOverMax is how many go along with a token, the newest: its commands wait meanwhile. */
+export const handedOverMax = 16_384
 const sizeAtFirst = 256
 const markEveryMs = 1_000
 
@@ -51,9 +53,7 @@ export class Outcomes {
   #versions = new Float64Array(sizeAtFirst)
   #tokens = new Uint16Array(sizeAtFirst)
   #types = new Uint8Array(sizeAtFirst)
-  /** By number. */
-  readonly #answers = new Map<number, Outcome>()
-  #answerBytes = 0
+  readonly #answers = new KeptAnswers(outcomesMax)
   /** How far the numbers had come, and when. Versions tell no age: they leap with the clock of any peer. */
   readonly #marks: { readonly at: number; readonly last: number }[] = []
   /** The last number that is older than `keptMs`. */
@@ -66,6 +66,7 @@ export class Outcomes {
       this.#lastOld = marks[0].last
       marks.shift()
     }
+    this.#answers.forget(this.#last - this.#size)
   }
 
   /** find returns the number of a write; 0: it is not known. */
@@ -84,7 +85,7 @@ export class Outcomes {
   note({ client, sequence, answer }: Identity, token: number, version: Version, type: OutcomeType): number {
     if (sequence === 0) return 0
     const number = ++this.#last
-    if (answer !== undefined) this.#keep(number, answer)
+    if (answer !== undefined) this.#answers.keep(number, answer)
     if (this.#size < outcomesMax && number - this.#size > this.#lastOld) this.#grow()
     const at = number & (this.#size - 1)
     const head = this.#headOf(client, sequence)
@@ -92,7 +93,8 @@ export class Outcomes {
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
-    this.#versions[at] = version
+    // A count may come with the copy of a later one.
+    this.#versions[at] = answer?.type === 'counted' ? answer.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)
     return number
@@ -111,45 +113,38 @@ export class Outcomes {
   }
 
   answerOf(number: number): Outcome | undefined {
-    return this.#answers.get(number)
+    return this.#answers.get(number, this.versionOf(number))
   }
 
   versionOf(number: number): Version {
     return this.#versions[number & (this.#size - 1)] as number
   }
 
-  /** of lists what is known of tokens, of young writes that are done. */
+  /** of lists what is known of tokens, of young writes that are done, the oldest first. */
   of(tokens: TokenSet): Noted[] {
     const noted: Noted[] = []
+    const counts = new Uint16Array(tokenCount)
+    const forgotten = Math.max(this.#lastOld, this.#last - this.#size)
     // Tens of thousands are looked at for a few: it is asked seldom, so that the engine hardly gets to know the loop.
-    for (let number = Math.max(this.#lastOld, this.#last - this.#size) + 1; number <= this.#last; number++) {
+    for (let number = this.#last; number > forgotten; number--) {
       const at = number & (this.#size - 1)
       const token = this.#tokens[at] as number
-      if (!tokens.has(token)) continue
+      if (!tokens.has(token) || counts[token] === handedOverMax) continue
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
       if (sequence === 0 || type === 'under way') continue
       const client = this.#clients[at] as number
-      noted.push({ client, sequence, token, version, type, answer: this.#answers.get(number) })
+      counts[token] = (counts[token] as number) + 1
+      noted.push({ client, sequence, token, version, type, answer: this.answerOf(number) })
     }
-    return noted
+    return noted.reverse()
   }
 
   /** learn takes over what another node knows. */
   learn(others: readonly Noted[]): void {
     for (const other of others) {
       if (this.find(other) === 0) this.note(other, other.token, other.version, other.type)
-    }
-  }
-
-  #keep(number: number, answer: Outcome): void {
-    this.#answers.set(number, answer)
-    this.#answerBytes += bytesOf(answer)
-    for (const [oldest, old] of this.#answers) {
-      if (this.#answerBytes <= answerBytesMax && oldest > number - this.#size) break
-      this.#answers.delete(oldest)
-      this.#answerBytes -= bytesOf(old)
     }
   }
 
@@ -181,8 +176,4 @@ export class Outcomes {
       this.#heads[head] = number
     }
   }
-}
-
-function bytesOf(answer: Outcome): number {
-  return answer.type === 'hit' ? answer.value.length : 0
 }

@@ -326,7 +326,11 @@ export class Repair implements RepairPart, PullListener {
   #weigh(peer: string, comparison: Comparison, theirs: TokenDigest): void {
     const { token } = theirs
     const verdict = this.#options.differences.judge(peer, theirs)
-    if (verdict === 'equal') return
+    // An owner has a write before it is applied here: of a key that is written all the time, only the answer is ever equal.
+    if (verdict === 'equal') {
+      this.#confirmations.confirm(token, peer)
+      return
+    }
     comparison.doubtful.add(token)
     if (verdict === 'new') return
     if (verdict === 'again' && theirs.entries > 0) {

@@ -24,6 +24,11 @@ export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
   return type !== 'get' && type !== 'set' && type !== 'delete' && type !== 'lease'
 }
 
+/** isKnownAgain tells whether the outcome of a write is kept. To touch twice is as good as once, and saves keeping the value. */
+export function isKnownAgain({ type, sequence }: Pick<CommandView, 'type' | 'sequence'>): boolean {
+  return sequence !== 0 && type !== 'get-and-touch'
+}
+
 /** derive turns a command into a write; an outcome where there is nothing to write. Throws what refuses it: nothing is changed then. */
 export function derive(command: CommandView, stored: Entry | undefined, now: number): Derived | Outcome {
   const present = stored && freshOf(stored, now)

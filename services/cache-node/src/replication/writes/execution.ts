@@ -5,6 +5,7 @@ import type { Absence } from '../../store/store.ts'
 import type { Core } from '../base/core.ts'
 import { type HitSink, ttlMsLeft } from '../base/hit-sink.ts'
 import type { Counters } from './counters.ts'
+import { isKnownAgain } from './derive.ts'
 import { type Done, type Executed, HIT_IN_SINK } from './executed.ts'
 import type { PendingCommand } from './pending-command.ts'
 import type { Waiting } from './waiting.ts'
@@ -54,8 +55,7 @@ export class Execution {
       const mayWait = command.client !== 0 && this.#writes.isAhead(command)
       return mayWait ? 'must-wait' : this.#read(command, sink)
     }
-    // To touch an entry twice is as good as once, and its value need not be remembered.
-    const number = command.sequence === 0 || command.type === 'get-and-touch' ? 0 : this.#core.outcomes.find(command)
+    const number = isKnownAgain(command) ? this.#core.outcomes.find(command) : 0
     if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
     const known = number === 0 ? undefined : this.#writes.known(number, command)
     if (known !== undefined) return { outcome: known, by: this.#core.self }

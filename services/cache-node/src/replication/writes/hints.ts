@@ -1,7 +1,7 @@
 /**
  * Hints: which keys an owner missed while it did not answer. When it answers again it is sent what these keys hold then,
  * in the order in which they were written. A hint is a key, not a value: small, and never out of date. It goes with the identity
- * of the write, as far as that made what the key holds: the owner must know it when it comes again.
+ * of the write, as far as that made what the key holds or is counted in it: the owner must know it when it comes again.
  *
  * They are bounded in bytes and in age; what is let go is left to repair.
  */
@@ -151,7 +151,9 @@ export class Hints {
   #copy({ place, version, identity }: Hint): Copy | undefined {
     const { store, now } = this.#core
     const change = store.change(place, now)
-    return change && copyOf(place, change, now, change.version === version ? identity : undefined)
+    if (change === undefined) return undefined
+    const isIncluded = change.version === version || (change.version > version && identity?.answer?.type === 'counted')
+    return copyOf(place, change, now, isIncluded ? identity : undefined)
   }
 
   #backlog(owner: string): Backlog {

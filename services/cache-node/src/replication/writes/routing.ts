@@ -28,6 +28,8 @@ import type { Waiting } from './waiting.ts'
 const retryAfterMs = 1_000
 /** How long nobody else tries what just failed. */
 const unreachableMs = 250
+/** A client's commands on one key are passed on one by one: with more than these behind one, to claim its token is quicker. */
+const behindMax = 8
 /** What a node answers that is not ready for the token yet: asking again helps. */
 const passing = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
 
@@ -106,7 +108,8 @@ export class Routing {
     const { claims, waiting } = this.#options
     const { token, origin } = pending
     const isPassedOn = origin === 'forwarded' || origin === 'failover'
-    const holder = isPassedOn || pending.isSentBack ? undefined : claims.holderOf(token)
+    const isCrowded = (pending.line?.behind.length ?? 0) > behindMax
+    const holder = isPassedOn || isCrowded || pending.isSentBack ? undefined : claims.holderOf(token)
     if (holder !== undefined && !this.#isUnreachable(holder)) {
       pending.isSentBack = true
       this.#ask(pending, holder)

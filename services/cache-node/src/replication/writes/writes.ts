@@ -23,7 +23,7 @@ import type { Answers } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { holds } from './condition.ts'
 import type { Counters } from './counters.ts'
-import { type Derived, derive, isDerived } from './derive.ts'
+import { type Derived, derive, isDerived, isKnownAgain } from './derive.ts'
 import type { Done, Executed } from './executed.ts'
 import { Increments } from './increments.ts'
 import type { PendingCommand } from './pending-command.ts'
@@ -181,7 +181,7 @@ export class Writes {
     const outcome = change.type === 'entry' ? this.#put(command.token, command, change) : this.#bury(command, change)
     const answer = derived?.outcome(version, 1)
     const { client, sequence, token } = command
-    if (sequence !== 0) this.#core.outcomes.note({ client, sequence, answer }, token, version, outcome.type)
+    if (isKnownAgain(command)) this.#core.outcomes.note({ client, sequence, answer }, token, version, outcome.type)
     this.#core.changed(command)
     this.#options.evictions.overwrote(command, version)
     return command.ack === 'none' ? accepted : (answer ?? outcome)
@@ -212,7 +212,7 @@ export class Writes {
     write.derived = derived
     const { client, sequence } = command
     if (client !== 0) write.ownSlot = ownSlotOf(keySlot, client)
-    if (sequence !== 0) {
+    if (isKnownAgain(command)) {
       write.identity = { client, sequence, answer: derived?.outcome(change.version, 1) }
       write.number = this.#core.outcomes.note(write.identity, token, change.version, 'under way')
     }

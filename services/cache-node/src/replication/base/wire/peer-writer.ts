@@ -185,15 +185,17 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  /** What the other side does not know is left out, and outcomes that would make it too long. */
+  /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
   #released({ held, digests, outcomes = [], cuts = [] }: Extract<PeerReply, { type: 'released' }>): boolean {
     const told = this.#mayIdentify ? outcomes : []
     const known = (this.knows & capabilities.cuts) === 0 ? [] : cuts
     const outcomesBytes = told.reduce((sum, noted) => sum + outcomeBytes + answerBytes(noted), told.length > 0 ? 4 : 0)
     const bytes = tokenSetBytes + digestsBytes(digests) + outcomesBytes + countBytes + cutsBytes(known)
     const flags = (told.length > 0 ? frameFlags.identity : 0) | (known.length > 0 ? frameFlags.cuts : 0)
-    if (!this.#begin('released', bytes, { flags }))
-      return told.length > 0 && this.#released({ type: 'released', held, digests, cuts })
+    if (!this.#begin('released', bytes, { flags })) {
+      const newer = told.slice(Math.ceil(told.length / 2))
+      return told.length > 0 && this.#released({ type: 'released', held, digests, outcomes: newer, cuts })
+    }
     if (known.length > 0) {
       this.u16(known.length)
       writeCuts(this, known)

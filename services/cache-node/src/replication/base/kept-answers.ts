@@ -1,0 +1,85 @@
+/**
+ * Kept answers: what the callers of increments, touches and takes heard, by the numbers of their outcomes.
+ *
+ * Counts come by the hundred thousand, so they lie in columns outside the heap, whose pages take memory once they are written to.
+ */
+import type { Outcome, Version } from '@ringhold/sdk/protocol'
+
+/** answerBytesMax bounds the values among the answers that are kept. */
+export const answerBytesMax = 16_777_216
+
+export class KeptAnswers {
+  readonly #size: number
+  #counts: CountColumns | undefined
+  readonly #others = new Map<number, Outcome>()
+  #bytes = 0
+  /** None of the others has a lower number. A Map that is asked for its first entry walks over all that were deleted. */
+  #oldest = 0
+
+  /** `size`: how far apart the numbers are at most that are asked for. */
+  constructor(size: number) {
+    this.#size = size
+  }
+
+  /** keep takes answers in the order of their numbers. */
+  keep(number: number, answer: Outcome): void {
+    if (answer.type === 'counted') {
+      this.#counts ??= new CountColumns(this.#size)
+      this.#counts.set(number, answer)
+      return
+    }
+    if (this.#others.size === 0) this.#oldest = number
+    this.#others.set(number, answer)
+    this.#bytes += bytesOf(answer)
+    while (this.#bytes > answerBytesMax) this.#dropOldest()
+  }
+
+  get(number: number, version: Version): Outcome | undefined {
+    return this.#counts?.get(number, version) ?? this.#others.get(number)
+  }
+
+  /** forget frees those up to a number. */
+  forget(number: number): void {
+    while (this.#others.size > 0 && this.#oldest <= number) this.#dropOldest()
+  }
+
+  #dropOldest(): void {
+    this.#bytes -= bytesOf(this.#others.get(this.#oldest))
+    this.#others.delete(this.#oldest++)
+  }
+}
+
+class CountColumns {
+  readonly #numbers: Float64Array
+  readonly #values: BigInt64Array
+  /** NaN: it does not expire. */
+  readonly #ttlsMs: Float64Array
+  readonly #created: Uint8Array
+
+  constructor(size: number) {
+    this.#numbers = new Float64Array(size)
+    this.#values = new BigInt64Array(size)
+    this.#ttlsMs = new Float64Array(size)
+    this.#created = new Uint8Array(size)
+  }
+
+  set(number: number, { value, ttlMs, created }: Outcome & { type: 'counted' }): void {
+    const at = number % this.#numbers.length
+    this.#numbers[at] = number
+    this.#values[at] = value
+    this.#ttlsMs[at] = ttlMs ?? Number.NaN
+    this.#created[at] = created ? 1 : 0
+  }
+
+  get(number: number, version: Version): Outcome | undefined {
+    const at = number % this.#numbers.length
+    if (this.#numbers[at] !== number) return undefined
+    const value = this.#values[at] as bigint
+    const ttlMs = Number.isNaN(this.#ttlsMs[at]) ? undefined : this.#ttlsMs[at]
+    return { type: 'counted', value, created: this.#created[at] === 1, version, copies: 1, ttlMs }
+  }
+}
+
+function bytesOf(answer: Outcome | undefined): number {
+  return answer?.type === 'hit' ? answer.value.length : 0
+}
