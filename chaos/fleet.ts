@@ -34,6 +34,7 @@ export interface Report {
   readonly ring: string
   readonly entries: number
   readonly bytes: number
+  readonly sets: number
   readonly gossip: { readonly deaths: number; readonly suspicions: number }
   readonly copies: {
     readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }

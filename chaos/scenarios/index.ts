@@ -1,6 +1,8 @@
 import type { Scenario } from '../scenario.ts'
+import { clearThroughSplit } from './clear.ts'
 import { wrongClocks } from './clocks.ts'
 import { cost, syncRate } from './cost.ts'
+import { counter } from './counter.ts'
 import { deletes, deletesThroughSplit } from './deletes.ts'
 import { freeze } from './freeze.ts'
 import { fullMemory } from './full-memory.ts'
@@ -14,7 +16,18 @@ import { split } from './split.ts'
 /** scenarios are all of them, in the order in which they are played. */
 export const scenarios: readonly Scenario[] = [
   ...[killOne, killEach, killTwoOfThree, join, rollingRestart, killMidSync, freeze, split],
-  ...[deletes, deletesThroughSplit, wrongClocks, loss, fullMemory, overload, cost, syncRate],
+  ...[
+    counter,
+    clearThroughSplit,
+    deletes,
+    deletesThroughSplit,
+    wrongClocks,
+    loss,
+    fullMemory,
+    overload,
+    cost,
+    syncRate,
+  ],
 ]
 
 /** scenarioOf returns the scenario of a name. Throws a TypeError where there is none. */

@@ -1,0 +1,52 @@
+/** A cache that is cleared while one of its nodes is cut off, and comes back with all that it had. */
+import { patienceMs, until } from '#support/until.js'
+import type { Scenario } from '../scenario.ts'
+import { keysOf } from './play.ts'
+
+const portion = 10_000
+
+export const clearThroughSplit: Scenario = {
+  name: 'clear-through-split',
+  title: 'a cache is cleared on one side of a split; then it heals, a node joins and another restarts',
+  needsNetwork: true,
+  async play(stage) {
+    const network = await stage.network(4)
+    const fleet = await stage.fleet({ size: 3, memory: '1GiB', network })
+    const { sdk } = await stage.client(fleet.urls, { timeoutMs: patienceMs })
+    const cleared = keysOf(stage.isLong ? 1_000_000 : 20_000)
+    const kept = keysOf(1_000)
+    for (let at = 0; at < cleared.length; at += portion)
+      await sdk.setMany(cleared.slice(at, at + portion).map((key) => [key, 1] as const))
+    await sdk.cache('kept').setMany(kept.map((key) => [key, 1] as const))
+
+    await network.cut([0, 1], [2])
+    const isApart = async () => {
+      const dead = (await fleet.topologies()).map(({ members }) => members.filter(({ status }) => status === 'dead'))
+      return dead.map(({ length }) => length).join() === '1,1,2'
+    }
+    await until(isApart, 'each side holds the other dead', { everyMs: 100 })
+    const { ok, status } = await fetch(`${fleet.node(0).url}/v1/caches/default/keys`, { method: 'DELETE' })
+    stage.check('the larger side clears', ok, { status })
+    const away = (await fleet.reports())[2]?.entries ?? 0
+    stage.check('the node that is cut off still has entries', away > cleared.length / 4, { away })
+
+    const judge = async (after: string) => {
+      await fleet.settle()
+      const values = await sdk.getMany(cleared)
+      const seen = {
+        read: values.filter((value) => value !== undefined).length,
+        counted: await sdk.count(),
+        others: await sdk.cache('kept').count(),
+      }
+      const isKept = seen.read + seen.counted === 0 && seen.others === kept.length
+      stage.check(`none of ${cleared.length} is back after ${after}, and another cache is whole`, isKept, seen)
+    }
+    await network.heal()
+    await judge('the healing')
+    fleet.spawn(3)
+    await judge('a join')
+    await fleet.node(0).end('SIGTERM')
+    fleet.spawn(0)
+    await judge('a restart')
+  },
+}

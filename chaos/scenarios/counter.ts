@@ -1,0 +1,103 @@
+/** One number that 200 callers count up without a pause, by streams and by requests, while its nodes die and restart. */
+import type { Ringhold, RingholdError } from '@ringhold/sdk'
+import { until } from '#support/until.js'
+import type { Fleet } from '../fleet.ts'
+import type { Scenario } from '../scenario.ts'
+import type { Stage } from '../stage.ts'
+import { wait } from './play.ts'
+
+const size = 3
+const callers = 200
+const key = 'visits'
+
+export const counter: Scenario = {
+  name: 'counter',
+  title: '200 callers count one number up through a kill of its coordinator and a rolling restart',
+  async play(stage) {
+    const fleet = await stage.fleet({ size })
+    const { sdk: byStream } = await stage.client(fleet.urls)
+    const { sdk: byPost } = await stage.client(fleet.urls, { transport: 'post' })
+    const clients = [byStream, byPost]
+    await countOnce(stage, fleet, byStream)
+
+    const tally = new Tally(clients)
+    try {
+      stage.figure('perSecondAtFirst', await tally.perSecond(stage))
+      const victim = fleet.nodes.findIndex((node) => node?.name === byStream.ownerOf(key))
+      await fleet.kill(victim)
+      await fleet.settle()
+      const retries = clients.map((client) => client.stats().retries)
+      stage.check('the kill had both clients send commands again', !retries.includes(0), retries)
+      fleet.spawn(victim)
+      await fleet.settle()
+      for (let index = 0; index < size; index++) {
+        await fleet.node(index).end('SIGTERM')
+        fleet.spawn(index)
+        await fleet.settle()
+      }
+      stage.figure('perSecondAtLast', await tally.perSecond(stage))
+    } finally {
+      await tally.stop()
+    }
+
+    const { heard, failures, slowestMs } = tally
+    const value = await byStream.get(key)
+    const wrongAt = Float64Array.from(heard)
+      .sort()
+      .findIndex((number, at) => number !== at + 1)
+    stage.figure('slowestMs', Math.round(slowestMs))
+    stage.check('no increment fails', failures.size === 0, Object.fromEntries(failures))
+    stage.check('the number is that of the increments', value === heard.length, { value, increments: heard.length })
+    stage.check('each number was told to one caller', wrongAt < 0, { wrongAt })
+  },
+}
+
+async function countOnce(stage: Stage, fleet: Fleet, client: Ringhold): Promise<void> {
+  await Promise.all(Array.from({ length: callers }, () => client.increment('once')))
+  const commands = Object.values(client.stats().nodes).reduce((sum, { requests }) => sum + requests, 0)
+  const writes = (await fleet.reports()).reduce((sum, { sets }) => sum + sets, 0)
+  const seen = { commands, writes, value: await client.get('once') }
+  const isExact = Object.values(seen).every((count) => count === callers)
+  stage.check(`${callers} increments at once are ${callers} commands`, isExact, seen)
+}
+
+/** Tally has the callers count, and keeps what they heard. */
+class Tally {
+  readonly heard: number[] = []
+  /** By code. */
+  readonly failures = new Map<string, number>()
+  slowestMs = 0
+  #isOver = false
+  readonly #callers: readonly Promise<void>[]
+
+  constructor(clients: readonly Ringhold[]) {
+    this.#callers = Array.from({ length: callers }, (_, at) => this.#count(clients[at % clients.length] as Ringhold))
+  }
+
+  async perSecond(stage: Stage): Promise<number> {
+    const [before, since] = [this.heard.length, performance.now()]
+    await until(() => this.heard.length >= before + 10 * callers, 'the callers count')
+    await wait(stage, 0, 15)
+    return Math.round((1_000 * (this.heard.length - before)) / (performance.now() - since))
+  }
+
+  async stop(): Promise<void> {
+    this.#isOver = true
+    await Promise.all(this.#callers)
+  }
+
+  /** A caller ends with its first failure: one that fails at once would never let the play go on. */
+  async #count(client: Ringhold): Promise<void> {
+    try {
+      while (!this.#isOver) {
+        const since = performance.now()
+        const { value } = await client.increment(key)
+        this.heard.push(Number(value))
+        this.slowestMs = Math.max(this.slowestMs, performance.now() - since)
+      }
+    } catch (error) {
+      const { code } = error as RingholdError
+      this.failures.set(code, (this.failures.get(code) ?? 0) + 1)
+    }
+  }
+}

@@ -1,0 +1,3 @@
+import { plays } from '../chaos/plays.ts'
+
+plays('counter', 'clear-through-split')
