@@ -32,7 +32,7 @@ export async function ownCopy<T extends object>(
   if (answer.type !== 'answered') throw answer.error
   const { status, headers, body } = answer.reply
   if (status === 404) return undefined
-  if (status !== 200) throw errorOf(answer.reply)
+  if (status !== 200) throw refusalOf(errorOf(answer.reply), node)
   const ttl = headers[headerNames.ttl]
   const hit: Hit = {
     type: 'hit',
@@ -45,4 +45,11 @@ export async function ownCopy<T extends object>(
   const [, role] = /detail=(\w+)/.exec(String(headers['cache-status'])) ?? []
   const entry = read(hit, command)
   return entry && { ...entry, role: role as CopyRole }
+}
+
+/** A node of the first release takes no query here; a bad key or cache has a code of its own. */
+function refusalOf(error: RingholdError, node: string): RingholdError {
+  return error.code === 'RINGHOLD_BAD_REQUEST'
+    ? new RingholdError('RINGHOLD_UNSUPPORTED', { node, cause: error })
+    : error
 }

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
-import { test } from 'tap'
+import { type Test, test } from 'tap'
 import { patienceMs, until } from '#support/until.js'
 import { Application, type Client } from '../fleet/application.ts'
 import { RollingFleet } from '../fleet/rolling-fleet.ts'
@@ -23,12 +23,17 @@ test('node by node a fleet of the first release becomes one of today: nothing is
   await fleet.whole()
   const before: Client = await old.Ringhold.connect({ nodes, timeoutMs })
   await using today = await Ringhold.connect({ nodes, timeoutMs })
+  await using byPost = await Ringhold.connect({ nodes, timeoutMs, transport: 'post' })
   for (let at = 0; at < entries.length; at += portion) {
     const filled = () => before.setMany(entries.slice(at, at + portion)).then(() => true)
     await until(filled, 'the fleet is filled: nodes that have just started may still be slow')
   }
   const uses = [new Application(before, 'before', entries), new Application(today, 'today', entries)]
+  // RELEASED may name a later release, which has nothing to refuse.
+  const isFirst = !('increment' in old.Ringhold.prototype)
+  if (isFirst) for (const client of [today, byPost]) await refusesWhatIsNew(t, client)
   for (const at of nodes.keys()) {
+    if (isFirst) await refusesWhatAllMustKnow(t, today)
     // Each has a secret already, and takes nodes of the release, which have none.
     await fleet.replace(at, { env: { RINGHOLD_SECRET: 'the-secret-of-the-fleet', RINGHOLD_INSECURE: '1' } })
     for (const client of [before, today]) {
@@ -46,5 +51,30 @@ test('node by node a fleet of the first release becomes one of today: nothing is
     entries.map(([, value]) => value),
   )
   t.match(await today.increment('count'), { value: 1 }, 'the whole fleet knows what is new')
+  t.match(await byPost.increment('count'), { value: 2 })
   await before.close()
 })
+
+const unsupported = { code: 'RINGHOLD_UNSUPPORTED' }
+
+async function refusesWhatIsNew(t: Test, client: Ringhold): Promise<void> {
+  await t.rejects(client.increment('count'), unsupported, 'increment')
+  await t.rejects(client.touch('key-1', { ttlMs: 1 }), unsupported, 'touch')
+  await t.rejects(client.getAndTouch('key-1', { ttlMs: 1 }), unsupported, 'getAndTouch')
+  await t.rejects(client.take('key-1'), unsupported, 'take')
+  await t.rejects(client.getEntry('key-1', { node: 'node-1' }), unsupported, 'getEntry of a node')
+  t.equal(await client.getOrSet('loaded', () => 5, { ttlMs: 60_000 }), 5, 'getOrSet loads without a lease')
+  await client.update<number>('loaded', (value = 0) => value + 1)
+  t.equal(await client.get('loaded'), 6)
+  await client.delete('loaded')
+}
+
+/** As long as one node of the release is left. */
+async function refusesWhatAllMustKnow(t: Test, client: Ringhold): Promise<void> {
+  await t.rejects(client.clear(), unsupported, 'clear')
+  await t.rejects(client.clear({ prefix: 'key' }), unsupported, 'clear with a prefix')
+  await t.rejects(client.keys().next(), unsupported, 'keys')
+  await t.rejects(client.count(), unsupported, 'count')
+  await t.rejects(client.set('tagged', 1, { tags: ['list'] }), unsupported, 'set with tags')
+  await t.rejects(client.invalidateTag('list'), unsupported, 'invalidateTag')
+}

@@ -6,6 +6,8 @@ import { tagHash } from '#node/store/tag-hash.js'
 import { SmallNet } from './small-net.ts'
 
 const keys = Array.from({ length: 60 }, (_, at) => `key-${at}`)
+/** Three round trips: the first cut asks whether all know cuts. */
+const cutMs = 7
 
 function fleetWithKeys(names: readonly string[]): SmallNet {
   const net = new SmallNet(names, {
@@ -46,7 +48,7 @@ test('when a clear is done no node has anything of the cache, and what is writte
   const net = fleetWithKeys(['a', 'b', 'c'])
   t.strictSame(left(net, 'b'), keys)
   const cleared = clear(net, 'c')
-  net.run(5)
+  net.run(cutMs)
   t.equal(cleared.error, 'none')
   for (const name of ['a', 'b', 'c']) t.strictSame(left(net, name), [])
   net.node('b').set('key-7', 'new')
@@ -118,7 +120,7 @@ test('what has an invalidated tag is gone on every node, and no older value of i
   net.node('a').execute({ type: 'touch', cache: 'default', key: Buffer.from('key-1') })
   net.run(1_100)
   const invalidated = invalidate(net, 'b', 'list')
-  net.run(5)
+  net.run(cutMs)
   t.equal(invalidated.error, 'none')
   t.strictSame(left(net, 'a'), keys.slice(20))
   net.fate = () => 1
@@ -173,6 +175,10 @@ test('tags wait until all members have said that they keep them, and are refused
   net.run(100)
   t.match([tagged.answer, invalidated.error], [{ code: 'RINGHOLD_UNSUPPORTED' }, { code: 'RINGHOLD_UNSUPPORTED' }])
   t.match(plain.answer, { outcome: { type: 'replaced' } })
+  const cleared = clear(net, 'b')
+  net.run(100)
+  t.match(cleared.error, { code: 'RINGHOLD_UNSUPPORTED' })
+  t.strictSame(left(net, 'a'), keys, 'what was refused has deleted nothing')
 })
 
 test('values above 1 MiB wait until all members have said that they take them, and are refused where one does not', async (t) => {

@@ -57,14 +57,14 @@ export class Cuts {
   readonly #open = new Set<Spread>()
   #tagCuts = 0
   #nextTellAt = 0
-  readonly #tagKeepers: Keepers
+  readonly #cutKeepers: Keepers
   readonly #largeKeepers: Keepers
 
   constructor(core: Core) {
     this.#core = core
     const keepersOf = (what: string, needs: number) =>
       new Keepers(core, what, (names, done) => this.#tell(names, [], done, needs))
-    this.#tagKeepers = keepersOf('tags', capabilities.cuts)
+    this.#cutKeepers = keepersOf('tags', capabilities.cuts)
     this.#largeKeepers = keepersOf(`values of more than ${defaultLimits.valueBytesMax} bytes`, capabilities.largeValues)
   }
 
@@ -112,10 +112,14 @@ export class Cuts {
       const cut = { cache, version: clock.next(this.#core.wallMs), ttlMs: settings.tombstoneGraceMs, isComing }
       return tags === undefined ? [cut] : tags.map((tag) => ({ ...cut, tag }))
     }
-    this.#takeAndTell(newCuts(true), (error) => {
-      if (error === undefined) this.#takeAndTell(newCuts(false), done)
-      else done(error)
-    })
+    const unlessFailed =
+      (next: () => void): Done =>
+      (error) =>
+        error === undefined ? next() : done(error)
+    const finish = () => this.#takeAndTell(newCuts(false), done)
+    const announce = () => this.#takeAndTell(newCuts(true), unlessFailed(finish))
+    // A cut that one member refuses must not have deleted anything at the others.
+    this.#cutKeepers.ensure(unlessFailed(announce))
   }
 
   #takeAndTell(cuts: readonly Cut[], done: Done): void {
@@ -129,7 +133,7 @@ export class Cuts {
    */
   isKept({ type, tags, value }: CommandView): boolean {
     if (type !== 'set') return true
-    const areTagsKept = tags === undefined || this.#tagKeepers.areAll()
+    const areTagsKept = tags === undefined || this.#cutKeepers.areAll()
     return areTagsKept && (value.length <= defaultLimits.valueBytesMax || this.#largeKeepers.areAll())
   }
 

@@ -31,20 +31,34 @@ export class Keepers {
 
   /** areAll tells whether all members are keepers; false: that is being asked. Throws the error of one that is not. */
   areAll(): boolean {
-    const { view, peers, now } = this.#core
+    const { view, now } = this.#core
     if (this.#knownIn === view) return true
-    const unknown = peers.filter((name) => this.#known.get(name) !== view.get(name)?.incarnation)
-    if (unknown.length === 0) this.#knownIn = view
+    const areKnown = this.#unknown().length === 0
+    if (areKnown) this.#knownIn = view
     else if (this.#refusal !== undefined && now < this.#refusal.until) throw this.#refusal.error
     else if (!this.#isAsking) {
       this.#isAsking = true
-      this.#ask(unknown, (error) => {
+      this.ensure((error) => {
         this.#isAsking = false
         if (error !== undefined) this.#refuse(error)
-        else for (const name of unknown) this.#known.set(name, view.get(name)?.incarnation)
       })
     }
-    return unknown.length === 0
+    return areKnown
+  }
+
+  /** ensure asks those that have not said it yet; `done` has the error of one that is no keeper, or did not say. */
+  ensure(done: (error?: RingholdError) => void): void {
+    const { view } = this.#core
+    const unknown = this.#unknown()
+    this.#ask(unknown, (error) => {
+      if (error === undefined) for (const name of unknown) this.#known.set(name, view.get(name)?.incarnation)
+      done(error)
+    })
+  }
+
+  #unknown(): string[] {
+    const { view, peers } = this.#core
+    return peers.filter((name) => this.#known.get(name) !== view.get(name)?.incarnation)
   }
 
   #refuse(error: RingholdError): void {
