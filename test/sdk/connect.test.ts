@@ -1,6 +1,7 @@
 import { createServer, type Server } from 'node:net'
 import type { Test } from 'tap'
 import { Ringhold, type RingholdError } from '#sdk/index.js'
+import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
 import { overBoth, smallFleet } from './small-fleet.ts'
@@ -16,10 +17,7 @@ async function silentUrl(t: Test): Promise<string> {
 
 /** A port where nobody listens. */
 async function deadUrl(): Promise<string> {
-  const server = createServer()
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const { port } = server.address() as { port: number }
-  await new Promise((resolve) => server.close(resolve))
+  const [port] = await freePorts(1)
   return `http://127.0.0.1:${port}`
 }
 

@@ -7,7 +7,8 @@
  *      B         │ C  D          B is answered: C and D are sent to the same node, and keep their order on its connection
  *      C  D      │ E             only if that node is not where E would go by itself; otherwise the line is over
  *
- * Nobody waits for a read. The calls of a client are bounded, and with them its lines.
+ * Nobody waits for a read, nor for a lease, which may itself wait for a write.
+ * The calls of a client are bounded, and with them its lines.
  */
 
 /** Lined is a call as its line sees it. */
@@ -93,5 +94,5 @@ export class KeyLine<C extends Lined> {
 }
 
 function isWrite({ command }: Lined): boolean {
-  return command.type !== 'get'
+  return command.type !== 'get' && command.type !== 'lease'
 }

@@ -32,7 +32,7 @@ export class Recovery {
   readonly #options: RecoveryOptions
   readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
 
-  /** By key, where a write is sent again. */
+  /** By key, where a write is sent again or its way is in doubt. */
   readonly #lines = new Map<string, KeyLine<Call>>()
   /** How many keys have such writes. */
   lines = 0
@@ -81,7 +81,10 @@ export class Recovery {
 
   /** route sends a new call that cannot go the usual way at once. */
   async route(call: Call): Promise<void> {
-    if (!this.isBefore(call) || (await this.#enter(call).wait(call)) === 'alone') await this.#findWay(call)
+    // While a coordinator is in doubt, one call may go there and the next to its replica.
+    const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
+    const isLined = this.isBefore(call) || (isInDoubt && !call.skipsLine)
+    if (!isLined || (await this.#enter(call).wait(call)) === 'alone') await this.#findWay(call)
   }
 
   /** Sends a call where the router says, as soon as there is somebody to send it to. */

@@ -59,8 +59,10 @@ test('nobody passes a call of which it is open whether it is sent again', async 
   t.strictSame(seen.alone, [0])
 })
 
-test('nobody waits for a read', async (t) => {
-  const { seen, wait } = lineOf('get')
-  await wait(0)
-  t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 1 })
+test('nobody waits for a read or a lease', async (t) => {
+  for (const type of ['get', 'lease']) {
+    const { seen, wait } = lineOf(type)
+    await wait(0)
+    t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 1 })
+  }
 })

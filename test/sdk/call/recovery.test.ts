@@ -56,3 +56,18 @@ test('by requests a node is sent no command that it does not know, until it is u
   t.equal(await cache.take('a'), undefined)
   t.equal(node.requests('POST', '/v1/caches'), 1)
 })
+
+test('a write that probes a node is not overtaken by way of the replica', async (t) => {
+  const fleet = await smallFleet(t, 2)
+  const node = fleet.owner('a')
+  // To answer for the topology would close its breaker.
+  node.hook = (request) => request.socket.destroy().destroyed
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
+  const breaker = () => cache.stats().nodes[node.name]?.breaker
+  await node.crash()
+  await until(() => cache.get('a').then(() => breaker() === 'open'), 'the node is shut off')
+  await node.listen(node.port)
+  await until(() => breaker() === 'half-open', 'it may be probed')
+  await Promise.all([cache.set('a', 'first'), cache.set('a', 'second')])
+  t.equal(await cache.get('a'), 'second')
+})
