@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { answerBytesMax } from '#node/replication/base/kept-answers.js'
+import { answerBytesMax, overheadBytes } from '#node/replication/base/kept-answers.js'
 import { handedOverMax, keptMs, Outcomes, outcomesMax } from '#node/replication/base/outcomes.js'
 import { TokenSet } from '#node/replication/base/token-set.js'
 import { versionsPerMs } from '#node/store/hybrid-clock.js'
@@ -88,9 +88,15 @@ test('a count is told again as it was', async (t) => {
   t.equal(outcomes.answerOf(last), undefined, 'the write that has its place now is no count')
 })
 
+test('a touch is told again as one, also by a replica to which the entry was new', async (t) => {
+  const outcomes = new Outcomes()
+  const answer = { type: 'replaced', version: 5, copies: 1 } as const
+  t.strictSame(outcomes.answerOf(outcomes.note({ client: 1, sequence: 1, answer }, 7, 5, 'created')), answer)
+})
+
 test('values that were taken make room for newer ones, and go with their outcomes', async (t) => {
   const outcomes = new Outcomes()
-  const value = new Uint8Array(answerBytesMax / 2)
+  const value = new Uint8Array(answerBytesMax / 2 - overheadBytes)
   const answer = { type: 'hit', value, contentType: 'text/plain', version: 1 } as const
   const numbers = [1, 2, 3].map((sequence) => outcomes.note({ client: 1, sequence, answer }, 7, 1, 'deleted'))
   const areKept = () => numbers.map((number) => outcomes.answerOf(number) === answer)

@@ -1,16 +1,19 @@
 /**
  * Kept answers: what the callers of increments, touches and takes heard, by the numbers of their outcomes.
  *
- * Counts come by the hundred thousand, so they lie in columns outside the heap, whose pages take memory once they are written to.
+ * Counts and touches come by the hundred thousand, so they lie in columns outside the heap, whose pages take memory once they are written to.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
-/** answerBytesMax bounds the values among the answers that are kept. */
+/** answerBytesMax bounds the other answers, with their values. */
 export const answerBytesMax = 16_777_216
+/** overheadBytes is what the objects of one of these take. */
+export const overheadBytes = 384
+const kinds = { counted: 0, created: 1, touched: 2 } as const
 
 export class KeptAnswers {
   readonly #size: number
-  #counts: CountColumns | undefined
+  #columns: AnswerColumns | undefined
   readonly #others = new Map<number, Outcome>()
   #bytes = 0
   /** None of the others has a lower number. A Map that is asked for its first entry walks over all that were deleted. */
@@ -23,9 +26,9 @@ export class KeptAnswers {
 
   /** keep takes answers in the order of their numbers. */
   keep(number: number, answer: Outcome): void {
-    if (answer.type === 'counted') {
-      this.#counts ??= new CountColumns(this.#size)
-      this.#counts.set(number, answer)
+    if (answer.type === 'counted' || answer.type === 'replaced') {
+      this.#columns ??= new AnswerColumns(this.#size)
+      this.#columns.set(number, answer)
       return
     }
     if (this.#others.size === 0) this.#oldest = number
@@ -35,7 +38,7 @@ export class KeptAnswers {
   }
 
   get(number: number, version: Version): Outcome | undefined {
-    return this.#counts?.get(number, version) ?? this.#others.get(number)
+    return this.#columns?.get(number, version) ?? this.#others.get(number)
   }
 
   /** forget frees those up to a number. */
@@ -49,37 +52,41 @@ export class KeptAnswers {
   }
 }
 
-class CountColumns {
+class AnswerColumns {
   readonly #numbers: Float64Array
   readonly #values: BigInt64Array
   /** NaN: it does not expire. */
   readonly #ttlsMs: Float64Array
-  readonly #created: Uint8Array
+  readonly #kinds: Uint8Array
 
   constructor(size: number) {
     this.#numbers = new Float64Array(size)
     this.#values = new BigInt64Array(size)
     this.#ttlsMs = new Float64Array(size)
-    this.#created = new Uint8Array(size)
+    this.#kinds = new Uint8Array(size)
   }
 
-  set(number: number, { value, ttlMs, created }: Outcome & { type: 'counted' }): void {
+  set(number: number, answer: Outcome): void {
     const at = number % this.#numbers.length
     this.#numbers[at] = number
-    this.#values[at] = value
-    this.#ttlsMs[at] = ttlMs ?? Number.NaN
-    this.#created[at] = created ? 1 : 0
+    this.#kinds[at] = kinds.touched
+    if (answer.type !== 'counted') return
+    this.#kinds[at] = answer.created ? kinds.created : kinds.counted
+    this.#values[at] = answer.value
+    this.#ttlsMs[at] = answer.ttlMs ?? Number.NaN
   }
 
   get(number: number, version: Version): Outcome | undefined {
     const at = number % this.#numbers.length
     if (this.#numbers[at] !== number) return undefined
+    if (this.#kinds[at] === kinds.touched) return { type: 'replaced', version, copies: 1 }
     const value = this.#values[at] as bigint
     const ttlMs = Number.isNaN(this.#ttlsMs[at]) ? undefined : this.#ttlsMs[at]
-    return { type: 'counted', value, created: this.#created[at] === 1, version, copies: 1, ttlMs }
+    return { type: 'counted', value, created: this.#kinds[at] === kinds.created, version, copies: 1, ttlMs }
   }
 }
 
 function bytesOf(answer: Outcome | undefined): number {
-  return answer?.type === 'hit' ? answer.value.length : 0
+  if (answer === undefined) return 0
+  return overheadBytes + (answer.type === 'hit' ? answer.value.length : 0)
 }

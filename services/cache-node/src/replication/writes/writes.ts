@@ -91,12 +91,15 @@ export class Writes {
   }
 
   /** known is what a command came to that has this number among the outcomes; undefined: to nothing. */
-  known(number: number, { ack }: CommandView): Outcome | undefined {
+  known(number: number, { ack, type: asked }: CommandView): Outcome | undefined {
     const { outcomes } = this.#core
     const type = outcomes.typeOf(number)
     if (type === 'under way') return undefined
     if (ack === 'none') return accepted
-    return outcomes.answerOf(number) ?? { type, version: outcomes.versionOf(number), copies: 1 }
+    const answer = outcomes.answerOf(number)
+    // The value that it took had to make room, as if it had been evicted just before.
+    if (answer === undefined && asked === 'take') return { type: 'miss' }
+    return answer ?? { type, version: outcomes.versionOf(number), copies: 1 }
   }
 
   /** isAhead tells whether the client of a read has sent a write of its key before, which is not applied yet. */
