@@ -81,8 +81,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   attempts: Attempts = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
-  /** Called when it ends, if it has stood in the line of its key; with the node that brought its outcome. */
+  /** Called when it ends, if it has stood in the line of its key; with the node that brought its outcome or refused it for good. */
   onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
+  /** Of a late delete, for which those in the line wait. */
   skipsLine = false
   /** The result, once it is there. */
   value: R | undefined = undefined
@@ -187,8 +188,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   /** end has the call reject. */
-  end(error: unknown): void {
-    this.#leave()
+  end(error: unknown, refusedBy?: Peer): void {
+    this.#leave(refusedBy)
     this.#failed(error)
   }
 

@@ -3,7 +3,7 @@
  * were begun. One finds the way, and all others follow it together: a key in heavy use would never catch up one by one.
  *
  *      under way │ waiting
- *      A         │ B  C  D       A fails for good: B goes alone
+ *      A         │ B  C  D       A ends without an answer: B goes alone
  *      B         │ C  D          B is answered: C and D are sent to the same node, and keep their order on its connection
  *      C  D      │ E             only if that node is not where E would go by itself; otherwise the line is over
  *

@@ -4,8 +4,8 @@
  *      failed ─► decide ─┬─► wait for a while, or for the ring ─► route ─► sent again
  *                        └─► the call rejects
  *
- * What is sent again is paid for by the retry budget, once for all that follow a call in the line of its key. A call that ended meanwhile, by its deadline or signal,
- * is left alone.
+ * What is sent again is paid for by the retry budget, once for all that follow a call in the line of its key.
+ * A call that ended meanwhile, by its deadline or signal, is left alone.
  */
 
 import type { Fleet, Peer } from '../fleet/fleet.ts'
@@ -65,7 +65,8 @@ export class Recovery {
     const situation = { call: this.#routed(call), ringSent, ringNow, random: Math.random() }
     const decision = decide({ ...failure, node }, situation)
     if (decision.type === 'give-up') {
-      call.end(failure.error)
+      const isForGood = failure.type === 'reply' && !failure.error.retryable
+      call.end(failure.error, isForGood ? peer : undefined)
       return
     }
     call.attempts = decision.attempts

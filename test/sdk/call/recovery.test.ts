@@ -3,21 +3,27 @@ import { Ringhold, RingholdError } from '#sdk/index.js'
 import { allCapabilities } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { overBoth, smallFleet } from '../small-fleet.ts'
+import type { SmallNode } from '../small-node.ts'
 import type { Exchange } from '../small-talk.ts'
 
 const patient = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
 const stored = { type: 'replaced', version: 1, copies: 1 } as const
 
+/** The node answers nothing by itself; what is returned waits for so many commands, and hands them over. */
+function holdCommands(node: SmallNode): (count: number) => Promise<Exchange[]> {
+  const open: Exchange[] = []
+  node.onCommand = (exchange) => open.push(exchange) > 0
+  return async (count) => {
+    await until(() => open.length >= count, `${count} commands have come`)
+    return open.splice(0)
+  }
+}
+
 overBoth('writes of one key that were sent back do not wait for the answer of each other', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
   const values = Array.from({ length: 200 }, (_, at) => `${at}`)
-  const open: Exchange[] = []
-  const taken = async (count: number) => {
-    await until(() => open.length >= count, `${count} commands have come`)
-    return open.splice(0)
-  }
-  fleet.owner('a').onCommand = (exchange) => open.push(exchange) > 0
+  const taken = holdCommands(fleet.owner('a'))
   const writes = Promise.all(values.map((value) => cache.set('a', value)))
   for (const exchange of await taken(200)) exchange.answer(new RingholdError('RINGHOLD_RING_UNSETTLED'))
   const first = await taken(1)
@@ -70,4 +76,17 @@ test('a write that probes a node is not overtaken by way of the replica', async 
   await until(() => breaker() === 'half-open', 'it may be probed')
   await Promise.all([cache.set('a', 'first'), cache.set('a', 'second')])
   t.equal(await cache.get('a'), 'second')
+})
+
+test('a refusal for good shows the way as an outcome does', async (t) => {
+  const fleet = await smallFleet(t, 1)
+  const node = fleet.owner('a')
+  node.knows = allCapabilities
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
+  const taken = holdCommands(node)
+  const code = 'RINGHOLD_OUT_OF_RANGE'
+  const refusals = [1, 2, 3].map(() => t.rejects(cache.decrement('a', 1, { min: 0 }), { code }))
+  for (const exchange of await taken(3)) exchange.answer(new RingholdError('RINGHOLD_RING_UNSETTLED'))
+  for (const together of [1, 2]) for (const exchange of await taken(together)) exchange.answer(new RingholdError(code))
+  await Promise.all(refusals)
 })
