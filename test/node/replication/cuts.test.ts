@@ -212,3 +212,12 @@ test('what is about to be invalidated cannot be touched any more, which would gi
   const touched = net.node('a').execute({ type: 'touch', cache: 'default', key: Buffer.from('key-1') })
   t.match(touched.answer, { outcome: { type: 'miss' } })
 })
+
+test('members are asked once whether they know cuts: the next clear takes two round trips', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  clear(net, 'c')
+  net.run(cutMs)
+  const next = clear(net, 'c')
+  net.run(5)
+  t.equal(next.error, 'none')
+})

@@ -2,7 +2,7 @@
  * Cuts: clearing a whole cache, or all entries with a tag, in a moment. A cut says that all of these up to a version are deleted;
  * stores check it wherever they look an entry up or put one in, and free the memory later.
  *
- *      clear ─► to everybody: it is coming ─► the next version above all clocks ─► to everybody ─► done
+ *      clear ─► all know cuts ─► to everybody: it is coming ─► the next version above all clocks ─► to everybody ─► done
  *
  * It guarantees: what was acknowledged before the clear began is gone on every node when it is done, and does not come
  * back. What is written afterwards stays, for whoever has the cut gives higher versions. Who was away learns of it by the
