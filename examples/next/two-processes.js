@@ -19,13 +19,25 @@ const [one, other] = await Promise.all([start(), start()])
 const price = async ({ url }) => (await fetch(`${url}/price`)).text()
 const page = async ({ url }) => /<p>(.+?)<\/p>/.exec(await (await fetch(url)).text())[1]
 
-const first = await price(one)
-console.log((await price(other)) === first) // → true
+/** Next.js answers before it has stored what it made, so the other process may make its own once. Unshared prices are never equal. */
+async function sharedPrice(read) {
+  for (let tries = 0; tries < 20; tries++) {
+    const shown = await read(one)
+    if ((await read(other)) === shown) return shown
+  }
+  throw new Error('the processes show different prices')
+}
 
-await fetch(`${one.url}/price`, { method: 'DELETE' })
-const second = await price(other)
-console.log(second === first, (await price(one)) === second) // → false true
-console.log((await page(one)) === second, (await page(other)) === second) // → true true
+try {
+  const old = [await sharedPrice(price), await sharedPrice(page)]
+  const isNew = (shown) => !old.includes(shown)
 
-one.server.kill()
-other.server.kill()
+  await fetch(`${one.url}/price`, { method: 'DELETE' })
+  // The process that invalidates knows it at once, and by the time that it shows it, all do.
+  console.log(isNew(await price(one)), isNew(await price(other))) // → true true
+  console.log(isNew(await page(one)), isNew(await page(other))) // → true true
+  console.log(isNew(await sharedPrice(price)), isNew(await sharedPrice(page))) // → true true
+} finally {
+  one.server.kill()
+  other.server.kill()
+}

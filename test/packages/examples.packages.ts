@@ -41,5 +41,5 @@ test('two processes of a Next.js application share pages, results and what is in
   const folder = await FreshFolder.with(t, 'examples/next')
   const built = await folder.run('next build')
   const text = await readFile(join(folder.path, 'two-processes.js'), 'utf8')
-  t.equal(await folder.run('node two-processes.js'), printedBy(text), built)
+  t.equal(await folder.run('node two-processes.js'), printedBy(text), 'two-processes.js', { built })
 })

@@ -148,10 +148,12 @@ const keyOfMark = (tag: string) => `tag:${tag}`
 async function invalidate(cache: Cache, tags: string[], durations: Durations | undefined): Promise<void> {
   const now = Date.now()
   const { expire = Number.POSITIVE_INFINITY } = durations ?? { expire: 0 }
-  // The page on which this was called is to come all the same.
-  if (expire === 0) await cache.invalidateTag(tags.filter(isTag)).catch((error) => process.emitWarning(error))
   const mark: Mark = { stale: now, expired: Math.min(now + expire * 1000, Number.MAX_SAFE_INTEGER) }
-  await Promise.all(tags.map((tag) => cache.set(keyOfMark(tag), mark, { failOpen })))
+  // Next.js may answer before this ends. So marks go first: they take one write, which this client's next read follows.
+  const marked = tags.map((tag) => cache.set(keyOfMark(tag), mark, { failOpen }))
+  // A mark can be evicted. If deleting fails, the page on which this was called is to come all the same.
+  const deleted = expire === 0 && cache.invalidateTag(tags.filter(isTag)).catch((error) => process.emitWarning(error))
+  await Promise.all([...marked, deleted])
 }
 
 /** marksOf joins the marks of tags, as far as their time has come. */

@@ -1,3 +1,4 @@
+import { EventEmitter, once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { t as root, type Test, test } from 'tap'
 import { createTestFleet } from '#node/testing/test-fleet.js'
@@ -62,6 +63,28 @@ test('what was made under a path knows when that was invalidated', async (t) => 
   await components.updateTags([path])
   t.equal(await pages.get('data', { tags: ['prices'], softTags: [path] }), null)
   t.ok((await components.getExpiration([path, 'other'])) >= before)
+})
+
+test('an invalidation holds at once, though Next.js does not wait for it and the fleet takes long to delete', async (t) => {
+  const cache = client.cache('slow-to-delete')
+  const deleted = new EventEmitter()
+  t.capture(cache, 'invalidateTag', async () => void (await once(deleted, 'done')))
+  const [pages, components] = [new (cacheHandler(cache))(), cacheComponentsHandler(cache)]
+  await pages.set('/lamps', page('lamps', 'lamps'), { cacheControl })
+  await components.set('price', result('5', ['prices']))
+  const invalidations = [pages.revalidateTag('lamps'), components.updateTags(['prices'])]
+  t.strictSame(await Promise.all([pages.get('/lamps'), components.get('price')]), [null, undefined])
+  deleted.emit('done')
+  await Promise.all(invalidations)
+})
+
+test('what was invalidated does not come back when the mark of its tag is evicted', async (t) => {
+  const cache = client.cache('evicted-mark')
+  const components = cacheComponentsHandler(cache)
+  await components.set('price', result('5', ['prices']))
+  await components.updateTags(['prices'])
+  t.ok(await cache.delete('tag:prices'))
+  t.equal(await components.get('price'), undefined)
 })
 
 test('whoever asks for a result that is being written waits for it, and one that broke off is none', async (t) => {

@@ -7,7 +7,7 @@ export async function GET() {
   return new Response(await price())
 }
 
-/** The next request, to whichever process, has a new price. */
+/** All processes get a new price. */
 export async function DELETE() {
   revalidateTag('price', { expire: 0 })
   return new Response(null, { status: 204 })
