@@ -179,7 +179,7 @@ export class CacheNode {
     this.scans = new Scans({
       copies: this.#copies,
       execute: this.executor.execute.bind(this.executor),
-      moment: () => ({ now: performance.now(), wallMs: Date.now() }),
+      moment: () => ({ now: this.clock.now(), wallMs: Date.now() }),
       onEffects: () => this.replicator.performSoon(),
     })
     this.gossipServer = new PeerServer({

@@ -1,7 +1,7 @@
 /** What people do with all that is in a cache, over the SDK and over HTTP, on a fleet in this process. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { settle, startFleet } from './in-process-fleet.ts'
+import { addNode, settle, startFleet } from './in-process-fleet.ts'
 
 const users = Array.from({ length: 300 }, (_, at) => `user:${at}`)
 
@@ -74,4 +74,13 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
   await space.clear()
   t.equal(await space.count(), 0)
   t.equal(await client.get('elsewhere'), 1)
+})
+
+test('what expired while the machine slept is not listed', async (t) => {
+  const node = await addNode(t, [], 'n1')
+  await using client = await Ringhold.connect({ nodes: [node.clientUrl], timeoutMs: 30_000 })
+  await client.set('stays', 1)
+  await client.set('expires', 1, { ttlMs: 60_000 })
+  node.clock.skip(61_000)
+  t.strictSame((await node.scans.keys({ cache: 'default' })).keys, ['stays'])
 })
