@@ -45,16 +45,28 @@ test('a frozen node that wakes after it was declared dead never answers with wha
   }
 })
 
-test('a write whose caller hung up while the node stood still does not take effect', async (t) => {
+test('a write or clear whose caller hung up while the node stood still does not take effect', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_NAME: 'a' } })
   const { client } = await node.ready()
   const { hostname, port } = new URL(client)
   const paths = Array.from({ length: 20 }, (_, at) => keyPath('default', `late-${at}`))
+  const clears = {
+    whole: 'DELETE /v1/caches/whole/keys',
+    prefixed: 'DELETE /v1/caches/prefixed/keys?prefix=k',
+    tagged: 'POST /v1/caches/tagged/tags/t/invalidate',
+  }
+  const kept = Object.keys(clears).map((cache) => keyPath(cache, 'kept'))
+  for (const path of kept) await send(client, { method: 'PUT', path, headers: { 'cache-tags': 't' }, body: 'x' })
+  const head = `HTTP/1.1\r\nHost: ${hostname}:${port}\r\n`
+  const requests = [
+    ...paths.map((path) => `PUT ${path} ${head}Content-Length: 1\r\n\r\nx`),
+    ...Object.values(clears).map((line) => `${line} ${head}\r\n`),
+  ]
   node.signal('SIGSTOP')
-  for (const path of paths) {
+  for (const request of requests) {
     const socket = connect(Number(port), hostname)
     await once(socket, 'connect')
-    socket.end(`PUT ${path} HTTP/1.1\r\nHost: ${hostname}:${port}\r\nContent-Length: 1\r\n\r\nx`)
+    socket.end(request)
     await once(socket, 'finish')
     socket.destroy()
   }
@@ -63,4 +75,5 @@ test('a write whose caller hung up while the node stood still does not take effe
   node.signal('SIGCONT')
   await until(async () => (await send(client, { path: '/readyz' })).status === 200, 'it serves')
   for (const path of paths) t.equal((await send(client, { path })).status, 404)
+  for (const path of kept) t.equal((await send(client, { path })).status, 200, path)
 })

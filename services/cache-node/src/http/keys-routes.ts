@@ -66,7 +66,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
   })
 
   app.get('/v1/caches/:cache/count', { schema: countSchema }, async ({ raw, params, query }) => {
-    return { count: await enter(raw, { type: 'count', ...params }).count({ ...params, ...query }) }
+    return { count: await enter(raw, { type: 'count', ...params }).count({ ...params, ...query }, raw.socket) }
   })
 
   app.delete('/v1/caches/:cache/keys', { schema: clearSchema }, async ({ raw, params, query }, reply) => {
@@ -74,7 +74,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
       // A variable that was not set would clear the whole cache.
       throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'the prefix is empty; to clear all, leave it out' })
     }
-    await enter(raw, { type: 'clear', ...params }).clear({ ...params, ...query })
+    await enter(raw, { type: 'clear', ...params }).clear({ ...params, ...query }, raw.socket)
     return reply.code(204).send()
   })
 
@@ -82,7 +82,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
     const { cache } = request.params
     // Out of the request line: the router has decoded the commas that belong to a tag.
     const [, tags = ''] = /\/tags\/([^/?]*)\/invalidate/.exec(request.originalUrl) ?? []
-    await enter(request.raw, { type: 'invalidate', cache }).invalidate(cache, parseTags(tags))
+    await enter(request.raw, { type: 'invalidate', cache }).invalidate(cache, parseTags(tags), request.raw.socket)
     return reply.code(204).send()
   })
   done()

@@ -4,7 +4,14 @@
  *
  *      cursor   token of a place, or token.key in base64url
  */
-import { type ByteCommand, checkCacheName, defaultLimits, encodeTag, RingholdError } from '@ringhold/sdk/protocol'
+import {
+  type ByteCommand,
+  CommandView,
+  checkCacheName,
+  defaultLimits,
+  encodeTag,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { KeyPlace } from '../replication/base/peer-request.ts'
 import type { Copies, Moment } from '../replication/copies.ts'
@@ -33,6 +40,9 @@ export interface KeysRequest {
 
 /** Selection is a cache, or its keys that begin with a prefix. */
 export type Selection = Pick<KeysRequest, 'cache' | 'prefix'>
+
+/** Requester is the connection of whoever asks: once it is destroyed, no more work is begun for it. */
+type Requester = CommandView['caller']
 
 /** KeysPage may have fewer keys than asked for, also none, and not be the last. */
 export interface KeysPage {
@@ -64,42 +74,51 @@ export class Scans {
   }
 
   /** count returns how many keys a cache has, or how many begin with a prefix. */
-  async count(what: Selection): Promise<number> {
+  async count(what: Selection, caller?: Requester): Promise<number> {
     let count = 0
-    for await (const keys of this.#pages(what, keysMax)) count += keys.length
+    for await (const keys of this.#pages(what, keysMax, caller)) count += keys.length
     return count
   }
 
   /** clear deletes everything in a cache at once, or key by key what begins with a prefix. What is written meanwhile may stay. */
-  async clear(what: Selection): Promise<void> {
+  async clear(what: Selection, caller?: Requester): Promise<void> {
     const { cache, prefix } = what
     const { execute } = this.#options
-    if (prefix === undefined) return this.#cut({ cache })
-    for await (const keys of this.#pages(what, keysDefault)) {
-      await Promise.all(keys.map(async (key) => execute({ type: 'delete', cache, key }, 'plain')))
+    if (prefix === undefined) return this.#cut({ cache }, caller)
+    const remove = async (key: Uint8Array) => {
+      const command = CommandView.of({ type: 'delete', cache, key })
+      command.caller = caller
+      await execute(command, 'plain')
     }
+    for await (const keys of this.#pages(what, keysDefault, caller)) await Promise.all(keys.map(remove))
   }
 
   /** invalidate deletes all entries of a cache that have one of these tags. */
-  async invalidate(cache: string, tags: readonly string[]): Promise<void> {
+  async invalidate(cache: string, tags: readonly string[], caller?: Requester): Promise<void> {
     if (tags.length === 0) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'there is no tag' })
-    return this.#cut({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) })
+    return this.#cut({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) }, caller)
   }
 
-  #cut(what: Cutting): Promise<void> {
+  #cut(what: Cutting, caller: Requester): Promise<void> {
     const { copies, moment, onEffects } = this.#options
     checkCacheName(what.cache)
+    checkWaiting(caller)
     return new Promise((resolve, reject) => {
       copies.cut(what, moment(), (error) => (error === undefined ? resolve() : reject(error)))
       onEffects()
     })
   }
 
-  async *#pages({ cache, prefix = '' }: Selection, keysMax: number): AsyncGenerator<readonly Uint8Array[]> {
+  async *#pages(
+    { cache, prefix = '' }: Selection,
+    keysMax: number,
+    caller: Requester,
+  ): AsyncGenerator<readonly Uint8Array[]> {
     checkCacheName(cache)
     const what = { cache, prefix: Buffer.from(prefix), keysMax }
     let from: KeyPlace | undefined = { token: 0, after: undefined }
     while (from !== undefined) {
+      checkWaiting(caller)
       const { keys, next }: ScanPage = await this.#page({ ...what, from })
       yield keys
       from = next
@@ -121,6 +140,11 @@ export class Scans {
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }
   }
+}
+
+/** Who has hung up may have had another node do it, and written new entries since. */
+function checkWaiting(caller: Requester): void {
+  if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the caller has hung up' })
 }
 
 function textOf(key: Uint8Array): string {
