@@ -3,6 +3,7 @@ import { availableParallelism } from 'node:os'
 import { Admission } from './call/admission.ts'
 import { Call, type Counters, type Dependencies } from './call/call.ts'
 import { LateDeletes } from './call/late-deletes.ts'
+import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
 import { RetryBudget } from './call/retry-budget.ts'
 import type { CallSettings } from './call-options.ts'
@@ -80,6 +81,7 @@ export class Engine implements Dependencies {
     send: (command) => this.#deleteLate(command),
     onChange: (change) => this.events.emit('lateDelete', change),
   })
+  readonly plainCalls: PlainCalls = new PlainCalls(this)
   readonly recovery: Recovery
   readonly busyWait: BusyWait
   readonly loads = new Loads()
@@ -139,6 +141,11 @@ export class Engine implements Dependencies {
     if (this.fleet.routes) return
     if (this.#isOver()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     if (!this.settings.failOpen) throw this.#watch.lastError
+  }
+
+  /** refresh reads the topology anew. Resolves also where that fails. */
+  refresh(): Promise<void> {
+    return this.#watch.refresh()
   }
 
   /** run brings one command to its end. Throws RINGHOLD_CLOSED. */
@@ -223,8 +230,8 @@ export class Engine implements Dependencies {
 
   async #drain(timeoutMs: number): Promise<void> {
     const endMs = now() + timeoutMs
-    for (let leftMs = timeoutMs; this.admission.calls > 0 && leftMs > 0; leftMs = endMs - now()) {
-      await this.admission.whenIdle(leftMs)
+    for (const underWay of [this.admission, this.plainCalls]) {
+      while (underWay.calls > 0 && now() < endMs) await underWay.whenIdle(endMs - now())
     }
     await this.destroy()
   }

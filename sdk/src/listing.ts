@@ -3,7 +3,9 @@ import { type CallOptions, type CallSettings, callSettingsOf } from './call-opti
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/addresses.ts'
 import { encodeTag, errorOf, RingholdError } from './protocol/index.ts'
-import { setTimeout } from './time/timers.ts'
+import { offAbort, onAbort } from './time/aborts.ts'
+import { clearInterval, setInterval, setTimeout } from './time/timers.ts'
+import type { Connection } from './transport/connection.ts'
 
 /** ListOptions select keys. */
 export interface ListOptions extends CallOptions {
@@ -22,6 +24,8 @@ const pageKeys = 5_000
 /** Tags of one request: a node reads heads of up to 16 KiB. */
 const pathCharsMax = 8_000
 const pauseMs = 50
+/** How often the ring is looked at while a node has not answered. */
+const ringLookMs = 250
 /** Counting and clearing take as long as there is much. */
 const wholeTimeoutMs = 60_000
 
@@ -83,23 +87,48 @@ interface Question {
   readonly settings: CallSettings
 }
 
+function ask({ engine }: Space, question: Question): Promise<unknown> {
+  return engine.plainCalls.run(question.settings, (over) => askInTurn(engine, question, over))
+}
+
 /** Asks one node after another until one answers. */
-async function ask({ engine }: Space, { method, path, settings }: Question): Promise<unknown> {
-  await engine.connect()
-  const late = AbortSignal.timeout(settings.timeoutMs)
-  const signal = settings.signal ? AbortSignal.any([settings.signal, late]) : late
+async function askInTurn(engine: Engine, question: Question, over: AbortSignal): Promise<unknown> {
   let failure = new RingholdError('RINGHOLD_NO_NODES')
-  for (;;) {
-    for (const url of engine.fleet.urls.values()) {
-      const answer = await engine.fleet.peer(url).connection.exchange({ method, path, headers: {} }, signal)
-      settings.signal?.throwIfAborted()
-      if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { cause: failure })
+  while (!over.aborted) {
+    for (const node of engine.fleet.urls.keys()) {
+      const answer = await askMember(engine, node, question, over)
+      if (answer.type === 'aborted') continue
       if (answer.type !== 'answered') failure = answer.error
       else if (answer.reply.status < 300) return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
       else failure = refusalOf(errorOf(answer.reply))
       if (answer.type === 'answered' && !failure.retryable) throw failure
     }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    if (!over.aborted) await new Promise((resolve) => setTimeout(resolve, pauseMs))
+  }
+  throw new RingholdError('RINGHOLD_TIMEOUT', { cause: failure })
+}
+
+/** Waits for a node as long as it is on the ring: only the fleet can tell one that has much to do from one that is frozen. */
+async function askMember(
+  engine: Engine,
+  node: string,
+  { method, path }: Question,
+  over: AbortSignal,
+): ReturnType<Connection['exchange']> {
+  const peer = engine.fleet.node(node)
+  if (peer === undefined || over.aborted) return { type: 'aborted' }
+  const attempt = new AbortController()
+  const hangUp = () => attempt.abort()
+  const looking = setInterval(async () => {
+    await engine.refresh()
+    if (engine.fleet.urls.get(node) !== peer.url) hangUp()
+  }, ringLookMs)
+  onAbort(over, hangUp)
+  try {
+    return await peer.connection.exchange({ method, path, headers: {} }, attempt.signal)
+  } finally {
+    clearInterval(looking)
+    offAbort(over, hangUp)
   }
 }
 

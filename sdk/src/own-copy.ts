@@ -20,19 +20,18 @@ export async function ownCopy<T extends object>(
   { cache, key }: GetCommand,
   { read }: Reading<GetCommand, T | undefined>,
 ): Promise<(T & { readonly role: CopyRole }) | undefined> {
-  await engine.connect()
-  const url = engine.fleet.urls.get(node)
-  if (url === undefined) throw badOption(`the fleet has no node ${JSON.stringify(node)}`)
-  const late = AbortSignal.timeout(settings.timeoutMs)
-  const signal = settings.signal ? AbortSignal.any([settings.signal, late]) : late
   const request = { method: 'GET', path: `${keyPath(cache, key)}?copy=own`, headers: {} } as const
-  const answer = await engine.fleet.peer(url).connection.exchange(request, signal)
-  settings.signal?.throwIfAborted()
-  if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
-  if (answer.type !== 'answered') throw answer.error
-  const { status, headers, body } = answer.reply
+  const reply = await engine.plainCalls.run(settings, async (over) => {
+    const peer = engine.fleet.node(node)
+    if (peer === undefined) throw badOption(`the fleet has no node ${JSON.stringify(node)}`)
+    const answer = await peer.connection.exchange(request, over)
+    if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
+    if (answer.type !== 'answered') throw answer.error
+    return answer.reply
+  })
+  const { status, headers, body } = reply
   if (status === 404) return undefined
-  if (status !== 200) throw refusalOf(errorOf(answer.reply), node)
+  if (status !== 200) throw refusalOf(errorOf(reply), node)
   const ttl = headers[headerNames.ttl]
   const hit: Hit = {
     type: 'hit',
