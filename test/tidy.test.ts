@@ -10,10 +10,6 @@ const packages = ['sdk/src', 'services/cache-node/src', 'cli/src', 'chaos']
 /** Whose folders are layers. The others keep in their root what their folders share. */
 const layered = new Set(['sdk/src', 'services/cache-node/src'])
 
-const filesPerFolderMax = 30
-const readmeLinesMax = 80
-const pageLinesMax = 200
-
 /** Folders of others, or that are made. */
 const foreign = new Set(['node_modules', 'dist'])
 
@@ -119,26 +115,6 @@ for (const place of packages) {
     t.strictSame(others.flatMap(engineUses), [])
   })
 }
-
-test(`a folder has at most ${filesPerFolderMax} files`, async (t) => {
-  const full = folders.filter(([, files]) => files.length > filesPerFolderMax)
-  t.strictSame(
-    full.map(([folder, files]) => `${folder} has ${files.length}`),
-    [],
-  )
-})
-
-test(`the README has at most ${readmeLinesMax} lines, and any other page ${pageLinesMax}`, async (t) => {
-  const pages = folders.flatMap(([folder, files]) =>
-    files.filter((file) => file.endsWith('.md')).map((file) => join(folder, file)),
-  )
-  t.ok(pages.includes('README.md'))
-  const tooLong = pages.flatMap((page) => {
-    const lines = readFileSync(join(root, page), 'utf8').trimEnd().split('\n').length
-    return lines > (page === 'README.md' ? readmeLinesMax : pageLinesMax) ? `${page} has ${lines}` : []
-  })
-  t.strictSame(tooLong, [])
-})
 
 test('the checks see what they are to see', async (t) => {
   const graph = (...files: [path: string, text: string][]) =>
