@@ -43,6 +43,8 @@ import { Writer } from './writer.ts'
 
 /** bytesMaxMin is the smallest memory that a ByteStore works with. */
 export const bytesMaxMin = 16 * 1024 * 1024
+/** The same with `segmentBytes`: twice the size of an index in which every table has one page. */
+const testBytesMaxMin = 128 * 1024
 
 /** Memory in segments over memory in use, from which on they count as fragmented. */
 const fragmentedShare = 1.05
@@ -63,6 +65,11 @@ export interface ByteStoreOptions {
   readonly now: number
   /** Shares of `bytesMax` that other caches cannot take from some, by their names. Default: none. */
   readonly shares?: ReadonlyMap<string, number> | undefined
+  /**
+   * For tests: the size of a segment, a power of two from 4,096. With it, `bytesMax` may be as small as 128 KiB, so
+   * that a short run reaches the limits of the store. Default: 256 KiB, or 1 MiB from a `bytesMax` of 1 GiB.
+   */
+  readonly segmentBytes?: number | undefined
 }
 
 /** ByteStoreStats is what a ByteStore tells beyond the common. */
@@ -88,10 +95,11 @@ export class ByteStore implements ReplicatedStore {
   readonly #reader: Reader
   readonly #writer: Writer
 
-  constructor({ bytesMax, secret, now, shares = new Map() }: ByteStoreOptions) {
-    if (!(bytesMax >= bytesMaxMin)) throw new TypeError(`bytesMax must be at least ${bytesMaxMin}, not ${bytesMax}`)
+  constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes }: ByteStoreOptions) {
+    const least = segmentBytes === undefined ? bytesMaxMin : testBytesMaxMin
+    if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
     const reserves = new Map([...shares].map(([cache, share]) => [cache, share * bytesMax]))
-    this.#engine = new Engine({ bytesMax, secret, now, reserves })
+    this.#engine = new Engine({ bytesMax, secret, now, reserves, segmentBytes })
     this.#reader = new Reader(this.#engine)
     this.#writer = new Writer(this.#engine)
   }
@@ -284,6 +292,12 @@ export class ByteStore implements ReplicatedStore {
       segments.taken * segments.bytes > this.#engine.bytesMax &&
       segments.taken * segments.bytes > bytes * fragmentedShare
     )
+  }
+
+  /** The most bytes that segments have taken at any time: what entries and index add to the resident set size. */
+  get peakSegmentBytes(): number {
+    const { segments } = this.#engine.holdings
+    return segments.peak * segments.bytes
   }
 
   /** The most slots of the index that any look-up reads now; goes through the whole index. */

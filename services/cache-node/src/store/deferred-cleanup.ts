@@ -42,14 +42,14 @@ function freeCut(engine: Engine): void {
 
 /** Moves entries to the log of their role as far as there is room for it, about `bytes` of them; returns what that cost, in bytes. */
 function relogAll({ holdings, roles }: Engine, addresses: readonly number[], bytes: number): number {
-  const { fields, segments } = holdings
+  const { fields } = holdings
   let cost = 0
   for (const address of addresses) {
     const isReplica = !roles.coordinates(fields.token(address))
     if (!fields.isCurrent(address) || fields.isTombstone(address) || isReplica === (fields.log(address) === replicas))
       continue
     const size = fields.size(address)
-    const hasRoom = size <= segments.room * segments.bytes
+    const hasRoom = holdings.canRelog
     // The rest follows in the next step; when compaction cannot win room for an entry it stays where it is.
     if (cost > 0 && (!hasRoom || cost > bytes)) return cost
     if (!hasRoom) continue

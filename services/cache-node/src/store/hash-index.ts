@@ -17,6 +17,7 @@
  * token are found by going through one table.
  */
 import { type ByteRange, tokenCount } from '@ringhold/sdk/ring'
+import { IndexPages } from './memory/index-pages.ts'
 import type { Segments } from './memory/segments.ts'
 
 /** tableCount is how many tables an index has. */
@@ -31,8 +32,6 @@ const pageShifts = [
   { belowBytes: 2 ** 30, shift: 3 },
   { belowBytes: Number.POSITIVE_INFINITY, shift: 6 },
 ] as const
-/** Large blocks of memory begin 16 bytes past a page (malloc's own header): from here on, buckets fill cache lines. */
-const lineOffset = 48
 /** A table grows when more of its slots are taken. */
 const loadMax = 0.875
 /** A table shrinks when fewer are. */
@@ -88,25 +87,29 @@ export class HashIndex {
   /** Of each table the number of its pages, then the first of them: most look-ups need not ask for its list. */
   readonly #heads = new Uint32Array(2 * tableCount)
   readonly #counts = new Uint32Array(tableCount)
-  readonly #freePages: number[] = []
-  #slab = 0
-  #pageCount = 0
+  readonly #allocator: IndexPages
 
   constructor(segments: Segments, probe: Probe, bytesMax: number) {
     this.#segments = segments
     this.#probe = probe
     this.#pageShift = pageShifts.find(({ belowBytes }) => bytesMax < belowBytes)?.shift ?? 0
     this.#pageBytes = 4 << (bucketShift + this.#pageShift)
+    this.#allocator = new IndexPages(segments, this.#pageBytes, (owner, page) => {
+      const table = owner % tableCount
+      const pages = this.#pages[table] as number[]
+      pages[Math.floor(owner / tableCount)] = page
+      this.#notePages(table)
+    })
   }
 
   /** Bytes of its pages. */
   get bytes(): number {
-    return this.#pageCount * this.#pageBytes
+    return this.#allocator.count * this.#pageBytes
   }
 
   /** How many of its slots are taken, from 0 to 1. */
   get load(): number {
-    return this.#pageCount === 0 ? 0 : this.entries / (this.#pageCount << (this.#pageShift + 3))
+    return this.#allocator.count === 0 ? 0 : this.entries / (this.#allocator.count << (this.#pageShift + 3))
   }
 
   /** find returns the address of a key's entry, 0 when there is none. */
@@ -220,10 +223,10 @@ export class HashIndex {
   }
 
   clear(): void {
-    for (const pages of this.#pages) this.#freePages.push(...pages.splice(0))
+    for (const pages of this.#pages) pages.length = 0
+    this.#allocator.clear()
     this.#heads.fill(0)
     this.#counts.fill(0)
-    this.#pageCount = 0
     this.entries = 0
   }
 
@@ -325,7 +328,7 @@ export class HashIndex {
     const before = pages.length << this.#pageShift
     const perSegment = this.#segments.bytes / this.#pageBytes
     const more = Math.max(1, Math.min(perSegment, Math.ceil(pages.length * growth)))
-    for (let page = 0; page < more; page++) pages.push(this.#takePage())
+    for (let page = 0; page < more; page++) pages.push(this.#takePage(pages.length * tableCount + table))
     this.#notePages(table)
     const homeless = this.#rescale(pages, before, pages.length << this.#pageShift)
     this.#settle(table, homeless)
@@ -336,9 +339,7 @@ export class HashIndex {
     const moved: number[] = []
     this.each(table, (tag, address) => moved.push(tag, address))
     const keep = Math.max(1, pages.length >>> 1)
-    const freed = pages.splice(keep)
-    this.#freePages.push(...freed)
-    this.#pageCount -= freed.length
+    while (pages.length > keep) this.#allocator.free(pages.pop() as number)
     this.#notePages(table)
     for (const page of pages) this.#clear(page)
     this.#settle(table, moved)
@@ -379,21 +380,9 @@ export class HashIndex {
     return homeless
   }
 
-  #takePage(): number {
-    this.#pageCount++
-    const reused = this.#freePages.pop()
-    if (reused !== undefined) {
-      this.#clear(reused)
-      return reused
-    }
-    const { used, bytes } = this.#segments
-    if (this.#slab === 0 || (used[this.#slab] as number) + this.#pageBytes > bytes) {
-      this.#slab = this.#segments.take()
-      used[this.#slab] = lineOffset
-    }
-    const offset = used[this.#slab] as number
-    used[this.#slab] = offset + this.#pageBytes
-    const page = this.#segments.addressOf(this.#slab, offset)
+  /** `owner` encodes the table and the position of the page in it. */
+  #takePage(owner: number): number {
+    const page = this.#allocator.take(owner)
     this.#clear(page)
     return page
   }

@@ -29,8 +29,8 @@ const spareSegments = 4
 const paceSegments = 8
 const paceFactor = 12
 const paceBytesMin = 16_384
-/** What compaction does at once when a write has to wait for a segment. */
-const urgentBytes = 1_048_576
+/** The most that compaction moves before it checks again whether enough segments are free. */
+const compactionSliceBytes = 262_144
 
 export interface HoldingsOptions {
   readonly bytesMax: number
@@ -38,6 +38,8 @@ export interface HoldingsOptions {
   readonly now: number
   /** Bytes that other caches cannot take from some. Default: none. */
   readonly reserves?: ReadonlyMap<string, number> | undefined
+  /** The size of a segment. Default: chosen by `bytesMax`. */
+  readonly segmentBytes?: number | undefined
 }
 
 export class Holdings {
@@ -55,14 +57,14 @@ export class Holdings {
   readonly #pieces: Piecewise
   readonly #hash: KeyHash
 
-  constructor({ bytesMax, secret, now, reserves }: HoldingsOptions) {
+  constructor({ bytesMax, secret, now, reserves, segmentBytes }: HoldingsOptions) {
     this.names = new CacheNames(reserves)
-    this.segments = new Segments(bytesMax)
+    this.segments = new Segments(bytesMax, segmentBytes)
     this.fields = new Entries(this.segments, this.leaving)
     this.#pieces = new Piecewise(this.segments)
     const memory = { segments: this.segments, fields: this.fields, pieces: this.#pieces }
     this.logs = [probation, main, tombstones, replicas].map(
-      () => new Log(this.segments, this.fields, (segment) => this.compaction.leave(segment)),
+      () => new Log(memory, (segment) => this.compaction.leave(segment)),
     )
     this.compaction = new Compaction(memory, this.logs, (address, log, after) => this.#moveTo(address, log, after))
     this.index = new HashIndex(this.segments, this.fields, bytesMax)
@@ -118,11 +120,18 @@ export class Holdings {
 
   /** ensureSegments has compaction free what a write of these bytes needs, a little of it at every write. */
   ensureSegments(bytes: number): void {
-    if (this.hasRoomFor(bytes)) return
-    const { segments, compaction } = this
-    const needed = this.#segmentsFor(bytes)
-    compaction.step(Math.max(paceBytesMin, bytes * paceFactor))
-    while (segments.room < needed && compaction.step(urgentBytes));
+    let paceBytes = Math.max(paceBytesMin, bytes * paceFactor)
+    while (!this.hasRoomFor(bytes)) {
+      const isUrgent = this.segments.room < this.#segmentsFor(bytes)
+      const slice = isUrgent ? compactionSliceBytes : Math.min(paceBytes, compactionSliceBytes)
+      if (slice <= 0 || !this.compaction.step(slice)) return
+      paceBytes -= slice
+    }
+  }
+
+  /** Whether `relog` may be called. If not, `ensureSegments` frees segments, which changes the addresses of entries. */
+  get canRelog(): boolean {
+    return this.segments.room > 0
   }
 
   #segmentsFor(bytes: number): number {
@@ -261,18 +270,13 @@ export class Holdings {
 
   #moveTo(address: number, log: Log, after: number, number = this.fields.log(address)): void {
     const { fields, segments } = this
-    const size = fields.size(address)
-    const front = fields.headerLength(address) + fields.keyLength(address)
-    const from = this.#logOf(address)
-    const target = log.place(after, size, front)
-    this.#pieces.move(address, target, size)
+    const target = log.moveFrom(this.#logOf(address), address, after)
     fields.setLog(target, number)
     if (fields.expires(target)) this.wheel.relocate(address, target)
     const token = fields.token(target)
     const bytes = segments.byteIn(target) + fields.headerLength(target)
     const hash = this.#hash.of(fields.cache(target), segments.bytesOf(target), bytes, fields.keyLength(target))
     this.index.replace(token, tagOf(token, hash), address, target)
-    from.bury(address)
   }
 
   #tally(address: number, cache: CacheTally, sign: 1 | -1): void {

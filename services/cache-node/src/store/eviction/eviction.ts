@@ -45,6 +45,7 @@ export class Eviction {
     let replicasPassed = 0
     let reservedPassed = 0
     for (let passes = 0; ; passes++) {
+      if (!holdings.canRelog) holdings.ensureSegments(0)
       const isOver = inProbation.entries > 0 && inProbation.bytes >= probationBytes
       if (!isOver) this.#isShifting = false
       const fromProbation = isOver || inMain.entries === 0

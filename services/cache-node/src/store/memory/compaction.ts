@@ -11,14 +11,12 @@
  * A run is left unfinished, and nothing is lost by it, when the hand reaches it.
  */
 import type { Entries } from './entry.ts'
-import type { Log } from './log.ts'
+import type { Log, Memory } from './log.ts'
 import type { Piecewise } from './piecewise.ts'
-import type { Segments } from './segments.ts'
+import { restBytes, type Segments } from './segments.ts'
 
 /** What finding and re-pointing one entry costs, in bytes that could be moved in that time. */
 const entryCostBytes = 512
-/** Rest at the end of a filled segment that no header and key fit in; a run must win more than these. */
-const restBytes = 1_024
 
 /** Mover moves an entry to a new place in its log, behind a segment, and re-points everything that knew its address. */
 export type Mover = (address: number, log: Log, after: number) => void
@@ -43,7 +41,7 @@ export class Compaction {
   readonly #move: Mover
   #run: Run | undefined
 
-  constructor(memory: { segments: Segments; fields: Entries; pieces: Piecewise }, logs: readonly Log[], move: Mover) {
+  constructor(memory: Memory, logs: readonly Log[], move: Mover) {
     this.#segments = memory.segments
     this.#fields = memory.fields
     this.#pieces = memory.pieces
@@ -89,7 +87,7 @@ export class Compaction {
 
   /** The run of neighbours whose holes make a segment, with the fewest live bytes; two pointers over each log. */
   #cheapestRun(): Run | undefined {
-    const { next, live, bytes: capacity } = this.#segments
+    const { next, live, start, spill, bytes: capacity } = this.#segments
     let cheapest: Run | undefined
     let fewest = Number.POSITIVE_INFINITY
     for (const log of this.#logs) {
@@ -100,7 +98,11 @@ export class Compaction {
       for (let last = first; last !== log.head; last = next[last] as number) {
         alive += live[last] as number
         holes += capacity - (live[last] as number) - restBytes
-        for (; holes > capacity; first = next[first] as number) {
+        // An entry that continues in the next segment is moved whole, so the holes must take its overhang too.
+        const following = next[last] as number
+        const overhang = spill[following] === 0 ? 0 : (start[following] as number)
+        if (overhang === capacity && following !== log.head) continue
+        for (; holes > capacity + overhang; first = next[first] as number) {
           if (alive < fewest) {
             fewest = alive
             cheapest = { log, last, source: first, offset: 0, isFilling: false }

@@ -15,7 +15,15 @@
  * stays where it is until the hand or compaction gives its segment back.
  */
 import type { Entries } from './entry.ts'
+import type { Piecewise } from './piecewise.ts'
 import type { Segments } from './segments.ts'
+
+/** The segments of a store, with the accessors for the headers and the bytes of the entries in them. */
+export interface Memory {
+  readonly segments: Segments
+  readonly fields: Entries
+  readonly pieces: Piecewise
+}
 
 export class Log {
   /** Bytes of its live entries. */
@@ -27,11 +35,13 @@ export class Log {
   #hand = 0
   readonly #segments: Segments
   readonly #fields: Entries
+  readonly #pieces: Piecewise
   readonly #onGive: (segment: number) => void
 
-  constructor(segments: Segments, fields: Entries, onGive: (segment: number) => void) {
+  constructor({ segments, fields, pieces }: Memory, onGive: (segment: number) => void) {
     this.#segments = segments
     this.#fields = fields
+    this.#pieces = pieces
     this.#onGive = onGive
   }
 
@@ -45,14 +55,8 @@ export class Log {
 
   /** append makes room for an entry at the head and returns its address; front is what must stay together. */
   append(bytes: number, front: number): number {
-    return this.place(this.#head, bytes, front)
-  }
-
-  /** place does the same behind a segment within the log. The last segment it filled is before the next of `after`. */
-  place(after: number, bytes: number, front: number): number {
     const { used, live, start, spill, bytes: capacity } = this.#segments
-    let segment = after
-    if (segment === 0 || capacity - (used[segment] as number) < front) segment = this.insertAfter(segment)
+    let segment = this.#withRoom(this.#head, front)
     const offset = used[segment] as number
     const address = this.#segments.addressOf(segment, offset)
     const here = Math.min(bytes, capacity - offset)
@@ -69,6 +73,52 @@ export class Log {
     this.bytes += bytes
     this.entries++
     return address
+  }
+
+  /**
+   * Moves a live entry of `source`, which may be this log, behind the entries of the segment `after`, and returns its
+   * new address. The old header stays readable and is marked as gone.
+   *
+   * A segment that holds only the middle of the value is freed as soon as it is copied. A move therefore needs at most
+   * three additional segments, however large the entry is.
+   */
+  moveFrom(source: Log, address: number, after: number): number {
+    const segments = this.#segments
+    const { used, live, start, spill, next, bytes: capacity } = segments
+    const size = this.#fields.size(address)
+    const first = segments.segmentOf(address)
+    let from = first
+    let offset = segments.offsetOf(address)
+    let to = this.#withRoom(after, this.#fields.headerLength(address) + this.#fields.keyLength(address))
+    const target = segments.addressOf(to, used[to] as number)
+    for (let left = size; left > 0; ) {
+      if (offset === capacity) {
+        const copied = from
+        from = next[copied] as number
+        offset = 0
+        spill[from] = 0
+        if (copied !== first) source.unlink(copied)
+      }
+      if (used[to] === capacity) {
+        to = this.insertAfter(to)
+        start[to] = Math.min(left, capacity)
+        spill[to] = target
+      }
+      const filled = used[to] as number
+      const count = Math.min(left, capacity - offset, capacity - filled)
+      this.#pieces.move(segments.addressOf(from, offset), segments.addressOf(to, filled), count)
+      used[to] = filled + count
+      live[to] = (live[to] as number) + count
+      live[from] = (live[from] as number) - count
+      offset += count
+      left -= count
+    }
+    this.#fields.setGone(address)
+    source.bytes -= size
+    source.entries--
+    this.bytes += size
+    this.entries++
+    return target
   }
 
   /** insertAfter links a fresh segment behind another; behind the head (or into an empty log) it becomes the head. */
@@ -147,6 +197,12 @@ export class Log {
     this.bytes = 0
     this.entries = 0
     this.#giveAll()
+  }
+
+  /** Returns the segment if `front` more bytes fit into it, and otherwise a new segment behind it. */
+  #withRoom(segment: number, front: number): number {
+    const { used, bytes: capacity } = this.#segments
+    return segment !== 0 && capacity - (used[segment] as number) >= front ? segment : this.insertAfter(segment)
   }
 
   #giveAll(): void {

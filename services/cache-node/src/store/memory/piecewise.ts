@@ -51,33 +51,8 @@ export class Piecewise {
     })
   }
 
-  /** move copies whole units from one address to another; both may run on. */
+  /** Copies whole units from one address to another. Neither range may cross the end of its segment. */
   move(from: number, to: number, length: number): void {
-    const segments = this.#segments
-    const fits = Math.min(segments.bytes - segments.offsetOf(from), segments.bytes - segments.offsetOf(to))
-    if (length <= fits) {
-      this.#moveWithin(from, to, length)
-      return
-    }
-    let source = from
-    let target = to
-    for (let left = length; left > 0; ) {
-      const sourceRoom = segments.bytes - segments.offsetOf(source)
-      const targetRoom = segments.bytes - segments.offsetOf(target)
-      const count = Math.min(left, sourceRoom, targetRoom)
-      this.#moveWithin(source, target, count)
-      left -= count
-      if (left === 0) break
-      source = count === sourceRoom ? this.#nextPiece(source) : source + (count >>> segments.unitShift)
-      target = count === targetRoom ? this.#nextPiece(target) : target + (count >>> segments.unitShift)
-    }
-  }
-
-  #nextPiece(address: number): number {
-    return this.#segments.addressOf(this.#segments.next[this.#segments.segmentOf(address)] as number, 0)
-  }
-
-  #moveWithin(from: number, to: number, length: number): void {
     const source = this.#segments.wordsOf(from)
     const target = this.#segments.wordsOf(to)
     const sourceAt = this.#segments.wordIn(from)
@@ -87,6 +62,10 @@ export class Piecewise {
       for (let index = 0; index < words; index++) target[targetAt + index] = source[sourceAt + index] as number
     else if (source === target) target.copyWithin(targetAt, sourceAt, sourceAt + words)
     else target.set(source.subarray(sourceAt, sourceAt + words), targetAt)
+  }
+
+  #nextPiece(address: number): number {
+    return this.#segments.addressOf(this.#segments.next[this.#segments.segmentOf(address)] as number, 0)
   }
 
   #eachPiece(

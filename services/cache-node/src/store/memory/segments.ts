@@ -9,19 +9,36 @@
  *                | arena | segment in arena | unit in segment |
  *
  * Segments know nothing of what lies in them. Beside the bytes there is a row of figures for each segment, which the
- * logs keep. The limit is what a taker should respect; a small reserve above it exists for those who free memory by
- * first using some (compaction moves before it gives back).
+ * logs keep.
+ *
+ * The number of segments in use is bounded whatever the sizes of the entries:
+ *
+ * 1. Eviction keeps the bytes of entries and index, including the entry being written, within the budget.
+ * 2. Before an append or a move, compaction runs until there is room below the limit or it can free nothing more.
+ * 3. When it can free nothing more, each of the four logs wastes at most four segments (its head, its tail, and two in
+ *    holes) plus `restBytes` per segment, and the index wastes at most one. That is at most three above the limit.
+ * 4. Moving an entry of any size takes at most three more segments at a time (Log.moveFrom), and so does a compaction
+ *    run. Growing an index table takes at most two.
+ *
+ * The reserve above the limit covers points 3 and 4. It is address space that costs no memory until it is used.
  */
+
+/** The most that is left unused at the end of a filled segment, because a header and its key are never split. */
+export const restBytes = 1_060
+/** The smallest segment size that tests may choose. */
+export const segmentBytesMin = 4_096
 
 /** What segments may take of the budget: holes that compaction has not closed yet come on top of what counts. */
 const slackShare = 0.04
-/** Each of the four logs has a head, a tail and holes of less than a segment, and the index its last one. */
+/** Partly filled segments at the ends of the logs and of the index. */
 const slackSegments = 15
-/** Segments above the limit that compaction and index growth may take for a moment. */
+/** Segments above the limit that moves, compaction and index growth may take for a moment. */
 const reserveSegments = 16
+/** More reserve, as a share of the budget, for tombstones that find all other memory reserved by `memoryShare`. */
+const reserveShare = 0.06
 const arenaShiftMax = 28
-const smallSegmentShift = 18
-const largeSegmentShift = 20
+const smallSegmentBytes = 2 ** 18
+const largeSegmentBytes = 2 ** 20
 /** Words of a cache line. */
 const lineWords = 16
 const largeBudgetBytes = 1024 * 1024 * 1024
@@ -59,11 +76,15 @@ export class Segments {
   #taken = 0
   #limit: number
 
-  constructor(bytesMax: number) {
-    this.#segmentShift = bytesMax < largeBudgetBytes ? smallSegmentShift : largeSegmentShift
-    this.bytes = 2 ** this.#segmentShift
-    this.#limit = Math.ceil((bytesMax * (1 + slackShare)) / this.bytes) + slackSegments
-    this.#capacity = this.#limit + reserveSegments + 1
+  constructor(bytesMax: number, bytes = bytesMax < largeBudgetBytes ? smallSegmentBytes : largeSegmentBytes) {
+    this.#segmentShift = 31 - Math.clz32(bytes)
+    if (bytes !== 2 ** this.#segmentShift || bytes < segmentBytesMin) {
+      throw new TypeError(`segmentBytes must be a power of two and at least ${segmentBytesMin}, not ${bytes}`)
+    }
+    this.bytes = 1 << this.#segmentShift
+    const packed = bytesMax / (bytes - restBytes)
+    this.#limit = Math.ceil(Math.max(packed, (bytesMax * (1 + slackShare)) / bytes)) + slackSegments
+    this.#capacity = this.#limit + reserveSegments + Math.ceil(packed * reserveShare) + 1
     const spaceBytes = this.#capacity * this.bytes
     this.unitShift = Math.max(2, Math.ceil(Math.log2(spaceBytes)) - 32)
     this.#arenaShift = Math.min(arenaShiftMax, Math.max(this.#segmentShift, Math.ceil(Math.log2(spaceBytes))))
@@ -81,6 +102,11 @@ export class Segments {
   /** How many segments are taken. */
   get taken(): number {
     return this.#taken
+  }
+
+  /** The most segments that were taken at any time. */
+  get peak(): number {
+    return this.#fresh - 1
   }
 
   /** How many segments can be taken within the limit; below 0 when the reserve is in use. */

@@ -1,0 +1,86 @@
+/**
+ * IndexPages allocates the pages of the hash index from segments, and keeps them contiguous: when a page is freed, the
+ * last page moves into its place. An index that shrinks therefore returns its segments, and only the last one is ever
+ * partly used.
+ */
+import type { Segments } from './segments.ts'
+
+/** Large blocks of memory begin 16 bytes past a page (malloc's own header): from here on, buckets fill cache lines. */
+const lineOffset = 48
+
+/** Tells the owner of a page that the page has moved to another address. */
+export type PageMoved = (owner: number, page: number) => void
+
+export class IndexPages {
+  /** The number of pages in use. */
+  count = 0
+  readonly #segments: Segments
+  readonly #pageBytes: number
+  readonly #pagesPerSegment: number
+  readonly #onMove: PageMoved
+  /** The segments that hold pages, in the order in which they were taken. */
+  readonly #taken: number[] = []
+  /** The owners of the pages, by segment. */
+  readonly #owners = new Map<number, Uint32Array>()
+
+  constructor(segments: Segments, pageBytes: number, onMove: PageMoved) {
+    this.#segments = segments
+    this.#pageBytes = pageBytes
+    this.#pagesPerSegment = Math.floor((segments.bytes - lineOffset) / pageBytes)
+    this.#onMove = onMove
+  }
+
+  /** Returns the address of a new page, whose bytes are arbitrary. `owner` is a 32-bit number that `onMove` gets. */
+  take(owner: number): number {
+    if (this.count % this.#pagesPerSegment === 0) {
+      const segment = this.#segments.take()
+      this.#taken.push(segment)
+      this.#owners.set(segment, new Uint32Array(this.#pagesPerSegment))
+    }
+    this.count++
+    const page = this.#lastPage()
+    this.#ownersNear(page)[this.#positionOf(page)] = owner
+    return page
+  }
+
+  /** Frees a page. This may move one other page. */
+  free(page: number): void {
+    const segments = this.#segments
+    const last = this.#lastPage()
+    if (last !== page) {
+      const owner = this.#ownersNear(last)[this.#positionOf(last)] as number
+      const from = segments.wordIn(last)
+      const words = segments.wordsOf(last).subarray(from, from + this.#pageBytes / 4)
+      segments.wordsOf(page).set(words, segments.wordIn(page))
+      this.#ownersNear(page)[this.#positionOf(page)] = owner
+      this.#onMove(owner, page)
+    }
+    this.count--
+    if (this.count % this.#pagesPerSegment === 0) this.#giveLastSegment()
+  }
+
+  /** Frees all pages. */
+  clear(): void {
+    this.count = 0
+    while (this.#taken.length > 0) this.#giveLastSegment()
+  }
+
+  #lastPage(): number {
+    const position = (this.count - 1) % this.#pagesPerSegment
+    return this.#segments.addressOf(this.#taken.at(-1) as number, lineOffset + position * this.#pageBytes)
+  }
+
+  #ownersNear(page: number): Uint32Array {
+    return this.#owners.get(this.#segments.segmentOf(page)) as Uint32Array
+  }
+
+  #positionOf(page: number): number {
+    return (this.#segments.offsetOf(page) - lineOffset) / this.#pageBytes
+  }
+
+  #giveLastSegment(): void {
+    const segment = this.#taken.pop() as number
+    this.#owners.delete(segment)
+    this.#segments.give(segment)
+  }
+}
