@@ -107,3 +107,56 @@ test('what was loaded is refused when one of its tags was invalidated since, and
   t.notOk(leases.isHeld(a, 1, 500, list))
   t.strictSame(waiting, ['changed'])
 })
+
+test('a client that fills the lease table loses its own leases, not those of other clients or caches', async (t) => {
+  const leases = new Leases({ leasesMax: 10 })
+  const grant = (key: typeof a, client: number) =>
+    leases.ask(key, { lease: 1, ttlMs: 1_000, waitMs: 0, now: 0, client }, () => {})
+  const elsewhere = place('a', 'other')
+  grant(a, 1)
+  grant(elsewhere, 2)
+  const flood = Array.from({ length: 100 }, (_, at) => place(`key-${at}`))
+  for (const key of flood) t.equal(grant(key, 2), 'given')
+  t.equal(grant(place('late'), 3), 'given')
+  t.equal(leases.size, 10)
+  t.ok([a, elsewhere, place('late')].every((key) => leases.isHeld(key, 1, 0)))
+  t.strictSame(
+    flood.filter((key) => leases.isHeld(key, 1, 0)),
+    flood.slice(-7),
+  )
+})
+
+test('a lease and a wait for it are shortened to their limits', async (t) => {
+  const leases = new Leases()
+  leases.ask(a, { lease: 1, ttlMs: 3_600_000, waitMs: 0, now: 0 }, () => {})
+  const told = asker(leases)(2, { waitMs: 10_000 })
+  leases.tick(499)
+  t.strictSame(told, [])
+  leases.tick(500)
+  t.strictSame(told, ['held'])
+  t.strictSame([leases.isHeld(a, 1, 59_999), leases.isHeld(a, 1, 60_000)], [true, false])
+})
+
+test('a load outlasts thousands of invalidations of other tags', async (t) => {
+  const leases = new Leases()
+  asker(leases)(1)
+  for (let tag = 0; tag < 30_000; tag++) leases.cut('default', tag)
+  t.ok(leases.isHeld(a, 1, 0, packTags(['shop'])))
+})
+
+test('when invalidations are forgotten, only older loads of tagged values in that cache are refused', async (t) => {
+  const leases = new Leases({ invalidatedTagsMax: 10 })
+  const ask = asker(leases)
+  const tags = packTags(['shop'])
+  const [untagged, elsewhere, recent] = [place('untagged'), place('a', 'other'), place('recent')]
+  for (const key of [a, untagged, elsewhere]) ask(1, { key })
+  leases.cut('other', 1)
+  leases.cut('default', tagHash(encodeTag('shop')))
+  for (let tag = 0; tag < 100; tag++) leases.cut('default', tag)
+  ask(1, { key: recent })
+  leases.cut('default', 100)
+  t.notOk(leases.isHeld(a, 1, 0, tags), 'its invalidation was forgotten, and still counts')
+  t.ok(leases.isHeld(untagged, 1, 0))
+  t.ok(leases.isHeld(elsewhere, 1, 0, tags))
+  t.ok(leases.isHeld(recent, 1, 0, tags))
+})

@@ -13,6 +13,7 @@
  */
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
 import { tagHashes } from '../store/tag-hash.ts'
+import { InvalidatedTags } from './invalidated-tags.ts'
 
 /** KeyPlace is a key of a cache, and the token that it belongs to. */
 export interface KeyPlace {
@@ -35,6 +36,8 @@ export interface Ask {
   /** How long to wait for that of another. */
   readonly waitMs: number
   readonly now: number
+  /** The number of the requesting client. Clients without one, such as plain HTTP clients, count as a single client. */
+  readonly client?: number
 }
 
 interface Waiter extends Ask {
@@ -47,16 +50,26 @@ interface Lease {
   readonly token: number
   readonly cache: string
   readonly waiters: Waiter[]
-  /** Those that were invalidated since it was given, see tag-hash.ts: what has one of them may be of before. */
-  readonly cutTags: Set<number>
-  until: number
+  readonly holder: Holder
+  /** The number of the latest tag invalidation before the lease was granted. */
+  readonly since: number
+  readonly until: number
+}
+
+/** The leases that one client holds in one cache. */
+interface Holder {
+  readonly name: string
+  /** The hashes of their keys, oldest first. */
+  readonly hashes: Set<number>
 }
 
 export interface LeasesLimits {
-  /** Leases at a time. The oldest gives way to a new one. */
+  /** The most leases at a time. Beyond it, the holder with the most leases loses its oldest one. */
   readonly leasesMax: number
   /** Who waits for them, all together. Who comes then is told to ask again. */
   readonly waitersMax: number
+  /** The most tag invalidations that are remembered for loads in progress. */
+  readonly invalidatedTagsMax: number
 }
 
 /** A lease is given for so long at most: its holder prolongs it. */
@@ -64,21 +77,23 @@ const ttlMsMax = 60_000
 /** Less than the time that a node waits for the answer to a command that it has passed on. */
 const waitMsMax = 500
 
-/** A lease during which more tags are invalidated ends. */
-const cutTagsMax = 1_024
-
-const usualLimits: LeasesLimits = { leasesMax: 65_536, waitersMax: 65_536 }
+const defaultLimits: LeasesLimits = { leasesMax: 65_536, waitersMax: 65_536, invalidatedTagsMax: 65_536 }
 
 export class Leases {
-  /** By the hash of their keys, the oldest first. */
+  /** By the hash of their keys. */
   readonly #leases = new Map<number, Lease>()
+  readonly #holders = new Map<string, Holder>()
+  /** The holder with the most leases, as of the last grant to each. A client that floods the table is soon this one. */
+  #largest: Holder | undefined
+  readonly #invalidated: InvalidatedTags
   readonly #limits: LeasesLimits
   #waiting = 0
   /** Nothing ends by itself before. */
   #dueAt = Number.POSITIVE_INFINITY
 
-  constructor(limits: LeasesLimits = usualLimits) {
-    this.#limits = limits
+  constructor(limits: Partial<LeasesLimits> = {}) {
+    this.#limits = { ...defaultLimits, ...limits }
+    this.#invalidated = new InvalidatedTags(this.#limits.invalidatedTagsMax)
   }
 
   get size(): number {
@@ -90,8 +105,8 @@ export class Leases {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
     if (present === undefined || present.until <= ask.now || present.id === ask.lease) {
-      const cutTags = present?.id === ask.lease ? present.cutTags : new Set<number>()
-      this.#give(hash, place, { ask, waiters: present?.waiters ?? [], cutTags })
+      const since = present?.id === ask.lease ? present.since : this.#invalidated.latest
+      this.#give(hash, place, { ask, waiters: present?.waiters ?? [], since })
       return 'given'
     }
     if (ask.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'held'
@@ -107,8 +122,7 @@ export class Leases {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
     if (present === undefined || present.id !== lease || present.until <= now) return false
-    const isCut =
-      tags !== undefined && present.cutTags.size > 0 && tagHashes(tags).some((tag) => present.cutTags.has(tag))
+    const isCut = tags !== undefined && this.#invalidated.hasAny(present.cache, tagHashes(tags), present.since)
     if (isCut) this.#drop(hash, present, 'changed')
     return !isCut
   }
@@ -130,11 +144,8 @@ export class Leases {
 
   /** cut says that a whole cache was cleared, or a tag in it: which keys have that is known only when they are loaded. */
   cut(cache: string, tag?: number): void {
-    for (const [hash, lease] of this.#leases) {
-      if (lease.cache !== cache) continue
-      if (tag === undefined || lease.cutTags.size >= cutTagsMax) this.#drop(hash, lease, 'changed')
-      else lease.cutTags.add(tag)
-    }
+    if (tag !== undefined) this.#invalidated.add(cache, tag)
+    else for (const [hash, lease] of this.#leases) if (lease.cache === cache) this.#drop(hash, lease, 'changed')
   }
 
   /** keep drops the leases of all tokens but those that this node still coordinates. */
@@ -155,29 +166,51 @@ export class Leases {
   #give(
     hash: number,
     { token, cache }: Omit<KeyPlace, 'key'>,
-    { ask, waiters, cutTags }: { ask: Ask; waiters: Waiter[]; cutTags: Set<number> },
+    { ask, waiters, since }: { ask: Ask; waiters: Waiter[]; since: number },
   ): void {
     const until = ask.now + Math.min(ask.ttlMs, ttlMsMax)
-    this.#leases.delete(hash)
-    this.#leases.set(hash, { id: ask.lease, token, cache, waiters, cutTags, until })
+    // This comes before the removal, so that renewing the only lease of a cache keeps its invalidations.
+    this.#invalidated.retain(cache)
+    this.#remove(hash)
+    const holder = this.#holderOf(cache, ask.client)
+    holder.hashes.add(hash)
+    this.#leases.set(hash, { id: ask.lease, token, cache, waiters, holder, since, until })
     this.#dueAt = Math.min(this.#dueAt, until)
+    if (this.#largest === undefined || holder.hashes.size > this.#largest.hashes.size) this.#largest = holder
     if (this.#leases.size <= this.#limits.leasesMax) return
-    const [[oldest, lease]] = this.#leases as unknown as [[number, Lease]]
-    this.#drop(oldest, lease, 'held')
+    const oldest = this.#largest.hashes.values().next().value as number
+    this.#drop(oldest, this.#leases.get(oldest) as Lease, 'held')
+  }
+
+  #holderOf(cache: string, client = 0): Holder {
+    const name = `${cache}/${client}`
+    const holder = this.#holders.get(name) ?? { name, hashes: new Set<number>() }
+    this.#holders.set(name, holder)
+    return holder
+  }
+
+  #remove(hash: number): void {
+    const lease = this.#leases.get(hash)
+    if (lease === undefined) return
+    const { holder, cache } = lease
+    this.#leases.delete(hash)
+    this.#invalidated.release(cache)
+    holder.hashes.delete(hash)
+    if (holder.hashes.size === 0) this.#holders.delete(holder.name)
   }
 
   /** The first who waits has the lease now. */
   #passOn(hash: number, lease: Lease, now: number): void {
     const [next, ...waiters] = lease.waiters
-    this.#leases.delete(hash)
+    this.#remove(hash)
     if (next === undefined) return
     this.#waiting--
-    this.#give(hash, lease, { ask: { ...next, now }, waiters, cutTags: new Set() })
+    this.#give(hash, lease, { ask: { ...next, now }, waiters, since: this.#invalidated.latest })
     next.tell('given')
   }
 
   #drop(hash: number, { waiters }: Lease, answer: Answer): void {
-    this.#leases.delete(hash)
+    this.#remove(hash)
     this.#waiting -= waiters.length
     for (const { tell } of waiters) tell(answer)
   }

@@ -77,7 +77,7 @@ export class Execution {
 
   #lease(command: CommandView, done: Done): Executed | undefined {
     const { leases, now, self: by } = this.#core
-    const { lease, ttlMs, waitMs } = command
+    const { lease, ttlMs, waitMs, client } = command
     const failed = this.#writes.judge(command)
     if (failed !== undefined) return { outcome: failed, by }
     if (ttlMs === undefined) {
@@ -85,7 +85,7 @@ export class Execution {
       return { outcome: leaseOutcomes.given, by }
     }
     const tell = (answer: Answer) => done.succeed({ outcome: leaseOutcomes[answer], by })
-    const answer = leases.ask(command, { lease, ttlMs, waitMs, now }, tell)
+    const answer = leases.ask(command, { lease, ttlMs, waitMs, now, client }, tell)
     return answer === undefined ? undefined : { outcome: leaseOutcomes[answer], by }
   }
 
