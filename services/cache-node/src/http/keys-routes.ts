@@ -61,7 +61,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
   app.get('/v1/caches/:cache/keys', { schema: listSchema }, async ({ raw, params, query }) => {
     const scans = enter(raw, { type: 'keys', ...params })
     const limit = query.limit === undefined ? undefined : Number(query.limit)
-    const { keys, cursor } = await scans.keys({ ...params, ...query, limit })
+    const { keys, cursor } = await scans.keys({ ...params, ...query, limit }, raw.socket)
     return cursor === undefined ? { keys } : { keys, cursor }
   })
 

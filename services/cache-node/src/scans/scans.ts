@@ -19,6 +19,7 @@ import type { Cutting } from '../replication/cuts/cuts.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
 import type { ScanPage, ScanRequest } from '../replication/scans/scan.ts'
 import { tagHash } from '../store/tag-hash.ts'
+import { PageQueue } from './page-queue.ts'
 
 export interface ScansOptions {
   readonly copies: Copies
@@ -51,6 +52,12 @@ export interface KeysPage {
   readonly cursor: string | undefined
 }
 
+interface PageOptions {
+  readonly caller: Requester
+  /** Processes the keys of a page while the page holds its slot in the queue. */
+  readonly visit?: (keys: readonly Uint8Array[]) => unknown
+}
+
 const keysMax = 10_000
 const keysDefault = 1_000
 /** How long a page waits for nodes that do not answer, as long as it takes to find out that one is dead, and the pause between two tries. */
@@ -59,24 +66,28 @@ const pauseMs = 50
 
 export class Scans {
   readonly #options: ScansOptions
+  readonly #queue = new PageQueue()
 
   constructor(options: ScansOptions) {
     this.#options = options
   }
 
   /** keys returns the next keys of a cache. Rejects with a RingholdError. */
-  async keys({ cache, prefix = '', limit = keysDefault, cursor }: KeysRequest): Promise<KeysPage> {
+  async keys({ cache, prefix = '', limit = keysDefault, cursor }: KeysRequest, caller?: Requester): Promise<KeysPage> {
     checkCacheName(cache)
     if (!Number.isInteger(limit) || limit < 1 || limit > keysMax) throw bad(`a page has 1 to ${keysMax} keys`)
     const from = cursor === undefined ? { token: 0, after: undefined } : placeOf(cursor)
-    const { keys, next } = await this.#page({ cache, prefix: Buffer.from(prefix), from, keysMax: limit })
+    const { keys, next } = await this.#page({ cache, prefix: Buffer.from(prefix), from, keysMax: limit }, { caller })
     return { keys: keys.map(textOf), cursor: next && cursorOf(next) }
   }
 
   /** count returns how many keys a cache has, or how many begin with a prefix. */
   async count(what: Selection, caller?: Requester): Promise<number> {
     let count = 0
-    for await (const keys of this.#pages(what, keysMax, caller)) count += keys.length
+    const visit = (keys: readonly Uint8Array[]): void => {
+      count += keys.length
+    }
+    await this.#eachPage(what, { keysMax, caller, visit })
     return count
   }
 
@@ -90,7 +101,7 @@ export class Scans {
       command.caller = caller
       await execute(command, 'plain')
     }
-    for await (const keys of this.#pages(what, keysDefault, caller)) await Promise.all(keys.map(remove))
+    await this.#eachPage(what, { keysMax: keysDefault, caller, visit: (keys) => Promise.all(keys.map(remove)) })
   }
 
   /** invalidate deletes all entries of a cache that have one of these tags. */
@@ -109,33 +120,31 @@ export class Scans {
     })
   }
 
-  async *#pages(
-    { cache, prefix = '' }: Selection,
-    keysMax: number,
-    caller: Requester,
-  ): AsyncGenerator<readonly Uint8Array[]> {
+  /** Calls `visit` with each page of the selected keys. */
+  async #eachPage({ cache, prefix = '' }: Selection, options: PageOptions & { keysMax: number }): Promise<void> {
     checkCacheName(cache)
-    const what = { cache, prefix: Buffer.from(prefix), keysMax }
+    const what = { cache, prefix: Buffer.from(prefix), keysMax: options.keysMax }
     let from: KeyPlace | undefined = { token: 0, after: undefined }
-    while (from !== undefined) {
-      checkWaiting(caller)
-      const { keys, next }: ScanPage = await this.#page({ ...what, from })
-      yield keys
-      from = next
-    }
+    while (from !== undefined) from = (await this.#page({ ...what, from }, options)).next
   }
 
-  async #page(request: ScanRequest): Promise<ScanPage> {
+  async #page(request: ScanRequest, { caller, visit }: PageOptions): Promise<ScanPage> {
     const { copies, moment, onEffects } = this.#options
-    const startedAt = moment().now
+    let startedAt: number | undefined
     for (;;) {
-      const page = await new Promise<ScanPage | RingholdError>((resolve) => {
-        copies.scan(request, moment(), resolve)
-        onEffects()
+      const page = await this.#queue.run(request.cache, async () => {
+        checkWaiting(caller)
+        startedAt ??= moment().now
+        const found = await new Promise<ScanPage | RingholdError>((resolve) => {
+          copies.scan(request, moment(), resolve)
+          onEffects()
+        })
+        if (found instanceof RingholdError) throw found
+        await visit?.(found.keys)
+        return found
       })
-      if (page instanceof RingholdError) throw page
       if (page.next === undefined || page.keys.length > 0 || page.next.token > request.from.token) return page
-      if (moment().now - startedAt > patienceMs)
+      if (moment().now - (startedAt as number) > patienceMs)
         throw new RingholdError('RINGHOLD_RING_UNSETTLED', { retryAfterMs: 1_000 })
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }

@@ -1,0 +1,72 @@
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import { test } from 'tap'
+import type { CacheNode } from '#node/node.js'
+import { defaultCopiesSettings } from '#node/replication/base/settings.js'
+import type { Copies } from '#node/replication/copies.js'
+import { activePagesMax, PageQueue } from '#node/scans/page-queue.js'
+import { Scans } from '#node/scans/scans.js'
+import { until } from '#support/until.js'
+import { settle, startFleet } from '../fleet/in-process-fleet.ts'
+
+test('pages beyond the limit wait, and many scans of one cache do not starve another cache', async (t) => {
+  const queue = new PageQueue()
+  const started: string[] = []
+  const finishers: (() => void)[] = []
+  const run = (cache: string) =>
+    queue.run(cache, () => {
+      started.push(cache)
+      return new Promise<void>((finish) => finishers.push(finish))
+    })
+  const pages = [...Array.from({ length: 20 }, () => run('busy')), run('quiet')]
+  await until(() => started.length >= activePagesMax, 'the first pages have started')
+  t.equal(started.length, activePagesMax)
+  for (const _page of pages) (await until(() => finishers.shift(), 'the next page has started'))()
+  await Promise.all(pages)
+  t.equal(started.indexOf('quiet'), activePagesMax + 1)
+})
+
+test('a page that fails frees its slot', async (t) => {
+  const queue = new PageQueue()
+  const failures = Array.from({ length: 2 * activePagesMax }, () => queue.run('c', () => Promise.reject(new Error())))
+  await Promise.allSettled(failures)
+  t.equal(await queue.run('c', async () => 'done'), 'done')
+})
+
+test('a long scan on a single node lets the event loop run between its pages', async (t) => {
+  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  await settle([node])
+  const entry = { value: Buffer.from('x'), contentType: 'text/plain', version: 1, expiresAt: undefined }
+  for (let at = 0; at < 20_000; at++) {
+    const key = Buffer.from(`key-${at}`)
+    node.store.write({ token: node.ring.tokenOfBytes(key), cache: 'shop', key }, entry, node.clock.now())
+  }
+  let count: number | undefined
+  const counting = node.scans.count({ cache: 'shop' }).then((counted) => {
+    count = counted
+  })
+  let iterations = 0
+  for (; count === undefined; iterations++) await nextIteration()
+  await counting
+  t.equal(count, 20_000)
+  t.ok(iterations >= 4, `${iterations} iterations`)
+})
+
+test('many concurrent clears by prefix never have more deletes in flight than the node admits', async (t) => {
+  const deletes = { inFlight: 0, peak: 0, done: 0 }
+  const scan: Copies['scan'] = ({ keysMax }, _moment, done) =>
+    done({ keys: new Array(keysMax).fill(Buffer.from('key')), next: undefined })
+  const scans = new Scans({
+    copies: { scan } as Copies,
+    moment: () => ({ now: 0, wallMs: 0 }),
+    onEffects: () => {},
+    execute: async () => {
+      deletes.peak = Math.max(deletes.peak, ++deletes.inFlight)
+      await nextIteration()
+      deletes.inFlight--
+      deletes.done++
+    },
+  })
+  await Promise.all(Array.from({ length: 20 }, () => scans.clear({ cache: 'shop', prefix: 'key' })))
+  t.equal(deletes.done, 20_000)
+  t.ok(deletes.peak <= defaultCopiesSettings.extraDeletesMax, `${deletes.peak} deletes`)
+})
