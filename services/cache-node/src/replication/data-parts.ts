@@ -20,7 +20,7 @@ export const dataParts: PartsFactory = ({ core, holdings }) => {
   const applier = new CopyApplier(core)
   const differences = new Differences(core)
   const evictions = new Evictions(core, holdings)
-  const fetched = new FetchedKeys()
+  const fetched = new FetchedKeys({ ...core.settings, storeBytes: core.store.stats(core.now).bytesMax })
   const pullFilter = new PullFilter({ core, holdings, differences, evictions, fetched })
   const pulls = new Pulls({
     core,

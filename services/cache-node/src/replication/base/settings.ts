@@ -29,6 +29,10 @@ export interface CopiesSettings {
   /** Commands, and bytes of them, that wait for claims at most. Defaults: 4,096 and 32 MiB, three of the largest. */
   readonly waitingMax: number
   readonly waitingBytesMax: number
+  /** Deletes that may wait in addition to `waitingMax`, and in addition to `writesMax`. Default: 16,384. */
+  readonly extraDeletesMax: number
+  /** Memory for the exact list of keys that were fetched while their tokens sync. Default: 8 MiB. */
+  readonly fetchedBytesMax: number
   /** Hints for one owner that is away: bytes, and age. Defaults: 4 MiB and 60,000. */
   readonly hintBytesMax: number
   readonly hintMs: number
@@ -54,6 +58,8 @@ export const defaultCopiesSettings: CopiesSettings = {
   tombstoneGraceMs: 600_000,
   waitingMax: 4_096,
   waitingBytesMax: 32 * 1_048_576,
+  extraDeletesMax: 16_384,
+  fetchedBytesMax: 8 * 1_048_576,
   hintBytesMax: 4 * 1_048_576,
   hintMs: 60_000,
   pageBytesMax: 262_144,

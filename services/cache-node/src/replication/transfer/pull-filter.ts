@@ -74,7 +74,10 @@ export class PullFilter {
 
   /** acceptsFetched says the same of a copy that a source of a sync handed out. */
   acceptsFetched(place: Place, copy: Copy): boolean {
-    return !this.#fetched.has(place) && !this.#isOverwritten(place, copy)
+    if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
+    if (copy.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(place)) return true
+    // The filter can be wrong, so it never keeps a newer copy from replacing what the store holds.
+    return this.#core.store.version(place, this.#core.now) !== undefined
   }
 
   /** Has a source let go of what is gone here. */

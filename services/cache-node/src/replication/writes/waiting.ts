@@ -24,6 +24,8 @@ export class Waiting {
   #stays: Stay[] = []
   #admitted = 0
   #bytes = 0
+  /** How many of the admitted commands are unconditional deletes. */
+  #deletes = 0
 
   constructor(core: Core) {
     this.#core = core
@@ -37,16 +39,23 @@ export class Waiting {
   /** admit makes room for a pending command. Throws RINGHOLD_OVERLOADED when there is none. */
   admit(pending: PendingCommand): void {
     if (pending.isAdmitted) return
-    const { waitingMax, waitingBytesMax } = this.#core.settings
-    const bytes = bytesOf(pending)
-    if (this.#admitted >= waitingMax || this.#bytes + bytes > waitingBytesMax) {
+    if (!this.#hasCapacityFor(pending)) {
       const detail = `${this.#admitted} commands wait for other nodes already`
       throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#core.self, retryAfterMs })
     }
     pending.isAdmitted = true
     this.#admitted++
-    this.#bytes += bytes
+    this.#bytes += bytesOf(pending)
+    if (isPlainDelete(pending)) this.#deletes++
     this.order.enter(pending)
+  }
+
+  /** Deletes have an allowance of their own, so that other commands cannot crowd them out, nor they the others. */
+  #hasCapacityFor(pending: PendingCommand): boolean {
+    const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#core.settings
+    if (isPlainDelete(pending) && this.#deletes < extraDeletesMax) return true
+    const counted = this.#admitted - Math.min(this.#deletes, extraDeletesMax)
+    return counted < waitingMax && this.#bytes + bytesOf(pending) <= waitingBytesMax
   }
 
   dismiss(pending: PendingCommand): void {
@@ -54,6 +63,7 @@ export class Waiting {
     pending.isAdmitted = false
     this.#admitted--
     this.#bytes -= bytesOf(pending)
+    if (isPlainDelete(pending)) this.#deletes--
     for (const next of this.order.leave(pending)) this.#stays.push({ pending: next, until: this.#core.now })
   }
 
@@ -102,6 +112,11 @@ export class Waiting {
     const facts = { detail, node: self, ring: ring.checksum, retryAfterMs }
     return new RingholdError(code, { ...facts, executed: mayBeDone ? 'unknown' : 'no' })
   }
+}
+
+/** A delete without a condition is small, so it needs no limit in bytes. */
+function isPlainDelete({ command }: PendingCommand): boolean {
+  return command.type === 'delete' && command.condition === undefined
 }
 
 function bytesOf({ command }: PendingCommand): number {

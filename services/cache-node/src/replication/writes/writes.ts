@@ -136,7 +136,7 @@ export class Writes {
     const derived = isDerived(asked) ? derive(asked, counted ?? store.read(asked, now), now) : undefined
     if (derived !== undefined && 'type' in derived) return this.#executed(derived)
     if (others.length === 0 && this.#size === 0) return this.#executed(this.#alone(asked, derived))
-    if (others.length > 0) this.#admit()
+    if (others.length > 0) this.#admit(asked)
     // While others are in flight, a write is remembered that waits for nobody itself.
     const write = this.#newWrite(asked, derived, isBorrowed)
     if (others.length > 0) this.#send(write, others)
@@ -233,8 +233,9 @@ export class Writes {
     return { type: 'entry', value, contentType, version, expiresAt, tags }
   }
 
-  #admit(): void {
-    if (this.#size < this.#core.settings.writesMax) return
+  #admit({ type }: CommandView): void {
+    const { writesMax, extraDeletesMax } = this.#core.settings
+    if (this.#size < writesMax + (type === 'delete' ? extraDeletesMax : 0)) return
     const detail = `${this.#size} writes wait for replicas already`
     throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#core.self, retryAfterMs })
   }
