@@ -24,7 +24,8 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
   if (match === '*') {
     throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail: 'If-Match: * goes with no list in If-None-Match' })
   }
-  return { type: 'version', versions: match.filter((version) => !noneMatch.includes(version)) }
+  const excluded = new Set(noneMatch)
+  return { type: 'version', versions: match.filter((version) => !excluded.has(version)) }
 }
 
 /** ReadAnswer is what the conditions of a read make of a hit: send it, say 304, or say 412. */

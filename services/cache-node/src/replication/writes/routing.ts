@@ -9,7 +9,7 @@
  * A node coordinates in the stead of another only when it could not reach any owner before it, and was its replica when
  * it went (failovers.ts). So two coordinators at once take a broken link, or one that is so slow that its node is suspect.
  */
-import { type CommandView, type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
+import { type CommandView, conditionVersionsMax, type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
 import type { Core } from '../base/core.ts'
 import type { Sync } from '../base/parts.ts'
 import type { AskSettled } from '../base/peer-request.ts'
@@ -202,6 +202,7 @@ export class Routing {
   #ask(pending: PendingCommand, owner: string): void {
     const { waiting, counters } = this.#options
     const { now, settings } = this.#core
+    checkForwardable(pending.command)
     waiting.admit(pending)
     counters.forwarded++
     const { command, rank, origin } = pending
@@ -307,6 +308,13 @@ function doubt(pending: PendingCommand): void {
 /** Whether executing a command twice is not the same as once: the first release does not know again what comes again. */
 function isOnce({ command }: PendingCommand): boolean {
   return command.condition !== undefined
+}
+
+/** Throws for a command that a peer could not parse, because the peer would close the connection that all clients share. */
+function checkForwardable({ condition }: CommandView): void {
+  if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) return
+  const detail = `the condition lists ${condition.versions.length} versions, and the limit is ${conditionVersionsMax}`
+  throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
 }
 
 /** Whether a command is a write that does not ask what is there. */
