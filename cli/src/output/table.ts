@@ -18,7 +18,7 @@ const gap = '  '
 /** tableOf lays out rows under columns. Missing cells are empty; colours do not count for the width. */
 export function tableOf(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
   const lines = [columns.map(({ title }) => title), ...rows]
-  const widths = columns.map((_, at) => Math.max(...lines.map((line) => widthOf(line[at] ?? ''))))
+  const widths = columns.map((_, at) => lines.reduce((width, line) => Math.max(width, widthOf(line[at] ?? '')), 0))
   return lines.map((line) => layOut(line, columns, widths)).join('\n')
 }
 

@@ -161,6 +161,7 @@ async function marksOf(cache: Cache, tags: string[]): Promise<Mark> {
   const now = Date.now()
   const keys = [...new Set(tags)].map(keyOfMark)
   const marks = await cache.getMany<Mark>(keys, { failOpen }).catch(() => [])
-  const latest = (name: keyof Mark) => Math.max(0, ...marks.map((mark) => mark?.[name] ?? 0).filter((at) => at <= now))
+  const latest = (name: keyof Mark) =>
+    marks.map((mark) => mark?.[name] ?? 0).reduce((highest, at) => (at <= now ? Math.max(highest, at) : highest), 0)
   return { stale: latest('stale'), expired: latest('expired') }
 }

@@ -57,7 +57,7 @@ function frozen(value: unknown): unknown {
   while (open.length > 0) {
     const next = open.pop()
     if (typeof next !== 'object' || next === null) continue
-    open.push(...Object.values(Object.freeze(next)))
+    for (const member of Object.values(Object.freeze(next))) open.push(member)
   }
   return value
 }

@@ -36,3 +36,8 @@ test('figures read well and are the same on every machine', async (t) => {
   ]
   for (const [shown, expected] of rows) t.equal(shown, expected)
 })
+
+test('a table may have more rows than a call can take as arguments', async (t) => {
+  const rows = Array.from({ length: 150_000 }, () => ['k'])
+  t.equal(tableOf([{ title: 'key' }], rows).split('\n').length, rows.length + 1)
+})

@@ -34,6 +34,19 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     t.equal(Buffer.from((await near.getBytes('user'))?.value ?? []).toString(), '{"name":"Ada","roles":["admin"]}')
   })
 
+  await t.test('keeps an array with more elements than a call can take as arguments', async (t) => {
+    await near.set('long', new Array(400_000).fill(0))
+    await until(
+      async () => {
+        const before = asked()
+        t.equal((await near.get<number[]>('long'))?.length, 400_000)
+        return asked() === before
+      },
+      'the near cache serves it',
+      { withinMs: 30_000 },
+    )
+  })
+
   await t.test('answers many keys at once, and asks for those alone that it lacks', async (t) => {
     const keys = ['a', 'b', 'absent', 'c', 'a']
     await near.setMany([
