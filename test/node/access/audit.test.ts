@@ -38,3 +38,11 @@ test('a token is good for its commands a second, and hears when there are more',
   }
   t.ok(taken >= 105 && taken <= 110, `${taken} in ten seconds, and what was saved up`)
 })
+
+test('kinds of audit lines beyond the limit are counted as one kind', async (t) => {
+  let lines = 0
+  const log = () => lines++
+  const audit = new Audit({ logger: { info: log, warn: log } as never, now: () => 0 })
+  for (let at = 0; at < 2_000; at++) audit.done('clear', `cache-${at}`, 'shop')
+  t.equal(lines, 1_001)
+})

@@ -58,3 +58,10 @@ test('a line that is not usable is named', async (t) => {
   for (const [text, message] of rows)
     t.throws(() => new TokenList(text), { code: 'RINGHOLD_BAD_CONFIG', message }, JSON.stringify(text))
 })
+
+test('a file with too many access tokens is refused', async (t) => {
+  const fileOf = (length: number) =>
+    Array.from({ length }, (_, at) => `app-${at} sha256:${'0'.repeat(64)} read`).join('\n')
+  t.doesNotThrow(() => new TokenList(fileOf(1_000)))
+  t.throws(() => new TokenList(fileOf(1_001)), { code: 'RINGHOLD_BAD_CONFIG', message: /line 1001/ })
+})

@@ -1,6 +1,8 @@
 import type { Topology } from '@ringhold/sdk/protocol'
+import Fastify from 'fastify'
 import { test } from 'tap'
 import { TopologyFeed, waitersMax } from '#node/http/topology-feed.js'
+import { topologyRoute } from '#node/http/topology-route.js'
 
 function feedOf() {
   let copies = 1
@@ -54,4 +56,14 @@ test('only so many wait; one more is answered at once, and after close nobody wa
   await Promise.all(waits)
   await feed.nextChange(hourMs, never)
   t.equal(feed.waiting, 0)
+})
+
+test('a long poll for the topology is shortened to the limit', async (t) => {
+  const feed = new TopologyFeed(() => ({}) as never)
+  const waits = t.capture(feed, 'nextChange', async () => {})
+  const app = Fastify().register(topologyRoute, { feed, ringChecksum: () => 'ring', whenRevoked: () => () => {} })
+  t.teardown(() => app.close())
+  const headers = { 'if-none-match': feed.current().etag, prefer: 'wait=3600' }
+  t.equal((await app.inject({ url: '/v1/topology', headers })).statusCode, 304)
+  t.equal(waits()[0]?.args[0], 30_000)
 })

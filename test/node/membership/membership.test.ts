@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { type Effect, Membership, type MembershipOptions, type PeerMessage } from '#node/membership/membership.js'
 import type { Gossip } from '#node/membership/messages/message.js'
+import { SeedName } from '#node/membership/seed-name.js'
 import { defaultSettings } from '#node/membership/settings.js'
 import type { Member } from '#sdk/membership/member.js'
 import { holds } from '../../property.ts'
@@ -273,3 +274,35 @@ function ours(message: PeerMessage): PeerMessage {
   const name = message.from.weight % 10 === 0 ? 'self' : message.from.name
   return { ...message, fleet: 'test', copies: 2, from: { ...message.from, name } }
 }
+
+test('a request for an indirect probe beyond the limit is answered at once, without a verdict', async (t) => {
+  const target = memberOf('b')
+  const membership = runningWith(memberOf('a'), target)
+  const { rumours: _, heartbeats: __, digest: ___, ...envelope } = gossipFrom(memberOf('a'))
+  const probe = {
+    ...envelope,
+    type: 'probe',
+    deadlineMs: 1_000,
+    target: { name: 'b', peer: target.urls.peer },
+  } as const
+  const { relaysMax } = defaultSettings
+  const effects = Array.from({ length: relaysMax + 1 }, (_, id) => membership.receive(id, probe, 10)).flat()
+  const answers = only(effects, 'answer')
+  t.equal(answers.length, 1)
+  t.match(answers, [{ requestId: relaysMax, message: { type: 'probed', outcome: 'unknown' } }])
+})
+
+test('a seed name with too many addresses stands for a random sample of them', async (t) => {
+  const seed = new SeedName('http://seed:7101', { dueAt: 0, pauseMs: 0 })
+  const addresses = Array.from({ length: 200 }, (_, at) => `127.0.0.${at + 1}`)
+  const random = seededRandom(1)
+  const samples = [1, 2].map(() => {
+    seed.found(addresses, random)
+    return seed.urls ?? []
+  })
+  t.strictSame(
+    samples.map((urls) => new Set(urls).size),
+    [64, 64],
+  )
+  t.ok(new Set(samples.flat()).size > 64)
+})

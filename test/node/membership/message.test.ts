@@ -49,6 +49,8 @@ test('every field has its limits', async (t) => {
     ['empty name', gossipFrom({ ...from, name: '' })],
     ['name too long', gossipFrom({ ...from, name: 'n'.repeat(256) })],
     ['record too long', gossipFrom({ ...from, name: '\u0001'.repeat(255), instance: '\u0001'.repeat(128) })],
+    ['URL too long', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host/'.padEnd(256, 'p') } })],
+    ['zone too long', gossipFrom({ ...from, zone: 'z'.repeat(129) })],
     ['URL of another scheme', gossipFrom({ ...from, urls: { ...from.urls, peer: 'file:///etc/passwd' } })],
     ['URL with credentials', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://user:word@host' } })],
     ['URL with a port that none has', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:70000' } })],

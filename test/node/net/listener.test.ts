@@ -3,7 +3,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
-import { newListener, type Patience } from '#node/net/listener.js'
+import { connectionsMax, newListener, type Patience } from '#node/net/listener.js'
 import { sendBytes } from '../http/wire.ts'
 
 /** More than the system takes of what nobody reads. */
@@ -142,4 +142,18 @@ test('one address has so many connections at a time, and another place when one 
   first.socket.destroy()
   await once(first.theirs, 'close')
   t.notOk((await open()).theirs.destroyed)
+})
+
+test('a connection beyond the limit of the listener is closed, and the open ones are still served', async (t) => {
+  const app = await impatientListener(t, { headMs: 60_000, requestMs: 60_000 })
+  t.equal(app.server.maxConnections, connectionsMax)
+  // The real limit would take more file descriptors than many systems allow.
+  app.server.maxConnections = 1
+  const open = () => connect((app.server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {})
+  const first = open()
+  t.teardown(() => first.destroy())
+  await once(app.server, 'connection')
+  await new Promise((resolve) => open().resume().on('close', resolve))
+  first.write('PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n')
+  t.match(String(await once(first, 'data')), /^HTTP\/1\.1 200 /)
 })

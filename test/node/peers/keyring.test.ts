@@ -118,6 +118,7 @@ test('secrets are read from lines and lists; what is wrong with one is said with
   const rows: [text: string, detail: RegExp][] = [
     [' \n', /^X: there is no secret in it/],
     ['too-short', /^X: a secret has 16 to 1024 characters/],
+    ['x'.repeat(1_025), /^X: a secret has 16 to 1024 characters/],
     [Array.from({ length: secretsMax + 1 }, (_, at) => `${older}${at}`).join(), /^X: a node has at most 4 secrets/],
   ]
   for (const [text, detail] of rows) {

@@ -2,7 +2,7 @@ import { Duplex } from 'node:stream'
 import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { TurnClock } from '#node/net/turn-clock.js'
-import { CommandStream } from '#node/session/command-stream.js'
+import { CommandStream, outputBytesMax } from '#node/session/command-stream.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { loneHandler } from './lone-handler.ts'
 
@@ -66,4 +66,12 @@ test('while nothing is read, nobody is silent', async (t) => {
   stream.resume()
   t.equal(stream.silentMs(201_000), 1_000)
   stream.destroy()
+})
+
+test('a stream is closed when its unread replies exceed the limit', async (t) => {
+  const { stream, socket } = slowStream()
+  while (stream.unsentBytes + answer.length <= outputBytesMax) stream.send(answer)
+  t.notOk(socket.destroyed)
+  stream.send(answer)
+  t.ok(socket.destroyed)
 })
