@@ -1,0 +1,303 @@
+/**
+ * The tests that cross the limits in docs/limits.md, and the constants that are not limits. A constant is identified as
+ * `file#name`, where the file is relative to the node's sources (or to the SDK's, for `protocol/limits`).
+ */
+
+/** The limits that each test crosses, by test file and test name. */
+export const crossings: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
+  'node/access/audit': {
+    'kinds of audit lines beyond the limit are counted as one kind': ['access/audit#kindsMax'],
+  },
+  'node/access/overload': {
+    'requests are shed once the event loop stays behind, not for one pause': ['access/overload#lateMsMax'],
+  },
+  'node/access/token-list': {
+    'a file with too many access tokens is refused': ['access/token-list#tokensMax'],
+  },
+  'node/config/config': {
+    'a wrong variable is named, with its value and what it should be': ['caches/caches#memoryShareMax'],
+  },
+  'node/events/event-log': {
+    'a burst of one type leaves the others, and is itself bounded': ['events/event-log#keptMax'],
+  },
+  'node/events/observer': {
+    'cuts are one event for each cache in a while': ['events/observer#cutCachesMax'],
+  },
+  'node/fleet/fleet': {
+    'a node that stops waits only so long for a request that does not come to its end': ['node#drainMsMax'],
+  },
+  'node/fleet/http-leases': {
+    'of all who miss a key over HTTP or the SDK one loads it, and what is overtaken is refused': [
+      'http/key-leases#leaseMsMax',
+    ],
+  },
+  'node/fleet/keys': {
+    'a page that cannot be is refused': ['scans/scans#keysMax'],
+  },
+  'node/fleet/large-values': {
+    'a cache that is set to takes values of up to 8 MiB, and others take what they did': [
+      'protocol/limits#valueBytesMax',
+    ],
+  },
+  'node/fleet/limits': {
+    'a condition with too many versions is not forwarded, and other commands are unaffected': [
+      'protocol/limits#conditionVersionsMax',
+    ],
+    'the JSON body of an increment is limited': ['http/key-changes#bodyBytesMax'],
+    'metrics have series for the largest caches only': ['http/metrics-route#cachesMax'],
+  },
+  'node/fleet/tags': {
+    'tags that cannot be are refused': ['protocol/limits#tagsMax', 'protocol/limits#tagBytesMax'],
+  },
+  'node/http/bad-input': {
+    'bad input gets its coded 4xx, and nothing is touched': [
+      'protocol/limits#keyBytesMax',
+      'protocol/limits#contentTypeCharsMax',
+      'protocol/limits#ttlMsMax',
+    ],
+  },
+  'node/http/batch-route': {
+    'a batch has bounds: commands, bytes that come, and values that go': [
+      'protocol/limits#batchCommandsMax',
+      'protocol/limits#batchBytesMax',
+    ],
+  },
+  'node/http/events-route': {
+    'so many follow the events of a node, and one more when one is gone': ['http/events-route#followersMax'],
+    'whoever does not read is cut off': ['http/events-route#unreadBytesMax'],
+  },
+  'node/http/stats-route': {
+    'a cache too many is refused for what it is, and those that are there serve on': ['protocol/limits#cachesMax'],
+    'of many caches the largest are listed, and any other when it is asked for': ['http/stats-route#listedMax'],
+  },
+  'node/http/topology-feed': {
+    'only so many wait; one more is answered at once, and after close nobody waits': ['http/topology-feed#waitersMax'],
+    'a long poll for the topology is shortened to the limit': ['http/topology-route#waitSecondsMax'],
+  },
+  'node/http/wire': {
+    'a reply that Node does not make has its reason phrase, a date and the status that Node would give': [
+      'net/listener#paramCharsMax',
+    ],
+  },
+  'node/leases/leases': {
+    'a client that fills the lease table loses its own leases, not those of other clients or caches': [
+      'leases/leases#leasesMax',
+    ],
+    'leases and those who wait are bounded: the oldest lease gives way, and whoever comes last asks again': [
+      'leases/leases#waitersMax',
+    ],
+    'when invalidations are forgotten, only older loads of tagged values in that cache are refused': [
+      'leases/leases#invalidatedTagsMax',
+    ],
+    'a lease and a wait for it are shortened to their limits': ['leases/leases#ttlMsMax', 'leases/leases#waitMsMax'],
+  },
+  'node/membership/knowledge': {
+    'a full roster forgets the longest gone for a newcomer, and never a live one': ['membership/settings#membersMax'],
+  },
+  'node/membership/membership': {
+    'the limit of exchanges holds, and without probes there is no verdict': ['membership/settings#exchangesMax'],
+    'a request for an indirect probe beyond the limit is answered at once, without a verdict': [
+      'membership/settings#relaysMax',
+    ],
+    'a seed name with too many addresses stands for a random sample of them': ['membership/seed-name#addressesMax'],
+  },
+  'node/membership/message': {
+    'no message is longer than 16 KiB, however much there is to say and in whatever script': [
+      'membership/messages/message#messageBytesMax',
+    ],
+    'every field has its limits': [
+      'membership/messages/message#recordBytesMax',
+      'membership/messages/message#fleetBytesMax',
+      'membership/messages/parse-message#nameCharsMax',
+      'membership/messages/parse-message#urlCharsMax',
+      'membership/messages/parse-message#otherCharsMax',
+      'membership/messages/parse-message#rowsMax',
+      'membership/messages/message#accusersMax',
+    ],
+  },
+  'node/net/buffer-pool': {
+    'who holds room without progress is evicted when others wait, and not before': ['net/buffer-pools#looksMax'],
+  },
+  'node/net/buffer-pools': {
+    'a large command waits for room that others hold; small ones do not': ['net/buffer-pools#bytesMax'],
+  },
+  'node/net/listener': {
+    'a connection beyond the limit of the listener is closed, and the open ones are still served': [
+      'net/listener#connectionsMax',
+    ],
+    'who says nothing, or stops in the middle of a request, is cut off in bounded time': [
+      'net/listener#headMs',
+      'net/listener#requestMs',
+    ],
+    'replies say how long a connection without requests stays, and it is closed then': ['net/listener#silenceMs'],
+  },
+  'node/net/peer-buffer-pool': {
+    'what fits into the block comes from it, and what does not has memory of its own: nobody waits': [
+      'net/peer-buffer-pool#bytesMax',
+    ],
+  },
+  'node/peers/gossip-server': {
+    'who does not read its answers is not answered any more, and again when it does': [
+      'peers/connection#unreadBytesMax',
+    ],
+  },
+  'node/peers/keyring': {
+    'secrets are read from lines and lists; what is wrong with one is said without it': [
+      'peers/secrets#secretsMax',
+      'peers/secrets#secretCharsMax',
+    ],
+  },
+  'node/peers/limits': {
+    'a request fails at once when too many are in flight to one peer': ['peers/peer-link#askedMax'],
+    'a request that a peer never answers fails, although the peer answers others': ['peers/peer-link#answerLooksMax'],
+    'a node refuses requests of peers while too many await their replies': ['peers/peer-server#pendingMax'],
+  },
+  'node/peers/peer-link': {
+    'what is asked beyond the bytes that may wait fails, and nothing else does': ['peers/peer-link#queueBytesMax'],
+    'a peer that owes replies and says nothing any more is cut off': ['peers/peer-link#silentLooksMax'],
+  },
+  'node/peers/seal': {
+    'a length that no write has is refused before anything is kept for it': ['peers/seal#sealedBytesMax'],
+  },
+  'node/replication/evictions': {
+    'what a coordinator evicted and had no room to list is evicted by its replicas after a comparison': [
+      'store/eviction/eviction-list#listedMax',
+    ],
+  },
+  'node/replication/limits': {
+    'a command that would exceed the bytes of waiting commands is refused, and smaller ones are not': [
+      'replication/base/settings#waitingBytesMax',
+    ],
+    'when too many writes wait for replicas, sets are refused and deletes still succeed': [
+      'replication/base/settings#writesMax',
+    ],
+    'deletes and other commands do not crowd each other out while they wait for another node': [
+      'replication/base/settings#extraDeletesMax',
+    ],
+    'an old value does not return during a sync when the table of fetched keys is full': [
+      'replication/base/settings#fetchedBytesMax',
+    ],
+    'eviction notices beyond the queue for one peer are dropped': ['replication/transfer/evictions#waitingMax'],
+  },
+  'node/replication/ownership': {
+    'commands that wait are bounded in number and in time': ['replication/base/settings#waitingMax'],
+  },
+  'node/replication/wire/wire': {
+    'a message that would be too long is not written': ['replication/base/wire/layout#messageBytesMax'],
+    'what exceeds the limits of a node is refused: frame, value, key, cache name, token': [
+      'replication/base/wire/layout#messageBytesMax',
+    ],
+  },
+  'node/replication/writes': {
+    'hints are bounded: what is let go is left to repair': [
+      'replication/base/settings#hintBytesMax',
+      'replication/base/settings#hintMs',
+    ],
+  },
+  'node/samples/hot-keys': {
+    'what was hot fades, and the list is bounded': ['samples/hot-keys#hotKeysMax'],
+  },
+  'node/scans/scans': {
+    'pages beyond the limit wait, and many scans of one cache do not starve another cache': [
+      'scans/page-queue#activePagesMax',
+    ],
+  },
+  'node/session/command-stream': {
+    'a stream is closed when its unread replies exceed the limit': ['session/command-stream#outputBytesMax'],
+  },
+  'node/session/session': {
+    'not too many commands wait at a time': ['session/session#waitingMax'],
+    'who does not read gets nothing more, and what it sends is not read': ['session/session#outputBytes'],
+  },
+  'node/session/streams': {
+    'silent connections are closed: without a greeting, and when nothing was heard for long': [
+      'session/streams#greetingMs',
+      'session/streams#silenceMs',
+    ],
+    'a reader that does not read is paused, then cut off, and its commands do not pile up': ['session/streams#stuckMs'],
+  },
+  'node/store/byte-store': {
+    'more content types than are remembered cost space, not correctness': ['store/content-types#knownMax'],
+  },
+  'node/store/dropped-tokens': {
+    'a token may be dropped any number of times before the memory of the first is back': [
+      'store/dropped-tokens#generationsMax',
+    ],
+  },
+  'node/store/roles': {
+    'the list is handed over in parts, in order, and what it had no room for is counted': [
+      'store/eviction/eviction-list#listedMax',
+    ],
+  },
+  'node/watches/watches': {
+    'nothing waits for a stream that is behind: the next number tells that it has missed something': [
+      'session/session#outputBytes',
+    ],
+  },
+  'sim/apart': {
+    'after a split of more than five minutes the smaller side drops its entries, before the fleet is one again': [
+      'membership/settings#apartMsMax',
+    ],
+  },
+}
+
+/** Constants named `...Max` that divide work into batches, pace it, or describe an internal format. */
+export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
+  'access/gate': ['knownHostsMax'],
+  'access/overload': ['takingMsMax'],
+  'http/batch-route': ['abreastMax'],
+  'http/value-sink': ['ownBytesMax'],
+  'membership/contest': ['attemptsMax'],
+  'membership/messages/parse-message': ['ageMsMax', 'deadlineMsMax', 'detailCharsMax', 'incarnationMax'],
+  'membership/relays': ['deadlineMsMax'],
+  'membership/ring-of-view': ['ringsMax'],
+  'membership/seeds': ['parallelMax', 'strangersMax'],
+  'membership/settings': ['healthMax', 'investigationsMax'],
+  'node-process': ['stopMsMax'],
+  'peers/gossiper': ['announceMsMax'],
+  'peers/peer-link': ['idleLooksMax', 'numberMax'],
+  'peers/peer-server': ['outdatedMsMax'],
+  'peers/seal': ['shortBytesMax'],
+  'replication/base/settings': ['claimTokensMax', 'pageBytesMax', 'pullsMax'],
+  'replication/base/wire/fields': ['answerHeadBytesMax'],
+  'replication/copies': ['gatheredMax'],
+  'replication/ownership/claims': ['otherRingPauseMsMax'],
+  'replication/repair/confirmations': ['ranksMax'],
+  'replication/repair/digest-buckets': ['blocksMax'],
+  'replication/repair/peer-request-handler': ['changesMax'],
+  'replication/repair/repair': ['digestsMax'],
+  'replication/repair/stray-round': ['candidatesMax'],
+  'replication/repair/strays': ['entriesMax', 'leavingPauseMsMax', 'tokensMax'],
+  'replication/scans/scan': ['entriesMax'],
+  'replication/transfer/evictions': ['underWayMax'],
+  'replication/transfer/fetches': ['requestBytesMax'],
+  'replication/transfer/pull-queue': ['entriesMax', 'tokensMax'],
+  'replication/transfer/pulls': ['batchesMax', 'claimsFirstMsMax'],
+  'replication/writes/hints': ['batchMax'],
+  'replication/writes/replicas': ['batchMax'],
+  'replication/writes/routing': ['behindMax'],
+  'replication/writes/waiting': ['pauseMsMax'],
+  'samples/hot-keys': ['countersMax', 'notedMax'],
+  'session/command-stream': ['copiedBytesMax'],
+  'session/hit-frame': ['smallBytesMax'],
+  'store/bystanders': ['stepsMax'],
+  'store/content-types': ['inlineTypeCharsMax'],
+  'store/eviction/eviction': ['passedBytesMax', 'replicasMax', 'reservedMax'],
+  'store/eviction/shares': ['passesMax'],
+  'store/eviction/tuner': ['sampledEntriesMax'],
+  'store/hash-index': ['loadMax'],
+  'store/look-ahead': ['keysAheadMax'],
+  'store/memory/entry': ['entryValueBytesMax', 'frequencyMax'],
+  'store/memory/piecewise': ['loopBytesMax'],
+  'store/memory/segments': ['arenaShiftMax'],
+  'store/reader': ['sharedValueBytesMax'],
+  'store/writer': ['keyBytesMax'],
+}
+
+/** The limits of these files and folders are described in docs/guarantees.md instead of the table. */
+export const describedInGuarantees: readonly string[] = [
+  'replication/cuts/',
+  'replication/base/outcomes#',
+  'replication/base/kept-answers#',
+  'store/hybrid-clock#',
+]
