@@ -35,6 +35,7 @@ export interface Report {
   readonly entries: number
   readonly bytes: number
   readonly sets: number
+  readonly evictions: number
   readonly gossip: { readonly deaths: number; readonly suspicions: number }
   readonly copies: {
     readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
@@ -92,6 +93,11 @@ export class Fleet {
 
   get running(): NodeProcess[] {
     return this.nodes.filter((node) => node?.isRunning) as NodeProcess[]
+  }
+
+  /** Every process that was started, including those that have ended. */
+  get processes(): readonly NodeProcess[] {
+    return this.#processes
   }
 
   get urls(): string[] {

@@ -1,0 +1,273 @@
+/**
+ * Calls to one cache that are recorded in its model, and whose replies are checked against it. Methods do not reject:
+ * violations and failed calls go to the findings.
+ */
+import type { Cache } from '@ringhold/sdk'
+import { keyPath } from '@ringhold/sdk/protocol'
+import { request } from 'undici'
+import type { Findings } from './findings.ts'
+import { describeOperation, Model, type Operation, type Violation, type WriteSettings } from './model.ts'
+import { decodeValue, encodeValue } from './values.ts'
+
+/** One client's handle on the cache. */
+export interface Caller {
+  readonly name: string
+  readonly cache: Cache
+  /** How long this client may read a superseded value: 0 without a near cache. */
+  readonly lagMs: number
+}
+
+export interface Write extends WriteSettings {
+  readonly key: string
+  readonly bytes: number
+}
+
+/** A counter starts at the id of the write that creates it times this, so every result names that write. */
+const counterSpan = 2 ** 26
+
+export class CheckedCache {
+  readonly name: string
+  readonly #model: Model
+  readonly #findings: Findings
+  /** Keys with a `getOrSet` in flight, by caller. */
+  readonly #loading = new Set<string>()
+  /** Counters with increments in flight, and those whose count is unknown because an increment failed. */
+  readonly #counting = new Set<string>()
+
+  constructor(name: string, findings: Findings, { isEvictable }: { readonly isEvictable: boolean }) {
+    this.name = name
+    this.#findings = findings
+    this.#model = new Model({ isEvictable, now: () => performance.now() })
+  }
+
+  /** Returns every key that has been written or deleted. */
+  keys(): string[] {
+    return this.#model.keys()
+  }
+
+  set(caller: Caller, writes: readonly Write[]): Promise<void> {
+    return this.#call(`set by ${caller.name}`, async (operation) => {
+      // Of several writes to one key in a batch, only the last is sent.
+      const distinct = [...new Map(writes.map((write) => [write.key, write])).values()]
+      const results = await caller.cache.setMany(
+        distinct.map((write) => [write.key, this.#valueOf(operation, write), { tags: write.tags, ttlMs: write.ttlMs }]),
+      )
+      for (const result of results) {
+        if (!result.stored) throw new Error(`an unconditional write was not stored: ${result.reason}`)
+        if (result.copies < 2) this.#findings.singleCopyWrites++
+      }
+    })
+  }
+
+  get(caller: Caller, keys: readonly string[]): Promise<void> {
+    return this.#call(`get by ${caller.name}`, async (operation) => {
+      const values = await caller.cache.getMany(keys)
+      for (const [index, key] of keys.entries()) this.#checkRead(operation, key, values[index], caller.lagMs)
+    })
+  }
+
+  delete(caller: Caller, keys: readonly string[]): Promise<void> {
+    return this.#call(`delete by ${caller.name}`, async (operation) => {
+      for (const key of keys) this.#model.delete(operation, key)
+      this.#checkDeleted(operation, keys, await caller.cache.deleteMany(keys))
+    })
+  }
+
+  /** Deletes keys that are never written. The model does not record them, so there can be any number. */
+  deleteAbsent(caller: Caller, keys: readonly string[]): Promise<void> {
+    return this.#call(`delete by ${caller.name}`, async (operation) => {
+      this.#checkDeleted(operation, keys, await caller.cache.deleteMany(keys))
+    })
+  }
+
+  /** Invalidates tags in one call. The model does not record `unusedTags`, which no entry ever has. */
+  invalidate(caller: Caller, tags: readonly string[], unusedTags: readonly string[] = []): Promise<void> {
+    return this.#call(`invalidateTag by ${caller.name}`, async (operation) => {
+      for (const tag of tags) this.#model.invalidate(operation, tag)
+      await caller.cache.invalidateTag([...tags, ...unusedTags])
+    })
+  }
+
+  clear(caller: Caller): Promise<void> {
+    return this.#call(`clear by ${caller.name}`, async (operation) => {
+      this.#model.clear(operation)
+      await caller.cache.clear()
+    })
+  }
+
+  /** Clears by prefix. `keys` are all keys with that prefix that the workload ever writes. */
+  clearPrefix(caller: Caller, prefix: string, keys: readonly string[]): Promise<void> {
+    return this.#call(`clear of a prefix by ${caller.name}`, async (operation) => {
+      for (const key of keys) this.#model.delete(operation, key)
+      await caller.cache.clear({ prefix })
+    })
+  }
+
+  take(caller: Caller, key: string): Promise<void> {
+    return this.#call(`take by ${caller.name}`, async (operation) => {
+      this.#model.delete(operation, key)
+      const value = await caller.cache.take(key)
+      // A take that misses promises nothing about a copy that another node has not evicted.
+      if (value === undefined) return 'possibly applied'
+      const id = decodeValue(this.#pathOf(key), value)
+      this.#report(operation, key, typeof id === 'number' ? this.#model.checkTake(operation, key, id) : id)
+      return 'applied'
+    })
+  }
+
+  /** Calls `getOrSet` with a loader that waits for `work`. */
+  async getOrSet(caller: Caller, write: Write, work: () => Promise<void>): Promise<void> {
+    // A second caller in the same client would share the first one's load, which may be older than its own call.
+    const flight = `${caller.name} ${write.key}`
+    if (this.#loading.has(flight)) return
+    this.#loading.add(flight)
+    await this.#call(`getOrSet by ${caller.name}`, async (operation) => {
+      let loaded: { operation: Operation; value: Buffer } | undefined
+      const load = async (): Promise<Buffer> => {
+        const loading = this.#model.beginLoad(`load by ${caller.name}`)
+        loaded = { operation: loading, value: this.#valueOf(loading, write) }
+        await work()
+        return loaded.value
+      }
+      try {
+        const value = await caller.cache.getOrSet(write.key, load, { tags: write.tags, ttlMs: write.ttlMs })
+        const isOwn = value instanceof Uint8Array && loaded?.value.equals(value)
+        this.#checkRead(operation, write.key, isOwn ? undefined : (value ?? null), caller.lagMs)
+      } finally {
+        if (loaded !== undefined) this.#model.end(loaded.operation, 'possibly applied')
+      }
+    })
+    this.#loading.delete(flight)
+  }
+
+  /** Stores a new counter, which is the only way to give it tags. */
+  setCounter(caller: Caller, key: string, tags: readonly string[]): Promise<void> {
+    return this.#call(`set by ${caller.name}`, async (operation) => {
+      await caller.cache.set(key, this.#model.write(operation, key, { tags }) * counterSpan, { tags })
+    })
+  }
+
+  /** Increments a counter once per caller, concurrently. Does nothing if its last round is still in flight. */
+  async increment(callers: readonly Caller[], key: string): Promise<void> {
+    if (this.#counting.has(key)) return
+    this.#counting.add(key)
+    const round = this.#model.begin('increments')
+    const values = await Promise.all(callers.map((caller) => this.#incrementOnce(caller, key)))
+    if (values.every((value) => value !== undefined)) {
+      for (const id of new Set(values.map(counterIdOf))) {
+        const counts = values.filter((value) => counterIdOf(value) === id).map((value) => value % counterSpan)
+        this.#report(round, key, this.#model.checkIncrements(key, id, counts))
+      }
+      this.#counting.delete(key)
+    }
+    this.#model.end(round, 'applied')
+  }
+
+  /** Lists the keys with a prefix. Each must have a value, and one that is there all the time must come once. */
+  scan(caller: Caller, prefix: string): Promise<void> {
+    return this.#call(`keys by ${caller.name}`, async (operation) => {
+      const listed = new Set<string>()
+      for await (const key of caller.cache.keys({ prefix })) {
+        if (!key.startsWith(prefix) || !this.#model.mayExist(operation, key)) {
+          this.#report(operation, key, { kind: 'resurrected', message: `the scan of "${prefix}" must not list it` })
+        } else if (listed.has(key) && this.#model.checkMiss(operation, key) !== undefined) {
+          this.#report(operation, key, { kind: 'miscounted', message: 'the scan listed it twice' })
+        }
+        listed.add(key)
+      }
+      for (const key of this.#model.keys()) {
+        if (key.startsWith(prefix) && !listed.has(key)) this.#checkRead(operation, key, undefined, 0)
+      }
+    })
+  }
+
+  /** Sends one plain HTTP request to a node, which forwards it if another node coordinates the key. */
+  http(url: string, method: 'GET' | 'PUT' | 'DELETE', write: Write, timeoutMs: number): Promise<void> {
+    const { key, tags, ttlMs } = write
+    return this.#call(`HTTP ${method}`, async (operation) => {
+      if (method === 'DELETE') this.#model.delete(operation, key)
+      const headers = { 'cache-tags': tags?.join(), 'ttl-ms': ttlMs?.toString() }
+      const { statusCode, body } = await request(url + keyPath(this.name, key), {
+        method,
+        headersTimeout: timeoutMs,
+        bodyTimeout: timeoutMs,
+        ...(method === 'PUT' && { headers, body: this.#valueOf(operation, write) }),
+      })
+      const bytes = Buffer.from(await body.arrayBuffer())
+      const isMiss = statusCode === 404 && method !== 'PUT'
+      if (statusCode >= 300 && !isMiss) throw Object.assign(new Error(`${url}: ${bytes}`), { code: statusCode })
+      if (method === 'GET') this.#checkRead(operation, key, isMiss ? undefined : bytes, 0)
+      if (method === 'DELETE') this.#checkDeleted(operation, [key], isMiss ? 0 : 1)
+    })
+  }
+
+  async #incrementOnce(caller: Caller, key: string): Promise<number | undefined> {
+    let value: number | undefined
+    await this.#call(`increment by ${caller.name}`, async (operation) => {
+      const id = this.#model.write(operation, key)
+      const result = await caller.cache.increment(key, 1, { initial: id * counterSpan })
+      value = Number(result.value)
+      const isCreator = counterIdOf(value) === id
+      if (!isCreator) this.#model.retract(key, id)
+      if (result.created !== isCreator) {
+        this.#report(operation, key, { kind: 'miscounted', message: `write ${id} returned ${JSON.stringify(result)}` })
+      }
+      this.#checkRead(operation, key, isCreator ? undefined : value, 0)
+    })
+    return value
+  }
+
+  /** Runs one operation. It counts as applied unless `run` rejects or returns 'possibly applied'. */
+  async #call(name: string, run: (operation: Operation) => Promise<unknown>): Promise<void> {
+    const operation = this.#model.begin(name)
+    try {
+      this.#model.end(operation, (await run(operation)) === 'possibly applied' ? 'possibly applied' : 'applied')
+    } catch (error) {
+      this.#model.end(operation, 'failed')
+      this.#findings.addFailure(`${name} in ${this.name}`, error)
+    }
+    const ms = performance.now() - operation.beganMs
+    if (ms > this.#findings.slowestCall.ms) this.#findings.slowestCall = { name: `${name} in ${this.name}`, ms }
+  }
+
+  #checkRead(read: Operation, key: string, value: unknown, lagMs: number): void {
+    if (value === undefined) {
+      this.#findings.misses++
+      this.#report(read, key, this.#model.checkMiss(read, key, lagMs))
+      return
+    }
+    this.#findings.hits++
+    const id = typeof value === 'number' ? counterIdOf(value) : decodeValue(this.#pathOf(key), value)
+    this.#report(read, key, typeof id === 'number' ? this.#model.checkHit(read, key, id, lagMs) : id)
+  }
+
+  /** A delete must not report that it removed more values than can have existed. */
+  #checkDeleted(operation: Operation, keys: readonly string[], removed: number): void {
+    if (removed === 0) return
+    const gone = keys.filter((key) => !this.#model.mayExist(operation, key))
+    const possible = keys.length - gone.length
+    if (removed <= possible) return
+    const message = `it removed ${removed} values, but only ${possible} can have existed; already gone were ${gone}`
+    this.#report(operation, gone[0] ?? '', { kind: 'resurrected', message })
+  }
+
+  #report(operation: Operation, key: string, violation: Violation | undefined): void {
+    if (violation === undefined) return
+    this.#findings.add(violation.kind, () => {
+      const reply = `${describeOperation(operation)}, answered at ${(performance.now() / 1000).toFixed(4)} s`
+      return [`${this.#pathOf(key)}: ${violation.message}`, ...this.#model.describe(key), `=> ${reply}`].join('\n    ')
+    })
+  }
+
+  #valueOf(operation: Operation, write: Write): Buffer {
+    return encodeValue(this.#pathOf(write.key), this.#model.write(operation, write.key, write), write.bytes)
+  }
+
+  #pathOf(key: string): string {
+    return `${this.name}/${key}`
+  }
+}
+
+function counterIdOf(value: number): number {
+  return Math.floor(value / counterSpan)
+}

@@ -1,0 +1,54 @@
+/** Collects what a run has observed: counts of everything, and details of the first violations and failed calls. */
+import type { ViolationKind } from './model.ts'
+
+export type FindingKind = ViolationKind | 'failed'
+
+/** Examples are limited per kind, so that a flood of one kind does not hide another. */
+const examplesPerKindMax = 4
+
+export class Findings {
+  readonly counts: Record<FindingKind, number> = {
+    stale: 0,
+    resurrected: 0,
+    expired: 0,
+    foreign: 0,
+    corrupt: 0,
+    miscounted: 0,
+    lost: 0,
+    failed: 0,
+  }
+  readonly examples: string[] = []
+  /** Failed calls by operation and error code. */
+  readonly failures = new Map<string, number>()
+  hits = 0
+  misses = 0
+  /** Writes that were acknowledged with one copy, which a crash may lose. */
+  singleCopyWrites = 0
+  slowestCall = { name: 'none', ms: 0 }
+  #isClosed = false
+
+  /** The number of replies with a value that the model does not allow. */
+  get wrong(): number {
+    const { lost, failed, ...wrong } = this.counts
+    return Object.values(wrong).reduce((sum, count) => sum + count, 0)
+  }
+
+  /** Counts a finding. `describe` is only called for the first ones of a kind. */
+  add(kind: FindingKind, describe: () => string): void {
+    if (++this.counts[kind] <= examplesPerKindMax) this.examples.push(`${kind}: ${describe()}`)
+  }
+
+  /** Ignores failed calls from now on, because the run is about to end its own clients and nodes. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  addFailure(name: string, error: unknown): void {
+    if (this.#isClosed) return
+    const { code = 'no code', message, cause } = error as Error & { code?: string }
+    const label = `${name}: ${code}`
+    this.failures.set(label, (this.failures.get(label) ?? 0) + 1)
+    const reason = cause instanceof Error ? ` (${cause.message})` : ''
+    this.add('failed', () => `at ${(performance.now() / 1000).toFixed(3)} s, ${label}: ${message}${reason}`)
+  }
+}

@@ -1,0 +1,76 @@
+/** `npm run soak`: runs three real nodes under sustained, mixed load. Exits with 1 if a requirement is not met. */
+import { giveUp, optionsOf } from '../options.ts'
+import { type SoakOptions, SoakRun } from './run.ts'
+import { valueBytesMax } from './values.ts'
+import { rowsOf, tableOf } from './verdict.ts'
+
+const usage = `npm run soak [-- OPTIONS]
+
+  --duration=3m    time under load, in s, m or h
+  --seed=N         seed of the workload (default: random)
+  --memory=64MiB   memory of each node
+  --largest=8MiB   size of the largest values
+  --deletes=10000  deletes per second
+  --tags=1000      tag invalidations per second
+  --load=1         factor for the rates of all other operations
+  --timeout=10s    time after which a call fails
+  --strict         also fail on low rates, slow restarts and growing RSS (implied by a duration of 10m or more)`
+
+const strictFromMs = 10 * 60_000
+const timeUnits = { s: 1_000, m: 60_000, h: 3_600_000 }
+const sizeUnits = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
+
+const values = optionsOf(usage, {
+  duration: { type: 'string', default: '3m' },
+  seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
+  memory: { type: 'string', default: '64MiB' },
+  largest: { type: 'string', default: '8MiB' },
+  deletes: { type: 'string', default: '10000' },
+  tags: { type: 'string', default: '1000' },
+  load: { type: 'string', default: '1' },
+  timeout: { type: 'string', default: '10s' },
+  strict: { type: 'boolean', default: false },
+})
+const options: SoakOptions = {
+  durationMs: quantityOf('duration', timeUnits),
+  seed: quantityOf('seed'),
+  memoryBytes: Math.round(quantityOf('memory', sizeUnits)),
+  largestBytes: Math.round(quantityOf('largest', sizeUnits)),
+  deletesPerSecond: quantityOf('deletes'),
+  tagsPerSecond: quantityOf('tags'),
+  load: quantityOf('load'),
+  timeoutMs: quantityOf('timeout', timeUnits),
+}
+if (options.largestBytes > valueBytesMax) giveUp(usage, `--largest must be at most 8MiB, not ${values.largest}`)
+const isStrict = values.strict || options.durationMs >= strictFromMs
+
+const interruption = new AbortController()
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interruption.abort())
+
+const flags = Object.entries(values).flatMap(([name, value]) => (name === 'strict' ? [] : `--${name}=${value}`))
+print(`npm run soak -- ${flags.join(' ')}${isStrict ? ' --strict' : ''}`)
+const result = await SoakRun.run(options, print, interruption.signal)
+const rows = rowsOf(result, options, isStrict)
+const failed = rows.filter(({ status }) => status === 'FAILED')
+if (failed.length > 0) {
+  for (const text of [...result.logs, ...result.findings.examples]) print(`\n${text}`)
+  for (const [label, count] of result.findings.failures) print(`${count} × ${label}`)
+  if (result.abortedBy !== undefined) print(`\nThe run was aborted: ${result.abortedBy}`)
+}
+print(`\n${tableOf(rows)}\n`)
+if (rows.some(({ status }) => status === 'missed')) print('Requirements marked "missed" fail only with --strict.')
+print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name }) => name).join('; ')}`)
+// An aborted run may still be waiting for a node that is gone.
+process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))
+
+function quantityOf(name: Exclude<keyof typeof values, 'strict'>, units: Record<string, number> = { '': 1 }): number {
+  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([A-Za-z]*)$/.exec(values[name]) ?? []
+  const quantity = Number(amount) * (units[unit] ?? Number.NaN)
+  if (!Number.isNaN(quantity)) return quantity
+  const expected = '' in units ? 'a number' : `a number followed by one of ${Object.keys(units).join(', ')}`
+  return giveUp(usage, `--${name} must be ${expected}, not "${values[name]}"`)
+}
+
+function print(text: string): void {
+  process.stdout.write(`${text}\n`)
+}

@@ -1,0 +1,66 @@
+/** Restarts and kills nodes as an operator would: one at a time, and only when every entry has two copies. */
+import { until } from '#support/until.js'
+import type { Fleet } from '../fleet.ts'
+
+/** Each poll costs the nodes CPU time, and limits the precision of a restart's duration. */
+const pollMs = 200
+
+export class Restarts {
+  readonly #fleet: Fleet
+  /** Plain HTTP requests in flight, by the index of each node that is in service. */
+  readonly #inService = new Map<number, Set<Promise<void>>>()
+  #requests = 0
+
+  constructor(fleet: Fleet) {
+    this.#fleet = fleet
+    for (const index of fleet.nodes.keys()) this.#inService.set(index, new Set())
+  }
+
+  /**
+   * Sends a plain HTTP request to the next node in service. Such a request is not retried, so a node is taken out of
+   * service before it is stopped. Requests that the other nodes forward to it must still succeed.
+   */
+  async viaNode(request: (url: string) => Promise<void>): Promise<void> {
+    const nodes = [...this.#inService]
+    const [index, inFlight] = nodes[this.#requests++ % nodes.length] as [number, Set<Promise<void>>]
+    const reply = request(this.#fleet.node(index).url)
+    inFlight.add(reply)
+    await reply
+    inFlight.delete(reply)
+  }
+
+  /** Stops a node and starts it again. Returns the milliseconds from the signal until all copies are restored. */
+  async restart(index: number, signal: 'SIGTERM' | 'SIGKILL', runEnded: AbortSignal): Promise<number> {
+    const fleet = this.#fleet
+    const inFlight = this.#inService.get(index) ?? []
+    this.#inService.delete(index)
+    await Promise.all(inFlight)
+    await this.#replicated()
+    const beganMs = performance.now()
+    const node = fleet.node(index)
+    void node.end(signal)
+    await until(() => !node.isRunning, `${node.name} has exited`)
+    const ending = await node.ended
+    if (signal === 'SIGTERM' && ending !== 0) throw new Error(`${node.name} exited with ${ending} after SIGTERM`)
+    if (signal === 'SIGKILL') await fleet.agree()
+    runEnded.throwIfAborted()
+    fleet.spawn(index)
+    await fleet.agree()
+    await this.#replicated()
+    this.#inService.set(index, new Set())
+    return performance.now() - beganMs
+  }
+
+  /** Unlike `Fleet.settle`, this does not wait for strays, which a node may keep while the memory is full. */
+  async #replicated(): Promise<void> {
+    const isReplicated = async (): Promise<boolean> => {
+      for (const { node, copies } of await this.#fleet.reports()) {
+        const { tokens, underReplicatedTokens, syncingTokens, hints } = copies
+        const pending = tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens + hints
+        if (pending > 0) throw new Error(`${node}: ${JSON.stringify(copies)}`)
+      }
+      return true
+    }
+    await until(isReplicated, 'every entry has two copies', { everyMs: pollMs })
+  }
+}

@@ -1,0 +1,219 @@
+/**
+ * One run of the soak test:
+ *
+ *     fill |  restart, kill, restart  |  undisturbed  | restart | read everything | idle restarts | read everything
+ *          |<------- half of the duration each ------>|
+ *          |<------------------- under load ------------------->|
+ *
+ * A restart resets a node's RSS, so the second half has none and shows whether memory grows. The first node runs for
+ * the whole duration, which exposes faults that need a long uptime.
+ */
+import { setTimeout as pause } from 'node:timers/promises'
+import { Ringhold } from '@ringhold/sdk'
+import { Fleet } from '../fleet.ts'
+import { Findings } from './findings.ts'
+import { Pacer } from './pacer.ts'
+import { coresOf, growthMiB, Resources } from './resources.ts'
+import { Restarts } from './restarts.ts'
+import { valueBytesMax } from './values.ts'
+import { cacheSettings, Workload, type WorkloadOptions } from './workload.ts'
+
+export interface SoakOptions extends WorkloadOptions {
+  readonly durationMs: number
+}
+
+export interface SoakResult {
+  readonly findings: Findings
+  /** Why the run ended early; undefined if it was completed. */
+  abortedBy: string | undefined
+  crashes: number
+  /** Completed units by activity, and the time in which they were completed. */
+  completed: ReadonlyMap<string, number>
+  loadMs: number
+  evictions: number
+  readonly restartsMs: { readonly loaded: number[]; readonly idle: number[]; readonly killed: number[] }
+  /** The highest RSS of each node, over all of its processes. */
+  readonly peakMiB: Map<string, number>
+  /** RSS growth and mean CPU use of each node in the undisturbed half. */
+  steady: { readonly growthMiB: number; readonly cores: number }[]
+  /** The end of each process's log. */
+  logs: string[]
+}
+
+const progressEveryMs = 15_000
+const crashPollMs = 250
+const logLinesMax = 12
+
+export class SoakRun {
+  readonly #options: SoakOptions
+  readonly #fleet: Fleet
+  readonly #log: (line: string) => void
+  readonly #restarts: Restarts
+  readonly #resources: Resources
+  readonly #clients: Ringhold[] = []
+  readonly #ended = new AbortController()
+  readonly #result: SoakResult = {
+    findings: new Findings(),
+    abortedBy: undefined,
+    crashes: 0,
+    completed: new Map(),
+    loadMs: 0,
+    evictions: 0,
+    restartsMs: { loaded: [], idle: [], killed: [] },
+    peakMiB: new Map(),
+    steady: [],
+    logs: [],
+  }
+  #load: { readonly pacer: Pacer; readonly beganMs: number } | undefined
+
+  /** Runs the test, and ends its nodes whatever happens. A crash or `interruption` ends the run early. */
+  static async run(options: SoakOptions, log: (line: string) => void, interruption: AbortSignal): Promise<SoakResult> {
+    const envOf = () => ({ RINGHOLD_CACHES: JSON.stringify(cacheSettings) })
+    const fleet = await Fleet.start({ size: 3, spare: 0, memory: String(options.memoryBytes), envOf })
+    const run = new SoakRun(options, fleet, log)
+    try {
+      await Promise.race([run.#play(), run.#watch(interruption)])
+    } catch (error) {
+      const { message, cause } = error as Error
+      run.#result.abortedBy = cause instanceof Error ? `${message}: ${cause.message}` : message
+    }
+    return run.#finish()
+  }
+
+  private constructor(options: SoakOptions, fleet: Fleet, log: (line: string) => void) {
+    this.#options = options
+    this.#fleet = fleet
+    this.#log = (line) => log(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${line}`)
+    this.#restarts = new Restarts(fleet)
+    this.#resources = new Resources(() => fleet.running)
+  }
+
+  async #play(): Promise<void> {
+    const { findings, restartsMs } = this.#result
+    const plain = [await this.#connect(), await this.#connect()]
+    const viaNode = this.#restarts.viaNode.bind(this.#restarts)
+    const workload = new Workload(this.#options, { plain, near: await this.#connect(), viaNode }, findings)
+    await workload.fill()
+    this.#ended.signal.throwIfAborted()
+    this.#log('the fleet is filled, and the load begins')
+    const beganMs = performance.now()
+    this.#load = { pacer: new Pacer(workload.activities()), beganMs }
+    const { durationMs } = this.#options
+    const reach = (share: number): Promise<void> => this.#pause(beganMs + share * durationMs - performance.now())
+
+    await reach(0.1)
+    restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
+    await reach(0.22)
+    restartsMs.killed.push(await this.#restart(2, 'SIGKILL'))
+    await reach(0.34)
+    restartsMs.loaded.push(await this.#restart(1, 'SIGTERM'))
+    await reach(0.5)
+    const steadyMs = performance.now()
+    await reach(1)
+    this.#result.steady = this.#fleet.running.map((node) => {
+      const samples = this.#resources.between(node, steadyMs)
+      return { growthMiB: growthMiB(samples), cores: coresOf(samples) }
+    })
+    this.#result.evictions = (await this.#fleet.reports()).reduce((sum, { evictions }) => sum + evictions, 0)
+    restartsMs.loaded.push(await this.#restart(0, 'SIGTERM'))
+
+    await this.#stopLoad()
+    this.#log('the load has ended')
+    await workload.verify()
+    for (const index of this.#fleet.nodes.keys()) restartsMs.idle.push(await this.#restart(index, 'SIGTERM'))
+    await workload.verify()
+  }
+
+  async #restart(index: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<number> {
+    const { name } = this.#fleet.node(index)
+    this.#log(`stopping ${name} with ${signal}`)
+    const ms = await this.#restarts.restart(index, signal, this.#ended.signal)
+    this.#log(`${name} is back, and all copies are restored, after ${(ms / 1000).toFixed(1)} s`)
+    return ms
+  }
+
+  async #connect(): Promise<Ringhold> {
+    const client = await Ringhold.connect({
+      nodes: this.#fleet.urls,
+      timeoutMs: this.#options.timeoutMs,
+      valueBytesMax,
+    })
+    // `getOrSet` reports a failure of the cache only as an event.
+    client.on('error', (error) => this.#result.findings.addFailure('error event', error))
+    this.#clients.push(client)
+    return client
+  }
+
+  /** Prints progress, and rejects when a node crashes or the run is interrupted. */
+  async #watch(interruption: AbortSignal): Promise<never> {
+    let last = { atMs: performance.now(), completed: new Map<string, number>(), cpu: process.cpuUsage() }
+    for (;;) {
+      await this.#pause(crashPollMs)
+      if (interruption.aborted) throw new Error('the run was interrupted')
+      if (this.#fleet.surprises.length > 0) throw new Error('a node crashed')
+      const elapsedMs = performance.now() - last.atMs
+      if (elapsedMs < progressEveryMs) continue
+      const completed = new Map(this.#load?.pacer.completed)
+      const rates = ['deletes', 'tags', 'writes', 'reads'].map((name) => {
+        const count = Math.max(0, (completed.get(name) ?? 0) - (last.completed.get(name) ?? 0))
+        return `${Math.round((count * 1000) / elapsedMs)} ${name}/s`
+      })
+      const samples = this.#fleet.running.map((node) => this.#resources.between(node, last.atMs))
+      const rss = samples.map((each) => each.at(-1)?.rssMiB.toFixed(0) ?? '-').join('/')
+      const cores = samples.map((each) => (each.length > 1 ? coresOf(each).toFixed(2) : '-')).join('/')
+      const { user, system } = process.cpuUsage(last.cpu)
+      const ownCores = ((user + system) / 1000 / elapsedMs).toFixed(2)
+      const { wrong, counts } = this.#result.findings
+      this.#log(
+        `${rates.join(', ')}; RSS ${rss} MiB; cores ${cores}, clients ${ownCores}` +
+          `; ${counts.failed} failed, ${wrong} wrong, ${counts.lost} lost`,
+      )
+      last = { atMs: performance.now(), completed, cpu: process.cpuUsage() }
+    }
+  }
+
+  #pause(ms: number): Promise<void> {
+    return pause(Math.max(0, ms), undefined, { signal: this.#ended.signal })
+  }
+
+  async #stopLoad(): Promise<void> {
+    if (this.#load === undefined) return
+    const { pacer, beganMs } = this.#load
+    this.#load = undefined
+    this.#result.completed = new Map(pacer.completed)
+    this.#result.loadMs = performance.now() - beganMs
+    await pacer.stop()
+  }
+
+  async #finish(): Promise<SoakResult> {
+    const result = this.#result
+    this.#ended.abort()
+    this.#resources.stop()
+    result.crashes = this.#fleet.surprises.length
+    result.findings.close()
+    const stopped = this.#stopLoad()
+    for (const client of this.#clients) client.destroy()
+    await this.#fleet.end()
+    await stopped
+    for (const [{ name }, samples] of this.#resources.samples) {
+      const peakMiB = samples.at(-1)?.peakMiB
+      if (peakMiB !== undefined) result.peakMiB.set(name, Math.max(peakMiB, result.peakMiB.get(name) ?? 0))
+    }
+    for (const { name, child, output, endedByItself } of this.#fleet.processes) {
+      const lines = output.trimEnd().split('\n')
+      const shown = endedByItself ? lines.slice(-4 * logLinesMax) : lines.slice(-logLinesMax)
+      const title = `${name}, process ${child.pid}${endedByItself ? ', crashed' : ''}:`
+      if (output !== '' || endedByItself) result.logs.push([title, ...shown.map(shortened)].join('\n    '))
+    }
+    return result
+  }
+}
+
+/** Shortens a log line, and replaces its timestamp with the time of this run, which the histories use too. */
+function shortened(line: string): string {
+  const relative = (time: string): string => {
+    const epochMs = time.startsWith('"') ? Date.parse(JSON.parse(time)) : Number(time)
+    return `"time":"${((epochMs - performance.timeOrigin) / 1000).toFixed(3)} s"`
+  }
+  return line.replace(/"time":(\d+|"[^"\\]*")/, (_, time) => relative(time)).slice(0, 400)
+}

@@ -1,0 +1,105 @@
+/** Turns the result of a soak run into a table of measurements, each with the requirement that it must meet. */
+import { median, rssBoundMiB } from './resources.ts'
+import type { SoakOptions, SoakResult } from './run.ts'
+
+export interface Row {
+  readonly name: string
+  readonly value: string
+  readonly requirement?: string
+  /** `missed` is a requirement that depends on the machine's speed, in a run that does not enforce those. */
+  readonly status?: 'ok' | 'FAILED' | 'missed'
+}
+
+/** RSS counts as flat if it grows by at most this share of its bound. Garbage collection alone moves it a little. */
+const growthShareMax = 0.03
+const restartRatioMax = 2
+
+/** Returns the table. Requirements on rates, restart times and RSS growth fail only if `isStrict`. */
+export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boolean): Row[] {
+  const { findings, restartsMs, steady } = result
+  const always = (isMet: boolean) => (isMet ? 'ok' : 'FAILED')
+  const ifStrict = (isMet: boolean) => (isMet || isStrict ? always(isMet) : 'missed')
+  const none = (name: string, count: number): Row => ({
+    name,
+    value: String(count),
+    requirement: '0',
+    status: always(count === 0),
+  })
+  const some = (name: string, count: number): Row => ({
+    name,
+    value: String(count),
+    requirement: 'more than 0',
+    status: always(count > 0),
+  })
+  const required: Record<string, number> = { deletes: options.deletesPerSecond, tags: options.tagsPerSecond }
+  const rates = [...result.completed].map(([name, count]): Row => {
+    const [rate, least] = [(count * 1000) / result.loadMs, required[name]]
+    const row = { name: `${name} per second`, value: rate.toFixed(rate < 10 ? 2 : 0) }
+    return least === undefined ? row : { ...row, requirement: `at least ${least}`, status: ifStrict(rate >= least) }
+  })
+  const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20)
+  const peaks = [...result.peakMiB.values()]
+  const growths = steady.map(({ growthMiB }) => growthMiB)
+  const ratio = median(restartsMs.loaded) / median(restartsMs.idle)
+  const seconds = (times: readonly number[]): string =>
+    listOf(
+      times.map((ms) => ms / 1000),
+      1,
+    )
+  const { stale, resurrected, expired, foreign, corrupt, miscounted, lost, failed } = findings.counts
+  return [
+    { name: 'run', value: result.abortedBy ? 'aborted' : 'completed', status: always(!result.abortedBy) },
+    ...rates,
+    some('hits checked', findings.hits),
+    { name: 'misses checked', value: String(findings.misses) },
+    { ...some('evictions', result.evictions), status: ifStrict(result.evictions > 0) },
+    { name: 'writes with one copy', value: String(findings.singleCopyWrites) },
+    { name: 'slowest call, s', value: `${seconds([findings.slowestCall.ms])} (${findings.slowestCall.name})` },
+    none('crashes', result.crashes),
+    none('failed calls', failed),
+    none('stale values', stale),
+    none('resurrected or expired values', resurrected + expired),
+    none('foreign or corrupt values', foreign + corrupt),
+    none('wrong counts', miscounted),
+    none('misses of reserved entries', lost),
+    {
+      name: 'peak RSS by node, MiB',
+      value: listOf(peaks, 0),
+      requirement: `at most ${boundMiB.toFixed(0)}`,
+      status: peaks.length === 0 ? ifStrict(false) : always(Math.max(...peaks) <= boundMiB),
+    },
+    {
+      name: 'RSS growth in the second half, MiB',
+      value: listOf(growths, 1),
+      requirement: `at most ${(boundMiB * growthShareMax).toFixed(1)}`,
+      status: ifStrict(growths.length > 0 && Math.max(...growths) <= boundMiB * growthShareMax),
+    },
+    {
+      name: 'cores used in the second half',
+      value: listOf(
+        steady.map(({ cores }) => cores),
+        2,
+      ),
+    },
+    { name: 'recovery from the kill, s', value: seconds(restartsMs.killed) },
+    { name: 'planned restarts under load, s', value: seconds(restartsMs.loaded) },
+    { name: 'planned restarts when idle, s', value: seconds(restartsMs.idle) },
+    {
+      name: 'ratio of their medians',
+      value: listOf([ratio], 2),
+      requirement: `at most ${restartRatioMax}`,
+      status: ifStrict(ratio <= restartRatioMax),
+    },
+  ]
+}
+
+export function tableOf(rows: readonly Row[]): string {
+  const line = ({ name, value, requirement = '', status = '' }: Omit<Row, 'status'> & { status?: string }): string =>
+    `${name.padEnd(36)}${value.padEnd(22)}${requirement.padEnd(16)}${status}`.trimEnd()
+  return [{ name: 'measurement', value: 'result', requirement: 'requirement' }, ...rows].map(line).join('\n')
+}
+
+function listOf(numbers: readonly number[], digits: number): string {
+  const measured = numbers.filter(Number.isFinite)
+  return measured.length === 0 ? 'not measured' : measured.map((each) => each.toFixed(digits)).join(', ')
+}

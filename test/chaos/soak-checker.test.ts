@@ -1,0 +1,226 @@
+/** The soak test's checker must catch every kind of wrong reply, and must allow whatever the guarantees allow. */
+import type { Cache } from '@ringhold/sdk'
+import { test } from 'tap'
+import { type Caller, CheckedCache } from '#chaos/soak/checked-cache.js'
+import { Findings } from '#chaos/soak/findings.js'
+import { expiryToleranceMs, lateEffectMs, Model, nearCacheLagMs, type Operation } from '#chaos/soak/model.js'
+import { growthMiB } from '#chaos/soak/resources.js'
+import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
+import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
+import { rowsOf } from '#chaos/soak/verdict.js'
+
+/** A model of one key in virtual time, where every look at the clock takes a millisecond. */
+class History {
+  nowMs = 0
+  readonly model: Model
+
+  constructor({ isEvictable = false } = {}) {
+    this.model = new Model({ isEvictable, now: () => ++this.nowMs })
+  }
+
+  /** Runs an operation from its beginning to its acknowledgement. */
+  run<T>(record: (operation: Operation) => T, result: Parameters<Model['end']>[1] = 'applied'): T {
+    const operation = this.model.begin('call')
+    const returned = record(operation)
+    this.model.end(operation, result)
+    return returned
+  }
+
+  set(ttlMs?: number): number {
+    return this.run((operation) => this.model.write(operation, 'key', { tags: ['a', 'b'], ttlMs }))
+  }
+
+  /** Returns the kind of violation that a read would be if it returned this value, or missed. */
+  read(id: number | 'miss', lagMs = 0): string | undefined {
+    const { model } = this
+    return this.run((read) =>
+      id === 'miss' ? model.checkMiss(read, 'key', lagMs) : model.checkHit(read, 'key', id, lagMs),
+    )?.kind
+  }
+}
+
+const removals: Record<string, (model: Model, operation: Operation) => void> = {
+  delete: (model, operation) => model.delete(operation, 'key'),
+  invalidation: (model, operation) => model.invalidate(operation, 'b'),
+  clear: (model, operation) => model.clear(operation),
+}
+
+test('an overwritten value is stale, except in a near cache for one second', async (t) => {
+  const history = new History()
+  const [first, second] = [history.set(), history.set()]
+  t.equal(history.read(second), undefined)
+  t.equal(history.read(first), 'stale')
+  t.equal(history.read(first, nearCacheLagMs), undefined)
+  history.nowMs += nearCacheLagMs
+  t.equal(history.read(first, nearCacheLagMs), 'stale')
+  t.equal(history.read(second + 1), 'foreign')
+})
+
+for (const [name, remove] of Object.entries(removals)) {
+  test(`a value may be read during its ${name}, and is resurrected after it`, async (t) => {
+    const history = new History()
+    const id = history.set()
+    t.equal(history.read('miss'), 'lost')
+    history.run((operation) => {
+      remove(history.model, operation)
+      t.strictSame([history.read(id), history.read('miss')], [undefined, undefined])
+    })
+    t.strictSame([history.read(id), history.read('miss')], ['resurrected', undefined])
+    t.notOk(history.run((scan) => history.model.mayExist(scan, 'key')))
+    const later = history.set()
+    t.strictSame([history.read(later), history.read('miss')], [undefined, 'lost'], 'a later write must stay')
+  })
+
+  test(`a write that overlaps the ${name} may stay or go, but a load that began before it must go`, async (t) => {
+    const history = new History()
+    const { model } = history
+    const load = model.beginLoad('load')
+    const loaded = model.write(load, 'key', { tags: ['b'] })
+    const written = history.run((operation) => {
+      remove(model, operation)
+      return history.set()
+    })
+    t.strictSame([history.read(written), history.read('miss')], [undefined, undefined])
+    t.not(history.read(loaded), undefined)
+  })
+}
+
+test('only an evictable cache may miss after the invalidation of another tag', async (t) => {
+  for (const isEvictable of [true, false]) {
+    const history = new History({ isEvictable })
+    const id = history.set()
+    history.run((operation) => history.model.invalidate(operation, 'other'))
+    t.strictSame([history.read(id), history.read('miss')], [undefined, isEvictable ? undefined : 'lost'])
+  }
+})
+
+test('a value expires neither early nor late', async (t) => {
+  const history = new History()
+  const id = history.set(5_000)
+  t.strictSame([history.read(id), history.read('miss')], [undefined, 'lost'])
+  history.nowMs += 5_000 + expiryToleranceMs
+  t.strictSame([history.read(id), history.read('miss')], ['expired', undefined])
+})
+
+test('a failed write may have been applied, and supersedes nothing', async (t) => {
+  const history = new History()
+  const before = history.set()
+  const failed = history.run((operation) => history.model.write(operation, 'key'), 'failed')
+  history.nowMs += lateEffectMs
+  t.strictSame([history.read(before), history.read(failed)], [undefined, undefined])
+  history.set()
+  t.equal(history.read(failed), 'stale')
+})
+
+test('a value is taken once, and a counter neither repeats nor skips a number', async (t) => {
+  const history = new History()
+  const { model } = history
+  const id = history.set()
+  const take = model.begin('take')
+  t.equal(model.checkTake(take, 'key', id), undefined)
+  t.equal(model.checkTake(take, 'key', id)?.kind, 'resurrected')
+  t.equal(model.checkIncrements('key', id, [2, 1, 3]), undefined)
+  t.equal(model.checkIncrements('key', id, [3, 4])?.kind, 'miscounted')
+  t.equal(model.checkIncrements('key', id, [6])?.kind, 'miscounted')
+  t.equal(model.checkIncrements('key', id, [7]), undefined)
+})
+
+test('a history stays short, keeps what a slow read may return, and still rejects what it has dropped', async (t) => {
+  const history = new History()
+  const rewrite = (): void => {
+    for (let round = 0; round < 100; round++) {
+      history.nowMs += nearCacheLagMs
+      history.set()
+    }
+  }
+  const first = history.set()
+  const slow = history.model.begin('slow read')
+  rewrite()
+  t.equal(history.model.checkHit(slow, 'key', first), undefined)
+  history.model.end(slow, 'applied')
+  rewrite()
+  t.ok(history.model.describe('key').length < 10)
+  t.equal(history.read(first), 'stale')
+})
+
+test('a value that is changed, truncated or from another key is rejected', async (t) => {
+  for (const bytes of [1, 100, valueBytesMax]) t.equal(decodeValue('c/k', encodeValue('c/k', 7, bytes)), 7)
+  const value = encodeValue('c/k', 7, 100)
+  t.match(decodeValue('other/k', value), { kind: 'foreign' })
+  t.match(decodeValue('c/k', value.subarray(0, 99)), { kind: 'corrupt' })
+  t.match(decodeValue('c/k', 'text'), { kind: 'corrupt' })
+  const flipped = [...value.keys()].map((at) => value.map((byte, index) => (index === at ? byte ^ 1 : byte)))
+  t.strictSame(
+    flipped.filter((changed) => typeof decodeValue('c/k', changed) === 'number'),
+    [],
+  )
+})
+
+/** Returns a cache in a Map, which has the named fault. */
+function callerWith(fault: string): Caller {
+  const entries = new Map<string, unknown>()
+  const cache = {
+    setMany: async (writes: [string, unknown][]) =>
+      writes.map(([key, value]) => {
+        if (fault !== 'ignores overwrites' || !entries.has(key)) entries.set(key, value)
+        return { stored: true, copies: 2 }
+      }),
+    getMany: async (keys: string[]) => keys.map((key) => (fault === 'loses entries' ? undefined : entries.get(key))),
+    deleteMany: async (keys: string[]) => {
+      if (fault === 'refuses deletes') throw new Error('refused')
+      return keys.filter((key) => fault === 'ignores deletes' || entries.delete(key)).length
+    },
+  }
+  return { name: 'client', cache: cache as unknown as Cache, lagMs: 0 }
+}
+
+test('the replies of a faulty cache become findings, with the history of the key', async (t) => {
+  const faults: Record<string, string[]> = {
+    none: [],
+    'ignores overwrites': ['stale'],
+    'ignores deletes': ['resurrected'],
+    'loses entries': ['lost'],
+    'refuses deletes': ['failed'],
+  }
+  for (const [fault, expected] of Object.entries(faults)) {
+    const [findings, caller] = [new Findings(), callerWith(fault)]
+    const cache = new CheckedCache('sessions', findings, { isEvictable: false })
+    await cache.set(caller, [{ key: 'key', bytes: 50 }])
+    await cache.set(caller, [{ key: 'key', bytes: 50 }])
+    await cache.get(caller, ['key'])
+    await cache.delete(caller, ['key'])
+    await cache.get(caller, ['key'])
+    const found = Object.entries(findings.counts).flatMap(([kind, count]) => (count > 0 ? kind : []))
+    t.strictSame(found, expected, fault)
+    if (fault === 'loses entries')
+      t.match(findings.examples[0], /^lost: sessions\/key: .*set by client.*get by client/s)
+  }
+})
+
+test('wrong results fail every run, and slowness fails only a strict one', async (t) => {
+  const options = { memoryBytes: 64 * 2 ** 20, deletesPerSecond: 10, tagsPerSecond: 0 } as SoakOptions
+  const failedRows = (changes: Partial<SoakResult>): number[] => {
+    const result: SoakResult = {
+      ...{ findings: new Findings(), abortedBy: undefined, crashes: 0, evictions: 1, logs: [] },
+      ...{ completed: new Map([['deletes', 10]]), loadMs: 1_000, peakMiB: new Map([['node-1', 200]]) },
+      ...{ restartsMs: { loaded: [2], idle: [1], killed: [1] }, steady: [{ growthMiB: 0, cores: 1 }] },
+      ...changes,
+    }
+    result.findings.hits++
+    const rows = [false, true].map((isStrict) => rowsOf(result, options, isStrict))
+    return rows.map((each) => each.filter(({ status }) => status === 'FAILED').length)
+  }
+  t.strictSame(failedRows({}), [0, 0])
+  for (const kind of Object.keys(new Findings().counts) as (keyof Findings['counts'])[]) {
+    const findings = new Findings()
+    findings.add(kind, () => kind)
+    t.strictSame(failedRows({ findings }), [1, 1], kind)
+  }
+  t.strictSame(failedRows({ crashes: 1 }), [1, 1])
+  t.strictSame(failedRows({ abortedBy: 'a restart did not end' }), [1, 1])
+  t.strictSame(failedRows({ peakMiB: new Map([['node-1', 204]]) }), [1, 1])
+  t.strictSame(failedRows({ loadMs: 2_000 }), [0, 1])
+  t.strictSame(failedRows({ restartsMs: { loaded: [3], idle: [1], killed: [1] } }), [0, 1])
+  const growing = [150, 155, 160].map((rssMiB) => ({ atMs: 0, rssMiB, peakMiB: rssMiB, cpuMs: 0 }))
+  t.strictSame(failedRows({ steady: [{ growthMiB: growthMiB(growing), cores: 1 }] }), [0, 1])
+})
