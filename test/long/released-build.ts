@@ -1,4 +1,4 @@
-/** The first release, built in a folder of its own from the history of this repository. */
+/** Builds a released version in a temporary folder, from the history of this repository. */
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -8,10 +8,15 @@ import type { Test } from 'tap'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
-const release = '6f8e199c4fa4a20cf15e1390cc0365c36a127396'
 
-/** releasedBuild returns the folder, which goes with the test. RELEASED names one that is built already. */
-export async function releasedBuild(t: Test): Promise<string> {
+/** The commits of the released versions. */
+export const releases = {
+  first: '6f8e199c4fa4a20cf15e1390cc0365c36a127396',
+  withTags: '1fa058695483d3f4c4ed16e3795f3906b02ec7c6',
+}
+
+/** Returns the folder, which is removed after the test. RELEASED can name an existing build instead. */
+export async function releasedBuild(t: Test, release: string = releases.first): Promise<string> {
   if (process.env.RELEASED) return process.env.RELEASED
   const cwd = await mkdtemp(join(tmpdir(), 'ringhold-released-'))
   t.teardown(() => rm(cwd, { recursive: true, force: true }))

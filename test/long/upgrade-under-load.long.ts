@@ -1,0 +1,119 @@
+/**
+ * A rolling upgrade from the version that introduced tags, while clients of both versions write, delete and invalidate.
+ * The soak test's model checks every reply. The memory is never full, so no miss is excused as an eviction.
+ */
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { Ringhold } from '@ringhold/sdk'
+import { test } from 'tap'
+import { type Caller, CheckedCache, type Write } from '#chaos/soak/checked-cache.js'
+import { Findings } from '#chaos/soak/findings.js'
+import { type Activity, Pacer } from '#chaos/soak/pacer.js'
+import { Random } from '#chaos/soak/random.js'
+import { patienceMs, until } from '#support/until.js'
+import { RollingFleet } from '../fleet/rolling-fleet.ts'
+import { releasedBuild, releases } from './released-build.ts'
+
+/** The first half of the keys keeps changing. The second half is written, and partly removed, before the upgrade. */
+const keyCount = 4_000
+const changingCount = keyCount / 2
+/** The old version remembers 32,768 tags and every tombstone for ten minutes, which these rates stay well within. */
+const tagsPerSecond = 30
+const deletesPerSecond = 300
+/** The deletes that must complete with each mix of versions: about three seconds of load. */
+const deletesPerStage = 3 * deletesPerSecond
+/** The test does not measure latency, and cores may be shared. */
+const timeoutMs = 30_000
+
+const random = new Random(1)
+
+test('a rolling upgrade under load with tags and deletes fails no call, and neither loses nor resurrects a value', {
+  timeout: 10 * patienceMs,
+}, async (t) => {
+  const released = await releasedBuild(t, releases.withTags)
+  const old = (await import(pathToFileURL(join(released, 'sdk/dist/index.js')).href)) as { Ringhold: typeof Ringhold }
+  const fleet = await RollingFleet.start(t, { program: join(released, 'services/cache-node/dist/main.js') })
+  await fleet.whole()
+  await using oldClient = await old.Ringhold.connect({ nodes: fleet.urls, timeoutMs })
+  await using newClient = await Ringhold.connect({ nodes: fleet.urls, timeoutMs })
+  const oldCaller: Caller = { name: 'the old client', cache: oldClient.cache('pages'), lagMs: 0 }
+  const callers = [oldCaller, { name: 'the new client', cache: newClient.cache('pages'), lagMs: 0 }]
+  const findings = new Findings()
+  const cache = new CheckedCache('pages', findings, { isEvictable: false })
+
+  const indexes = Array.from({ length: keyCount }, (_, index) => index)
+  await cache.set(oldCaller, indexes.map(writeOf))
+  // Only the deletion records of old nodes say that these are gone.
+  await cache.delete(oldCaller, indexes.slice(-200).map(keyOf))
+  await cache.invalidate(oldCaller, indexes.slice(-400, -200).map(rowTagOf))
+
+  const pacer = new Pacer(callers.flatMap((caller) => activitiesOf(cache, caller, 1 / callers.length)))
+  const verify = async (stage: string): Promise<void> => {
+    const deletes = (): number => pacer.completed.get('deletes') ?? 0
+    const target = deletes() + deletesPerStage
+    await until(() => deletes() >= target, `the load has run ${stage}`, { everyMs: 100 })
+    const { hits } = findings
+    for (const caller of callers) await cache.get(caller, cache.keys())
+    await cache.scan(random.pick(callers), 'key:')
+    t.strictSame(findings.examples, [], `no call has failed, and no reply was wrong, ${stage}`)
+    t.ok(findings.hits - hits > keyCount / 2, 'the reads found values to check')
+  }
+  try {
+    await verify('before the upgrade')
+    for (const index of fleet.urls.keys()) {
+      await fleet.replace(index)
+      await verify(`with ${index + 1} of 3 nodes upgraded`)
+    }
+    await fleet.replace(0)
+    await verify('after a restart of the upgraded fleet')
+  } finally {
+    await pacer.stop()
+  }
+  t.strictSame(findings.examples, [], `${JSON.stringify(Object.fromEntries(pacer.completed))} were completed`)
+})
+
+function activitiesOf(cache: CheckedCache, caller: Caller, share: number): Activity[] {
+  const changing = (count: number): number[] => Array.from({ length: count }, () => random.below(changingCount))
+  const unused = (count: number): string[] => Array.from({ length: count }, () => `unused:${random.below(2 ** 30)}`)
+  const remove = async (batch: number): Promise<void> => {
+    const keys = changing(batch / 2).map(keyOf)
+    await Promise.all([cache.delete(caller, keys), cache.deleteAbsent(caller, unused(batch / 2))])
+    await cache.get(caller, keys)
+  }
+  const invalidateRows = async (batch: number): Promise<void> => {
+    const indexes = changing(batch / 2)
+    await cache.invalidate(caller, indexes.map(rowTagOf), unused(batch / 2))
+    await cache.get(caller, indexes.map(keyOf))
+  }
+  const invalidateGroup = (): Promise<void> => cache.invalidate(caller, changing(1).map(groupTagOf))
+  const write = (batch: number): Promise<void> => cache.set(caller, changing(batch).map(writeOf))
+  const read = (batch: number): Promise<void> =>
+    cache.get(
+      caller,
+      Array.from({ length: batch }, () => keyOf(random.below(keyCount))),
+    )
+  return [
+    { name: 'writes', perSecond: 500 * share, batch: 20, run: write },
+    { name: 'reads', perSecond: 1_000 * share, batch: 50, run: read },
+    { name: 'deletes', perSecond: deletesPerSecond * share, batch: 20, run: remove },
+    { name: 'tags', perSecond: tagsPerSecond * 0.8 * share, batch: 6, run: invalidateRows },
+    { name: 'tags', perSecond: tagsPerSecond * 0.2 * share, run: invalidateGroup },
+  ]
+}
+
+function writeOf(index: number): Write {
+  const tags = index % 3 === 0 ? undefined : [rowTagOf(index), groupTagOf(index)]
+  return { key: keyOf(index), bytes: random.between(40, 1_000), tags }
+}
+
+function keyOf(index: number): string {
+  return `key:${index}`
+}
+
+function rowTagOf(index: number): string {
+  return `row:${index}`
+}
+
+function groupTagOf(index: number): string {
+  return `group:${Math.floor(index / 20)}`
+}
