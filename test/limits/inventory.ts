@@ -280,7 +280,6 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'samples/hot-keys': ['countersMax', 'notedMax'],
   'session/command-stream': ['copiedBytesMax'],
   'session/hit-frame': ['smallBytesMax'],
-  'store/bystanders': ['stepsMax'],
   'store/content-types': ['inlineTypeCharsMax'],
   'store/eviction/eviction': ['passedBytesMax', 'replicasMax', 'reservedMax'],
   'store/eviction/shares': ['passesMax'],

@@ -1,9 +1,13 @@
-/** The engine against a naive map: versions, expiry, tombstones, tags, eviction, compaction, and a clock that steps. */
+/**
+ * Compares the store with a naive map under random operations: versions, expiry, tombstones, tags, eviction,
+ * compaction, memory shares and a clock that steps. Tiny, randomly chosen limits make a short run cross them often.
+ */
 import fc from 'fast-check'
-import { type Test, test } from 'tap'
+import { test } from 'tap'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import type { KeyRange } from '#node/store/key-range.js'
-import type { Change, Entry, Place, Reading } from '#node/store/store.js'
+import { restBytes } from '#node/store/memory/segments.js'
+import type { Change, Entry, Evicted, Place, Reading } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 import { tokenCount } from '#sdk/ring/index.js'
@@ -30,7 +34,7 @@ const kinds = [
   'drop',
   'cut',
 ] as const
-const caches = ['default', 'sessions'] as const
+const caches = ['default', 'sessions', 'files'] as const
 
 interface Operation {
   readonly kind: (typeof kinds)[number]
@@ -39,11 +43,35 @@ interface Operation {
   readonly ttlMs: number | undefined
 }
 
-/** Sizes are up to a power of two between `smallest` and `largest`: small ones all fit, large ones make the store evict. */
-function operations(keys: number, smallest: number, largest: number): fc.Arbitrary<Operation[]> {
-  const size = fc
-    .tuple(fc.integer({ min: smallest, max: largest }), fc.integer({ min: 0, max: 1_000 }))
-    .map(([magnitude, share]) => Math.floor((2 ** magnitude * share) / 1_000))
+interface Limits {
+  readonly bytesMax: number
+  readonly segmentBytes: number
+  readonly shares: ReadonlyMap<string, number>
+}
+
+const defaultLimits: Limits = { bytesMax: bytesMaxMin, segmentBytes: 2 ** 18, shares: new Map() }
+
+/** Budgets of 160 KiB to 1 MiB. Each cache may have a share; together the shares are at most 0.9. */
+const tinyLimits: fc.Arbitrary<Limits> = fc.noBias(
+  fc.record({
+    bytesMax: fc.integer({ min: 160 * 1_024, max: 1_024 * 1_024 }),
+    segmentBytes: fc.constantFrom(4_096, 8_192, 16_384),
+    shares: fc.tuple(...caches.map(() => fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 90 })))).map((percents) => {
+      const total = percents.reduce((sum, percent) => sum + percent)
+      const scale = Math.min(1, 90 / total) / 100
+      return new Map(caches.map((cache, at) => [cache, (percents[at] as number) * scale]))
+    }),
+  }),
+)
+
+/** Returns sizes of up to `bytesMax`, spread evenly over `magnitudes` powers of two. */
+function sizesUpTo(bytesMax: number, magnitudes: number): fc.Arbitrary<number> {
+  return fc
+    .tuple(fc.nat(magnitudes), fc.nat(1_000))
+    .map(([halvings, share]) => Math.floor((bytesMax * share) / 1_000 / 2 ** halvings))
+}
+
+function operations(keys: number, size: fc.Arbitrary<number>): fc.Arbitrary<Operation[]> {
   const operation = fc.record({
     kind: fc.constantFrom(...kinds),
     key: fc.nat(keys),
@@ -57,7 +85,9 @@ function operations(keys: number, smallest: number, largest: number): fc.Arbitra
 
 function placeOf(key: number): Place {
   const bytes = Buffer.from(`key:${key}`.padEnd(4 + (key % 90), '.'))
-  return { token: (key * 7_919) % 16_384, cache: caches[key % 2] as string, key: bytes }
+  // Half of the keys share two tables of the index, so that tables grow and shrink.
+  const token = (key * 7_919) % (key % 2 === 0 ? 32 : tokenCount)
+  return { token, cache: caches[key % caches.length] as string, key: bytes }
 }
 
 /** One of seven tags. */
@@ -70,15 +100,28 @@ function nameOf({ cache, key }: Place): string {
 }
 
 class Machine {
-  readonly store = new ByteStore({ bytesMax: bytesMaxMin, secret: [1, 2], now: 0 })
+  readonly store: ByteStore
+  readonly limits: Limits
   readonly naive = new NaiveStore()
   now = 0
   version = 0
   operations = 0
   /** Entries evicted because it was said so. */
   evictedByOrder = 0
+  /** Writes that evicted while another cache held entries within its share. */
+  evictionsBesideShares = 0
+  /** Writes that found no room outside other caches' shares. */
+  unstored = 0
   /** The keys that were announced last, with their tickets. */
   readonly #expected = new Map<string, KeyRange>()
+  /** The names and versions of all entries that the store has reported as evicted. */
+  readonly #evicted = new Set<string>()
+
+  constructor(limits = defaultLimits) {
+    this.limits = limits
+    this.store = new ByteStore({ ...limits, secret: [1, 2], now: 0 })
+    this.store.coordinate(() => true)
+  }
 
   run({ kind, key, size, ttlMs }: Operation): void {
     this.operations++
@@ -94,7 +137,64 @@ class Machine {
     else if (kind === 'remove') this.remove(place, known)
     else if (kind === 'drop') this.drop(key)
     else if (kind === 'cut') this.cut(place, size)
-    else this.write(kind, place, { known, size, ttlMs })
+    else this.checkShares(place, size, () => this.write(kind, place, { known, size, ttlMs }))
+  }
+
+  /** Runs a write, and checks the accounting and that it evicted nothing that a share protects. */
+  checkShares(written: Place, size: number, write: () => void): void {
+    const { bytesMax, shares } = this.limits
+    const shareOf = (cache: string) => (shares.get(cache) ?? 0) * bytesMax
+    // Reading the statistics frees expired entries. Runs without shares leave those for the write to find.
+    if (caches.every((cache) => shareOf(cache) === 0)) {
+      write()
+      return
+    }
+    const before = this.store.stats(this.now).caches
+    const held = new Map([...before].map(([cache, { bytes }]) => [cache, bytes]))
+    const isWithinShare = (cache: string) => (held.get(cache) ?? 0) <= shareOf(cache)
+    const hasProtected = [...held.keys()].some((cache) => cache !== written.cache && isWithinShare(cache))
+    write()
+    const after = this.checkAccounting()
+    const evicted = this.takeEvicted()
+    if (hasProtected && evicted.length > 0) this.evictionsBesideShares++
+    for (const { place } of evicted) {
+      const { cache } = place
+      if (nameOf(place) === nameOf(written)) {
+        if (held.size === Number(held.has(cache))) throw new Error(`${size} bytes were not stored for no reason`)
+        this.unstored++
+      } else if (isWithinShare(cache)) {
+        equal(cache, written.cache, 'the cache that lost an entry within its share')
+        for (const [other, { bytes }] of after) {
+          if (other !== cache && bytes > shareOf(other)) throw new Error(`${cache} lost an entry before ${other}`)
+        }
+      }
+      const known = this.naive.get(place, this.now)
+      if (known?.type === 'entry') held.set(cache, (held.get(cache) ?? 0) - known.value.length)
+    }
+  }
+
+  /** Checks that the byte counts agree with each other and with the limits, and returns those of the caches. */
+  checkAccounting(): ReadonlyMap<string, { readonly bytes: number }> {
+    const { bytesMax, segmentBytes } = this.limits
+    const stats = this.store.stats(this.now)
+    const { values, keys, headers, tombstones, index } = stats.bytesByKind
+    equal(stats.bytes, values + keys + headers + tombstones + index, 'bytes by kind')
+    const ofCaches = [...stats.caches.values()].reduce((sum, { bytes }) => sum + bytes, 0)
+    equal(ofCaches, values + keys + headers, 'bytes by cache')
+    // An index table grows after the write has made room.
+    if (stats.bytes > bytesMax + segmentBytes) throw new Error(`${stats.bytes} bytes of ${bytesMax}`)
+    const packed = Math.ceil(Math.max(bytesMax / (segmentBytes - restBytes), (1.04 * bytesMax) / segmentBytes))
+    const peak = this.store.peakSegmentBytes / segmentBytes
+    if (peak > packed + 24) throw new Error(`${peak} segments were taken for a budget of ${packed}`)
+    return stats.caches
+  }
+
+  /** Forgets an entry that the store no longer has. The store must have reported its eviction. */
+  lose(place: Place): void {
+    this.takeEvicted()
+    const name = `${nameOf(place)}@${this.naive.get(place, this.now)?.version}`
+    if (!this.#evicted.has(name)) throw new Error(`${name} was lost without being evicted`)
+    this.naive.lose(place)
   }
 
   /** Announces what comes, as a part of something larger. What happens until then may make all of it wrong. */
@@ -114,7 +214,7 @@ class Machine {
     const expected = this.#expected.get(nameOf(place))
     const entry = expected === undefined ? this.store.read(place, this.now) : this.#readExpected(place, expected)
     if (known === undefined || known.type === 'tombstone') equal(entry, undefined, 'a hit of what is not there')
-    else if (entry === undefined) this.naive.lose(place)
+    else if (entry === undefined) this.lose(place)
     else this.same(place, entry, known)
   }
 
@@ -144,7 +244,7 @@ class Machine {
     const removed = this.store.remove(place, this.now)
     if (known?.type !== 'entry') equal(removed, false, 'removed what is not there')
     else if (removed) this.naive.delete(place)
-    else this.naive.lose(place)
+    else this.lose(place)
   }
 
   /** Every second time of a version that was never there. */
@@ -159,10 +259,13 @@ class Machine {
   }
 
   /** What is listed as evicted is not there, in that version. */
-  takeEvicted(): void {
-    for (const { place, version } of this.store.takeEvicted().evicted) {
+  takeEvicted(): readonly Evicted[] {
+    const { evicted } = this.store.takeEvicted()
+    for (const { place, version } of evicted) {
       if (this.store.version(place, this.now) === version) throw new Error('an evicted entry is still there')
+      this.#evicted.add(`${nameOf(place)}@${version}`)
     }
+    return evicted
   }
 
   /** Drops one token in a thousand, so that most stay. */
@@ -195,18 +298,17 @@ class Machine {
     const contentType = `text/${size % 1_500}`
     const tags = size % 4 === 0 ? undefined : packTags([tagOf(size), `a longer tag ${size}`])
     const entry: Change = { type: 'entry', value, contentType, version, expiresAt, tags }
+    const held = this.store.version(place, this.now)
+    if (held === undefined && known?.type === 'entry') this.lose(place)
+    else equal(held, known?.version, 'version held')
     if (kind === 'write') {
-      const written = this.store.write(place, entry, this.now)
-      if (written === 'created' && known?.type === 'entry') this.naive.lose(place)
-      else equal(written, known?.type === 'entry' ? 'replaced' : 'created', 'outcome of a write')
+      const replaces = held !== undefined && known?.type === 'entry'
+      equal(this.store.write(place, entry, this.now), replaces ? 'replaced' : 'created', 'outcome of a write')
       this.naive.set(place, entry)
       return
     }
     const change: Change =
       kind === 'apply' ? entry : { type: 'tombstone', version, keptUntil: this.now + (ttlMs ?? 600_000) }
-    const held = this.store.version(place, this.now)
-    if (held === undefined && known?.type === 'entry') this.naive.lose(place)
-    else equal(held, known?.version, 'version held')
     const isNew = held === undefined || held < version
     equal(this.store.apply(place, change, this.now), isNew ? 'applied' : 'stale', 'outcome of a change')
     if (isNew) this.naive.set(place, change)
@@ -264,8 +366,7 @@ class Machine {
     equal(stats.entries, left.filter(({ change }) => change.type === 'entry').length, 'entries')
     equal(stats.tombstones, left.length - stats.entries, 'tombstones')
     if (this.naive.lost > stats.evictions) throw new Error(`${this.naive.lost} lost, ${stats.evictions} evicted`)
-    const { values, keys, headers, tombstones, index } = stats.bytesByKind
-    equal(stats.bytes, values + keys + headers + tombstones + index, 'bytes by kind')
+    this.checkAccounting()
     this.page(left.length)
   }
 
@@ -294,51 +395,54 @@ function equal(found: unknown, wanted: unknown, what: string): void {
   if (found !== wanted) throw new Error(`${what}: found ${String(found)}, wanted ${String(wanted)}`)
 }
 
-function model(
-  t: Test,
-  {
-    magnitudes,
-    keys,
-    runs,
-    pressure,
-  }: { magnitudes: [number, number]; keys: number; runs: number; pressure: 'none' | 'full' },
-): void {
-  let total = 0
-  let evictions = 0
-  const property = fc.property(operations(keys, magnitudes[0], magnitudes[1]), (list) => {
-    const machine = new Machine()
-    for (const [index, operation] of list.entries()) {
-      if (index % 16 === 0) machine.prepare(list.slice(index, index + 12))
-      machine.run(operation)
-    }
-    machine.settle()
-    total += machine.operations
-    evictions += machine.store.stats(machine.now).evictions - machine.evictedByOrder
-  })
-  holds(t, 'the store answers as the naive one does, or has evicted', property, runs)
-  t.ok(total >= runs * 1_500, `${total} operations`)
-  t.equal(evictions > 0, pressure === 'full', `${evictions} evictions`)
+function play(limits: Limits, list: readonly Operation[]): Machine {
+  const machine = new Machine(limits)
+  for (const [index, operation] of list.entries()) {
+    if (index % 16 === 0) machine.prepare(list.slice(index, index + 12))
+    machine.run(operation)
+  }
+  machine.settle()
+  return machine
 }
 
 test('small values: nothing is lost', (t) => {
-  model(t, { magnitudes: [0, 10], keys: 1_000, runs: 40, pressure: 'none' })
+  const property = fc.property(operations(1_000, sizesUpTo(1_024, 10)), (list) => {
+    const machine = play(defaultLimits, list)
+    equal(machine.store.evictions, machine.evictedByOrder, 'evictions')
+  })
+  holds(t, 'the store answers as the naive one does', property, 10)
   t.end()
 })
 
 test('pages miss nothing that is there throughout, whatever is written, dropped, evicted or moved between them', (t) => {
   let checked = 0
-  const property = fc.property(operations(1_000, 0, 17), (list) => {
-    const machine = new Machine()
+  const property = fc.property(tinyLimits, operations(1_000, sizesUpTo(8_192, 13)), (limits, list) => {
+    const machine = new Machine(limits)
     for (const operation of list.slice(0, 700)) machine.run(operation)
     machine.pageAmid(list.slice(700))
     checked++
   })
-  holds(t, 'pages are complete', property, 25)
-  t.equal(checked, 25)
+  holds(t, 'pages are complete', property, 15)
+  t.equal(checked, 15)
   t.end()
 })
 
-test('values up to 1 MiB in 16 MiB: what is answered is right, what is lost was evicted', (t) => {
-  model(t, { magnitudes: [14, 20], keys: 1_500, runs: 20, pressure: 'full' })
+test('tiny limits: answers are right, every loss is a reported eviction, and shares and bounds hold', (t) => {
+  const runs = Number(process.env.STORE_MODEL_RUNS ?? 40)
+  const reached = { evictions: 0, compactedBytes: 0, evictionsBesideShares: 0, unstored: 0 }
+  const cases = fc.tuple(tinyLimits, fc.constantFrom(1, 5, 30)).chain(([limits, smallPerLarge]) => {
+    const small = { arbitrary: sizesUpTo(2_048, 8), weight: smallPerLarge }
+    const large = { arbitrary: sizesUpTo(limits.bytesMax / 2, 4), weight: 1 }
+    return fc.tuple(fc.constant(limits), fc.noBias(operations(600, fc.oneof(small, large))))
+  })
+  const property = fc.property(cases, ([limits, list]) => {
+    const machine = play(limits, list)
+    reached.evictions += machine.store.evictions - machine.evictedByOrder
+    reached.compactedBytes += machine.store.stats(machine.now).compactedBytes
+    reached.evictionsBesideShares += machine.evictionsBesideShares
+    reached.unstored += machine.unstored
+  })
+  holds(t, 'the store answers as the naive one does, or has evicted', property, runs)
+  for (const [name, count] of Object.entries(reached)) t.ok(count > 0, `${name}: ${count}`)
   t.end()
 })

@@ -4,11 +4,11 @@
  */
 
 import { missingType, type Version } from '@ringhold/sdk/protocol'
-import { Bystanders } from './bystanders.ts'
 import { type CacheTally, noCut } from './cache-names.ts'
 import { ContentTypes, inlineType, marked, tagged, tagsHeadBytes } from './content-types.ts'
 import { EvictionHistory } from './eviction/eviction-history.ts'
 import { EvictionList } from './eviction/eviction-list.ts'
+import { isWithinShare } from './eviction/reservations.ts'
 import { Tuner } from './eviction/tuner.ts'
 import { ExpiredVersions, type KeySign } from './expired-versions.ts'
 import { freshOf } from './fresh-entry.ts'
@@ -16,7 +16,7 @@ import { Holdings, type HoldingsOptions, markOf } from './holdings.ts'
 import { IndexSweep } from './index-sweep.ts'
 import type { KeyRange } from './key-range.ts'
 import { LookAhead } from './look-ahead.ts'
-import { replicas } from './memory/entry.ts'
+import { type Draft, replicas } from './memory/entry.ts'
 import type { EntryHead } from './memory/entry-head.ts'
 import { Roles } from './roles.ts'
 import type { Place } from './store.ts'
@@ -48,7 +48,6 @@ export class Engine {
   readonly roles = new Roles()
   readonly cutSweep = new IndexSweep()
   readonly staleSweep = new IndexSweep()
-  readonly bystanders = new Bystanders()
   readonly evicted = new EvictionList()
   /** The latest time that it was told: time does not go back. */
   now: number
@@ -106,6 +105,19 @@ export class Engine {
     this.holdings.release(address, hash)
   }
 
+  /** Records an entry for which there is no room as if it had been stored and then evicted. */
+  evictUnstored({ token, cache: id, key, hash, version }: Draft): void {
+    const { ledger, names } = this.holdings
+    const cache = names.of(id)
+    ledger.evictions++
+    this.evictionHistory.note(hash, 'retired', ledger.entries)
+    if (!this.roles.areKnown) return
+    this.welcomeFrom.note({ hash, mark: markOf(cache, key) }, version + 1)
+    const place = { token, cache: cache.name, key: new Uint8Array(key.bytes.subarray(key.from, key.to)) }
+    if (this.evicted.isFull) this.evicted.skip()
+    else this.evicted.add({ place, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
+  }
+
   /** free does one step of a sweep, and returns how many entries that let go. */
   free(sweep: IndexSweep, departure: 'evicted' | 'deleted'): number {
     const isToGo = (address: number) => (departure === 'deleted' ? this.isCut(address) : this.isLeftover(address))
@@ -134,8 +146,9 @@ export class Engine {
 
   /** isLeftover tells whether an entry has had its time, and this node decides whether its memory is worth more. */
   isLeftover(address: number): boolean {
-    const isOwn = this.roles.coordinates(this.holdings.fields.token(address))
-    return isOwn && this.isStale(address) && this.frontAt(address).contentType !== missingType
+    const { fields, names } = this.holdings
+    const mayGo = this.roles.coordinates(fields.token(address)) && !isWithinShare(names.of(fields.cache(address)))
+    return mayGo && this.isStale(address) && this.frontAt(address).contentType !== missingType
   }
 
   /** frontAt reads what stands before the value of an entry. */

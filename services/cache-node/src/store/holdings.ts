@@ -12,6 +12,7 @@ import { type ByteRange, tokenCount } from '@ringhold/sdk/ring'
 import { CacheNames, type CacheTally } from './cache-names.ts'
 import { Digests, keyMark } from './digests.ts'
 import { DroppedTokens } from './dropped-tokens.ts'
+import { groupOf, Reservations } from './eviction/reservations.ts'
 import { HashIndex, tagOf } from './hash-index.ts'
 import { KeyHash } from './key-hash.ts'
 import { Ledger } from './ledger.ts'
@@ -52,6 +53,7 @@ export class Holdings {
   readonly leaving = new DroppedTokens()
   readonly #tombstonesOf = new Uint32Array(tokenCount)
   readonly names: CacheNames
+  readonly reservations: Reservations
   readonly ledger = new Ledger()
   readonly compaction: Compaction
   readonly #pieces: Piecewise
@@ -59,6 +61,7 @@ export class Holdings {
 
   constructor({ bytesMax, secret, now, reserves, segmentBytes }: HoldingsOptions) {
     this.names = new CacheNames(reserves)
+    this.reservations = new Reservations(this.names, reserves)
     this.segments = new Segments(bytesMax, segmentBytes)
     this.fields = new Entries(this.segments, this.leaving)
     this.#pieces = new Piecewise(this.segments)
@@ -155,6 +158,7 @@ export class Holdings {
     const cache = this.names.of(draft.cache)
     this.digests.add(draft.token, markOf(cache, draft.key), draft.version)
     this.#tally(address, cache, 1)
+    this.#noteGroup(address, cache)
     return address
   }
 
@@ -272,11 +276,18 @@ export class Holdings {
     const { fields, segments } = this
     const target = log.moveFrom(this.#logOf(address), address, after)
     fields.setLog(target, number)
+    this.#noteGroup(target, this.names.of(fields.cache(target)))
     if (fields.expires(target)) this.wheel.relocate(address, target)
     const token = fields.token(target)
     const bytes = segments.byteIn(target) + fields.headerLength(target)
     const hash = this.#hash.of(fields.cache(target), segments.bytesOf(target), bytes, fields.keyLength(target))
     this.index.replace(token, tagOf(token, hash), address, target)
+  }
+
+  #noteGroup(address: number, cache: CacheTally): void {
+    const { groups } = this.segments
+    const segment = this.segments.segmentOf(address)
+    groups[segment] = (groups[segment] as number) | groupOf(cache)
   }
 
   #tally(address: number, cache: CacheTally, sign: 1 | -1): void {

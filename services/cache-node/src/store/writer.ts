@@ -5,6 +5,7 @@
  *            └──► make room (what nobody sees any more, then eviction) ─► a free segment (compaction) ─► append
  */
 import type { Version } from '@ringhold/sdk/protocol'
+import type { CacheTally } from './cache-names.ts'
 import { inlineType, inlineTypeCharsMax, tagged, withInlineType, withTags } from './content-types.ts'
 import { type Engine, hasCutTag } from './engine.ts'
 import { Eviction } from './eviction/eviction.ts'
@@ -29,6 +30,9 @@ const nowhere = { bytes: nothing, from: 0, to: 0 }
 
 /** When to write: in any case, or if the version is higher than what is there. */
 type When = 'always' | 'above'
+
+/** How a write got its memory. 'reserved' means that it got none, because other caches' shares take too much. */
+type Room = 'free' | 'evicted' | 'reserved'
 
 export class Writer {
   readonly #engine: Engine
@@ -173,7 +177,11 @@ export class Writer {
     } else if (present === 0 || !holdings.overwrite(present, this.#head, draft)) {
       if (present !== 0) holdings.release(present, hash)
       const isNew = !replaces && isEntry && isOwn
-      this.#append(draft, size, { isNew, isRecent: present === 0 && this.#engine.evictionHistory.claim(hash) })
+      const isRecent = present === 0 && this.#engine.evictionHistory.claim(hash)
+      if (!this.#append(draft, size, { isNew, isRecent })) {
+        if (!isEntry) return 'full'
+        this.#engine.evictUnstored(draft)
+      }
     }
     if (isOwn && tuner.isSampled(hash)) this.#tellTuner(hash, isEntry ? size : 0)
     return replaces ? 'replaced' : 'created'
@@ -199,13 +207,18 @@ export class Writer {
     draft.frequency = frequency
   }
 
-  #append(draft: Draft, size: number, { isNew, isRecent }: { isNew: boolean; isRecent: boolean }): void {
+  /** Stores the draft, or returns false if that would take memory that other caches have reserved. */
+  #append(draft: Draft, size: number, { isNew, isRecent }: { isNew: boolean; isRecent: boolean }): boolean {
     const { holdings } = this.#engine
     const isWanted = isRecent && this.#engine.tuner.shares.maySkip && maySkipProbation(size, holdings.meanBytes)
-    const hadRoom = this.#makeRoom(size)
-    if (isNew) draft.log = this.#logFor(isWanted, hadRoom)
+    const cache = holdings.names.of(draft.cache)
+    const room = this.#makeRoom(size, draft.log === tombstones ? undefined : cache)
+    if (room === 'reserved') return false
+    // Probation decides which entries to evict first, and an entry within its cache's share is not evicted at all.
+    if (isNew) draft.log = this.#logFor(isWanted || cache.bytes + size <= cache.reservedBytes, room === 'free')
     holdings.ensureSegments(size)
     holdings.put(draft)
+    return true
   }
 
   #refusal(keyLength: number, valueLength: number, size: number): 'too-large' | 'full' | undefined {
@@ -234,21 +247,34 @@ export class Writer {
     return isWanted || share === 0 || fills ? main : probation
   }
 
-  /** makeRoom frees until `size` more bytes fit; it tells whether they did without evicting. */
-  #makeRoom(size: number): boolean {
+  /**
+   * Frees memory until `size` more bytes fit. `writer` is the cache of the new entry, and undefined for a tombstone. If
+   * all entries are within their caches' shares, only those of `writer` are evicted.
+   */
+  #makeRoom(size: number, writer: CacheTally | undefined): Room {
     const { holdings, bytesMax, now, tuner } = this.#engine
     const bytes = holdings.bytes + size
     if (bytes > bytesMax * wakeShare) tuner.wake()
     if (bytes < bytesMax * fullUntilShare) this.#isFull = false
-    if (bytes <= bytesMax) return true
-    let hadRoom = true
+    let room: Room = 'free'
     while (holdings.bytes + size > bytesMax) {
       if (this.#freeUnseen()) continue
-      hadRoom = false
+      // Nothing is evicted for an entry that would not fit afterwards either.
+      if (room === 'free' && writer !== undefined && size > this.#bytesOpenTo(writer)) return 'reserved'
+      room = 'evicted'
       this.#isFull = true
-      if (!this.#eviction.evictOne(this.#engine.tuner.shares, now)) break
+      if (this.#eviction.evictOne(tuner.shares, now)) continue
+      if (writer === undefined || !this.#eviction.evictOne(tuner.shares, now, writer)) return 'reserved'
     }
-    return hadRoom
+    return room
+  }
+
+  /** Returns about how many bytes a cache could use if everything that it may evict were evicted. */
+  #bytesOpenTo(writer: CacheTally): number {
+    const { holdings, bytesMax } = this.#engine
+    const { index, logs, reservations } = holdings
+    const reserved = reservations.bytesKeptFrom(writer, index.bytes / Math.max(1, index.entries))
+    return bytesMax - reserved - (logs[tombstones]?.bytes ?? 0)
   }
 
   /** Frees some of what nobody gets to see any more; false where a short look found nothing. */

@@ -15,6 +15,7 @@
  * stays where it is until the hand or compaction gives its segment back.
  */
 import type { Entries } from './entry.ts'
+import { LogCursor } from './log-cursor.ts'
 import type { Piecewise } from './piecewise.ts'
 import type { Segments } from './segments.ts'
 
@@ -30,6 +31,7 @@ export class Log {
   bytes = 0
   /** Live entries. */
   entries = 0
+  readonly cursor: LogCursor
   #head = 0
   #tail = 0
   #hand = 0
@@ -38,10 +40,11 @@ export class Log {
   readonly #pieces: Piecewise
   readonly #onGive: (segment: number) => void
 
-  constructor({ segments, fields, pieces }: Memory, onGive: (segment: number) => void) {
-    this.#segments = segments
-    this.#fields = fields
-    this.#pieces = pieces
+  constructor(memory: Memory, onGive: (segment: number) => void) {
+    this.cursor = new LogCursor(this, memory)
+    this.#segments = memory.segments
+    this.#fields = memory.fields
+    this.#pieces = memory.pieces
     this.#onGive = onGive
   }
 
@@ -206,6 +209,7 @@ export class Log {
   }
 
   #giveAll(): void {
+    this.cursor.rewind()
     while (this.#tail !== 0) {
       const tail = this.#tail
       this.#tail = this.#segments.next[tail] as number
@@ -217,6 +221,7 @@ export class Log {
 
   #give(segment: number): void {
     this.#segments.give(segment)
+    this.cursor.leave(segment)
     this.#onGive(segment)
   }
 }

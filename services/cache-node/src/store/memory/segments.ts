@@ -34,8 +34,6 @@ const slackShare = 0.04
 const slackSegments = 15
 /** Segments above the limit that moves, compaction and index growth may take for a moment. */
 const reserveSegments = 16
-/** More reserve, as a share of the budget, for tombstones that find all other memory reserved by `memoryShare`. */
-const reserveShare = 0.06
 const arenaShiftMax = 28
 const smallSegmentBytes = 2 ** 18
 const largeSegmentBytes = 2 ** 20
@@ -59,6 +57,8 @@ export class Segments {
   readonly live: Uint32Array
   /** Address of the live entry whose rest lies at the beginning; 0: none. */
   readonly spill: Uint32Array
+  /** A bit for each group of caches that may have an entry beginning here (see log-cursor.ts). */
+  readonly groups: Uint32Array
 
   /** How many segments were given back so far. */
   gives = 0
@@ -84,7 +84,7 @@ export class Segments {
     this.bytes = 1 << this.#segmentShift
     const packed = bytesMax / (bytes - restBytes)
     this.#limit = Math.ceil(Math.max(packed, (bytesMax * (1 + slackShare)) / bytes)) + slackSegments
-    this.#capacity = this.#limit + reserveSegments + Math.ceil(packed * reserveShare) + 1
+    this.#capacity = this.#limit + reserveSegments + 1
     const spaceBytes = this.#capacity * this.bytes
     this.unitShift = Math.max(2, Math.ceil(Math.log2(spaceBytes)) - 32)
     this.#arenaShift = Math.min(arenaShiftMax, Math.max(this.#segmentShift, Math.ceil(Math.log2(spaceBytes))))
@@ -97,6 +97,7 @@ export class Segments {
     this.start = new Uint32Array(this.#capacity)
     this.live = new Uint32Array(this.#capacity)
     this.spill = new Uint32Array(this.#capacity)
+    this.groups = new Uint32Array(this.#capacity)
   }
 
   /** How many segments are taken. */
@@ -124,6 +125,7 @@ export class Segments {
     this.start[segment] = 0
     this.live[segment] = 0
     this.spill[segment] = 0
+    this.groups[segment] = 0
     return segment
   }
 

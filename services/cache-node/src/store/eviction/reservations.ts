@@ -1,0 +1,86 @@
+/**
+ * Reservations tells eviction which entries it must leave alone: those of a cache that has a `memoryShare` and holds no
+ * more bytes than that share. The bytes of a cache include keys, headers and replicas, but not the index.
+ *
+ * Its figures are computed by `update` from the counters of the caches that have a share, without reading any entry.
+ */
+import type { CacheNames, CacheTally } from '../cache-names.ts'
+import type { CacheFilter } from '../memory/log-cursor.ts'
+
+/** The group of all caches without a share. */
+const unreservedGroup = 1
+/** Caches with a share are spread over so many groups. Two caches in one group only make a search slower. */
+const reservedGroups = 30
+
+/** Returns the bit that stands for a cache in `Segments.groups`. */
+export function groupOf({ id, reservedBytes }: CacheTally): number {
+  return reservedBytes === 0 ? unreservedGroup : 2 << (id % reservedGroups)
+}
+
+/** Returns whether a cache that holds entries is within its share. */
+export function isWithinShare({ bytes, reservedBytes }: CacheTally): boolean {
+  return bytes <= reservedBytes
+}
+
+export class Reservations implements CacheFilter {
+  /** The groups of the caches whose entries may be evicted. */
+  groups = unreservedGroup
+  /** The number of protected entries in probation and main. */
+  ownEntries = 0
+  /** An estimate of their bytes. */
+  ownBytes = 0
+  /** The number of protected entries in the replica log. */
+  replicaEntries = 0
+  readonly #names: CacheNames
+  readonly #caches: readonly string[]
+  #exempt: CacheTally | undefined
+
+  /** `reserves` holds the reserved bytes by cache name. */
+  constructor(names: CacheNames, reserves: ReadonlyMap<string, number> = new Map()) {
+    this.#names = names
+    this.#caches = [...reserves].filter(([, bytes]) => bytes > 0).map(([name]) => name)
+  }
+
+  /** Recomputes the figures. The entries of `exempt` are not protected until the next call. */
+  update(exempt: CacheTally | undefined): void {
+    this.#exempt = exempt
+    this.groups = unreservedGroup
+    this.ownEntries = 0
+    this.ownBytes = 0
+    this.replicaEntries = 0
+    for (const name of this.#caches) {
+      const cache = this.#names.find(name)
+      if (cache === undefined || cache.entries === 0) continue
+      if (this.#protects(cache)) {
+        const own = cache.entries - cache.replicas
+        this.ownEntries += own
+        this.ownBytes += (cache.bytes * own) / cache.entries
+        this.replicaEntries += cache.replicas
+      } else this.groups |= groupOf(cache)
+    }
+  }
+
+  /** Returns whether entries of the cache with this number may be evicted. */
+  accepts(cache: number): boolean {
+    return !this.#protects(this.#names.of(cache))
+  }
+
+  groupOf(cache: number): number {
+    return groupOf(this.#names.of(cache))
+  }
+
+  /** Returns about how many bytes a write to `writer` cannot free: other caches' shares in use, with their index. */
+  bytesKeptFrom(writer: CacheTally, indexBytesPerEntry: number): number {
+    let bytes = 0
+    for (const name of this.#caches) {
+      const cache = this.#names.find(name)
+      if (cache === undefined || cache === writer || cache.bytes === 0) continue
+      bytes += (cache.bytes + cache.entries * indexBytesPerEntry) * Math.min(1, cache.reservedBytes / cache.bytes)
+    }
+    return bytes
+  }
+
+  #protects(cache: CacheTally): boolean {
+    return isWithinShare(cache) && cache !== this.#exempt
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * LogCursor finds the oldest entry of a log that may be evicted when protected entries lie at the tail. It skips them
+ * where they are, and remembers its position between calls:
+ *
+ *      tail ─► [ppppppp] ─► [ppppppp] ─► [p  p  p] ─► [ p eeee] ─► [eepeee ] ◄─ head      p: protected
+ *                                                         ^ cursor                        e: may be evicted
+ *
+ * Every segment records the groups of caches that may have entries in it, so a segment of protected entries is skipped
+ * without being read. The cursor corrects that record for each segment that it reads to the end.
+ *
+ * Entries behind the cursor can become evictable: their cache outgrows its share, or compaction moves them there. The
+ * cursor therefore starts again at the tail whenever it has returned as many bytes as the log holds.
+ */
+import type { Entries } from './entry.ts'
+import type { Log, Memory } from './log.ts'
+import type { Segments } from './segments.ts'
+
+/** Selects entries by the number of their cache. */
+export interface CacheFilter {
+  /** The groups of all caches that `accepts` is true for, as a bit mask. */
+  readonly groups: number
+  accepts(cache: number): boolean
+  groupOf(cache: number): number
+}
+
+export class LogCursor {
+  readonly #log: Log
+  readonly #segments: Segments
+  readonly #fields: Entries
+  /** 0 stands for the tail. */
+  #segment = 0
+  #offset = 0
+  /** The groups of the entries that were skipped in this segment. */
+  #skippedGroups = 0
+  #returnedBytes = 0
+
+  constructor(log: Log, { segments, fields }: Memory) {
+    this.#log = log
+    this.#segments = segments
+    this.#fields = fields
+  }
+
+  /** Returns the next accepted entry, which the caller must release or move, or 0 if there is none up to the head. */
+  next(filter: CacheFilter): number {
+    const log = this.#log
+    const { groups, next } = this.#segments
+    if (log.entries === 0) return 0
+    if (this.#returnedBytes > log.bytes) this.rewind()
+    if (this.#segment === 0) this.#enter(log.tail)
+    for (;;) {
+      const address = this.#nextInSegment(filter)
+      if (address !== 0) {
+        this.#returnedBytes += this.#fields.size(address)
+        return address
+      }
+      groups[this.#segment] = this.#skippedGroups
+      if (this.#segment === log.head) return 0
+      this.#enter(next[this.#segment] as number)
+    }
+  }
+
+  /** Starts again at the tail. */
+  rewind(): void {
+    this.#segment = 0
+    this.#returnedBytes = 0
+  }
+
+  /** Must be called when a segment leaves the log. The cursor steps back, because compaction moves entries there. */
+  leave(segment: number): void {
+    if (segment === this.#segment) this.#enter(this.#segments.previous[segment] as number)
+  }
+
+  #enter(segment: number): void {
+    this.#segment = segment
+    this.#offset = this.#segments.start[segment] as number
+    this.#skippedGroups = 0
+  }
+
+  #nextInSegment(filter: CacheFilter): number {
+    const segment = this.#segment
+    const end = this.#segments.used[segment] as number
+    const groups = this.#segments.groups[segment] as number
+    if ((groups & filter.groups) === 0) {
+      this.#skippedGroups = groups
+      this.#offset = end
+    }
+    while (this.#offset < end) {
+      const address = this.#segments.addressOf(segment, this.#offset)
+      if (!this.#fields.isGone(address)) {
+        const cache = this.#fields.cache(address)
+        if (filter.accepts(cache)) return address
+        this.#skippedGroups |= filter.groupOf(cache)
+      }
+      this.#offset = this.#log.after(address)
+    }
+    return 0
+  }
+}
