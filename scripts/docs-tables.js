@@ -1,5 +1,5 @@
 /**
- * Writes the tables of the documents that follow from the code: the variables of a node and the error codes.
+ * Writes the generated parts of the docs: a node's variables, the error codes and the CLI reference.
  *
  *      node scripts/docs-tables.js           writes them
  *      node scripts/docs-tables.js --check   exits with 1 where a page and the code differ
@@ -7,10 +7,12 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { variables } from '@ringhold/cache-node/config'
 import { errorTable } from '@ringhold/sdk/protocol'
+import { cliReference } from './cli-reference.js'
 
 const isCheck = process.argv.includes('--check')
 updateTable('configuration.md', 'config', configTable())
 updateTable('http-api.md', 'errors', errorsTable())
+updateTable('cli.md', 'commands', await cliReference(tableOf))
 
 /** updateTable writes a table between its marks on a page, or checks that it is there. */
 function updateTable(page, name, table) {

@@ -22,7 +22,7 @@ function anchorsOf(page: string): string[] {
   return headings.map((heading) => heading.replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-'))
 }
 
-test('the tables of variables and errors are those of the code', async (t) => {
+test('the tables of variables and errors and the CLI reference match the code', async (t) => {
   await t.resolves(promisify(execFile)(process.execPath, ['scripts/docs-tables.js', '--check'], { cwd: root }))
 })
 

@@ -1,11 +1,13 @@
 /**
- * What the documents print works as printed. Code blocks under the mark below run here against a local fleet, on other ports:
- * `sh` as one script, `js` as a program of an application that has the SDK. What stands behind `→` in them is what they print,
- * in this order.
+ * Runs the marked code blocks of the docs against a local fleet on other ports, and checks that they print the text
+ * after each `→`, in order.
+ *
+ * A block under `<!-- runs as printed -->` is a complete `sh`, `js` or `python` program. A `js` block under
+ * `<!-- runs with a client -->` is a fragment that gets a connected client named `cache`, with an empty cache.
  */
 import { execFile } from 'node:child_process'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { test } from 'tap'
 import { plainNode } from '#support/plain-node.js'
@@ -14,7 +16,7 @@ import { startFleet } from '../cli/ringhold.ts'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
-const blocks = /<!-- runs as printed -->\n```(\w+)\n(.*?)```/gs
+const blocks = /<!-- runs (as printed|with a client) -->\n```(\w+)\n(.*?)```/gs
 
 /** With exit code 4 the command says that the fleet is not whole, as it is after `kill`. Any other failure ends a script. */
 const untilFailure = `trap 'status=$?; [ $status = 4 ] || exit $status' ERR\n`
@@ -27,7 +29,23 @@ interface Example {
 
 async function examplesOf(page: string): Promise<Example[]> {
   const text = await readFile(join(root, page), 'utf8')
-  return [...text.matchAll(blocks)].map(([, language = '', text = '']) => ({ page, language, text }))
+  return [...text.matchAll(blocks)].map(([, mark, language = '', code = ''], index) => {
+    const preamble = mark === 'with a client' ? connectTo(`${basename(page, '.md').toLowerCase()}-${index}`) : ''
+    return { page, language, text: preamble + code }
+  })
+}
+
+function connectTo(cache: string): string {
+  return `import { Ringhold } from '@ringhold/sdk'
+const cache = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'], cache: '${cache}' })
+`
+}
+
+/** Returns the arguments for `env` that run an example, given its code and a file that holds the code. */
+function commandFor(language: string, code: string, file: string): string[] {
+  if (language === 'js') return [...plainNode, file]
+  if (language === 'python') return ['python3', '-c', code]
+  return ['-u', 'NODE_OPTIONS', 'bash', '-c', `${untilFailure}${code}`]
 }
 
 test('the examples of the documents run as printed', { timeout: 5 * patienceMs }, async (t) => {
@@ -47,8 +65,7 @@ test('the examples of the documents run as printed', { timeout: 5 * patienceMs }
     const here = text.replace(/127\.0\.0\.1:700(\d)/g, (_, digit) => `127.0.0.1:${port + Number(digit) - 1}`)
     const program = join(folder, 'example.mjs')
     await writeFile(program, here)
-    const words =
-      language === 'js' ? [...plainNode, program] : ['-u', 'NODE_OPTIONS', 'bash', '-c', `${untilFailure}${here}`]
+    const words = commandFor(language, here, program)
     const { stdout } = await run('env', words, { cwd: root, env, timeout: patienceMs })
     let at = 0
     for (const [, expected = ''] of text.matchAll(/→ (.+)/g)) {

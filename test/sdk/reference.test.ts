@@ -1,13 +1,15 @@
 import { readFile } from 'node:fs/promises'
 import { test } from 'tap'
+import { Cache } from '#sdk/cache.js'
+import { Ringhold } from '#sdk/client.js'
 import { settingsOf } from '#sdk/options.js'
 import { type ErrorEntry, errorTable } from '#sdk/protocol/index.js'
 
-const readme = await readFile(new URL('../../../sdk/README.md', import.meta.url), 'utf8')
+const reference = await readFile(new URL('../../../docs/sdk.md', import.meta.url), 'utf8')
 
 /** The rows of the table under a heading, as cells without back quotes. */
 function tableOf(heading: string): string[][] {
-  const section = readme.split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? ''
+  const section = reference.split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? ''
   const rows = section.split('\n').filter((line) => line.startsWith('| '))
   return rows
     .slice(1)
@@ -20,9 +22,9 @@ function tableOf(heading: string): string[][] {
     )
 }
 
-test('the README says of every option and error what the code says', async (t) => {
+test('the SDK reference gives the same defaults and error properties as the code', async (t) => {
   const { seeds, ...settings } = settingsOf({ nodes: 'http://a' })
-  const options = tableOf('Options').map(([name = '', value = '']) => [name, value])
+  const options = tableOf('Client options').map(([name = '', value = '']) => [name, value])
   const expected = Object.entries(settings).map(([name, value]) => [
     name,
     (JSON.stringify(value) ?? '—').replaceAll('"', "'"),
@@ -36,5 +38,18 @@ test('the README says of every option and error what the code says', async (t) =
     for (const code of codes.split('`, `')) {
       t.same([table[code]?.retryable, table[code]?.executed], [retryable === 'yes', executed], code)
     }
+  }
+})
+
+test('the SDK reference has a signature and an example for every method', async (t) => {
+  const methods = [Cache.prototype, Ringhold.prototype]
+    .flatMap((prototype) => Object.entries(Object.getOwnPropertyDescriptors(prototype)))
+    .filter(([name, { value }]) => name !== 'constructor' && typeof value === 'function')
+  t.ok(methods.length > 20)
+  const sections = reference.split(/^#+ /m)
+  for (const [name] of methods) {
+    const section = sections.find((text) => text.split('\n', 1)[0]?.split(', ').includes(`\`${name}\``)) ?? ''
+    t.match(section, new RegExp(`^${name}[<(]`, 'm'), `the signature of ${name}`)
+    t.match(section, '<!-- runs ', `an example of ${name}`)
   }
 })
