@@ -74,6 +74,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'only so many wait; one more is answered at once, and after close nobody waits': ['http/topology-feed#waitersMax'],
     'a long poll for the topology is shortened to the limit': ['http/topology-route#waitSecondsMax'],
   },
+  'node/http/unsent-replies': {
+    'unsent replies stay within the limit, and clients that do not read make way for others': [
+      'http/unsent-replies#unsentBytesMax',
+    ],
+  },
   'node/http/wire': {
     'a reply that Node does not make has its reason phrase, a date and the status that Node would give': [
       'net/listener#paramCharsMax',

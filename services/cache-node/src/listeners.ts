@@ -20,6 +20,7 @@ import { rootRoute } from './http/root-route.ts'
 import { statsRoute } from './http/stats-route.ts'
 import { streamRoute } from './http/stream-route.ts'
 import { topologyRoute } from './http/topology-route.ts'
+import { UnsentReplies } from './http/unsent-replies.ts'
 import { Backlog } from './net/backlog.ts'
 import { endSeen } from './net/connection-end.ts'
 import { newListener } from './net/listener.ts'
@@ -41,6 +42,9 @@ export interface Listener {
 export interface ClientListener extends Listener {
   readonly streams: Streams
 }
+
+/** The routes whose replies can be megabytes and do not come from the buffer pool. */
+const largeReplyRoute = /^GET .*\/keys$|^POST .*\/(batch|get-and-touch)$/
 
 /** clientListener makes the listener for clients. A command says whether its sender routes itself. */
 export function clientListener(node: CacheNode, logger: FastifyBaseLogger): ClientListener {
@@ -92,6 +96,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     else void endSeen(request.raw.socket).then(() => done())
   })
   upgradeTo(app.server, offers, self)
+  new UnsentReplies().guard(app, (route) => largeReplyRoute.test(route))
   app.register(rootRoute, { self, consoleUrl: node.config.consoleUrl })
   app.register(streamRoute)
   app.register(commandsRoute, { handlerOf })
