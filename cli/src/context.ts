@@ -46,6 +46,11 @@ export class Context {
     return new StateFolder(this.env)
   }
 
+  /** The value of `--timeout-ms`, for calls that have a default of their own. */
+  get givenTimeoutMs(): number | undefined {
+    return this.#options.timeoutMs
+  }
+
   get requestTimeoutMs(): number {
     return this.#options.timeoutMs ?? requestTimeoutMs
   }

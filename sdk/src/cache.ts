@@ -1,6 +1,6 @@
 /** A key space of the fleet: the methods that applications call. */
 
-import { executeMany } from './call/batch.ts'
+import { type BatchOptions, executeMany } from './call/batch.ts'
 import {
   type CacheOptions,
   type CacheSettings,
@@ -10,11 +10,14 @@ import {
   callSettingsOf,
   checkCountOptions,
   type EntryOptions,
+  entrySettingsOf,
   givenSettings,
   type ManyOptions,
   noOptions,
+  strictSettingsOf,
 } from './call-options.ts'
 import {
+  type CountedSet,
   type CountOptions,
   type DeleteOptions,
   deleteCommand,
@@ -26,11 +29,11 @@ import {
   type SetOptions,
   setCommand,
   setCommandOf,
+  type TakeOptions,
   type Target,
   type TouchOptions,
   takeCommand,
   touchCommand,
-  type WriteOptions,
   wholeCommand,
 } from './commands.ts'
 import type { Engine, Reading } from './engine.ts'
@@ -176,8 +179,12 @@ export class Cache<Value = unknown> {
     return this.#write(command, settings, this.#readings.changedValue) as Promise<T | undefined>
   }
 
-  /** take returns the value of a key and deletes it: of many who take it one has it. Undefined on a miss. */
-  async take<T = Value>(key: string, options: WriteOptions = noOptions): Promise<T | undefined> {
+  /**
+   * Atomically reads and deletes the key, like Redis `GETDEL`, and returns undefined on a miss. Only one concurrent
+   * caller gets the value. A value larger than `valueBytesMax` stays, and the call rejects with
+   * RINGHOLD_VALUE_TOO_LARGE.
+   */
+  async take<T = Value>(key: string, options: TakeOptions = noOptions): Promise<T | undefined> {
     const settings = callSettingsOf(options, this.#settings)
     const command = takeCommand(this.#target, key, options)
     return this.#write(command, settings, this.#readings.changedValue) as Promise<T | undefined>
@@ -213,10 +220,14 @@ export class Cache<Value = unknown> {
     const settings = callSettingsOf(options, this.#settings)
     const given = listOf(entries, 'entries (of a record: Object.entries(record))')
     const commands = given.map((entry) => setCommandOf(this.#target, entry, options))
+    const ownSettings = new Map<CountedSet, CallSettings>()
+    for (const [at, [, , own]] of given.entries()) {
+      if (own !== undefined) ownSettings.set(commands[at] as CountedSet, entrySettingsOf(own, settings))
+    }
     return this.#executeMany(
       given.map(([key]) => key),
       commands,
-      { settings, onProgress: options.onProgress, ...setReading },
+      { settings, ownSettings, onProgress: options.onProgress, ...setReading },
     )
   }
 
@@ -311,8 +322,12 @@ export class Cache<Value = unknown> {
     if (options === noOptions) return this.#get(key, options, reading, wholeCommand)
     const { node, ...others } = options
     if (node === undefined) return this.#get(key, others, reading, wholeCommand)
-    const settings = callSettingsOf(others, this.#settings)
-    return ownCopy({ engine: this.#engine, node, settings }, getCommand(this.#target, key), reading)
+    const settings = strictSettingsOf(others, this.#settings)
+    try {
+      return await ownCopy({ engine: this.#engine, node, settings }, getCommand(this.#target, key), reading)
+    } catch (error) {
+      return this.#engine.failOpen(error, undefined, { ack: 'all', failOpen: settings.failOpen })
+    }
   }
 
   #get<R>(key: string, options: CallOptions, reading: Reading<GetCommand, R>, commandOf = getCommand): Promise<R> {
@@ -332,16 +347,17 @@ export class Cache<Value = unknown> {
   async #executeMany<C extends Command, R>(
     keys: readonly string[],
     commands: readonly C[],
-    { settings, read, whenUnreachable, onProgress }: Reading<C, R> & ManyOptions & { readonly settings: CallSettings },
+    { settings, ownSettings, read, whenUnreachable, onProgress }: Reading<C, R> & BatchOptions<C, R>,
   ): Promise<R[]> {
     if (onProgress !== undefined && typeof onProgress !== 'function') throw badOption('`onProgress` must be a function')
     this.#engine.begin()
     for (const command of commands) if (command.type !== 'get') this.#engine.loads.overtake(command)
-    const execute = () => executeMany(this.#engine, commands, { settings, read, onProgress })
+    const execute = () => executeMany(this.#engine, commands, { settings, ownSettings, read, onProgress })
     const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
     if (failures.size === 0) return values as R[]
     const failed = new Map<string, RingholdError>()
     let isAwaited = false
+    let failOpen = true
     const answers = commands.map((command, index) => {
       const failure = failures.get(command.key)
       const value = values[index] as R
@@ -349,11 +365,12 @@ export class Cache<Value = unknown> {
       // By the key as it was given: a long one is stored under another.
       failed.set(keys[index] as string, failure)
       isAwaited ||= ackOf(command) !== 'none'
+      failOpen &&= ackOf(command) === 'none' || (ownSettings?.get(command) ?? settings).failOpen
       // Of a key that is asked for twice one answer may have come.
       return value === undefined ? whenUnreachable : value
     })
     const error = new RingholdPartialError(failed, values)
     for (const failure of failures.values()) if (isAwaited && !failure.retryable) throw error
-    return this.#engine.failOpen(error, answers, { ack: isAwaited ? 'all' : 'none', failOpen: settings.failOpen })
+    return this.#engine.failOpen(error, answers, { ack: isAwaited ? 'all' : 'none', failOpen })
   }
 }

@@ -13,7 +13,11 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
   /** Ends the call early: it rejects with the reason of the signal. A write may have been executed all the same. */
   readonly signal?: AbortSignal | undefined
-  /** Whether a fleet that cannot be reached is a miss for this call. Default: `failOpen` of the key space. */
+  /**
+   * Whether an unreachable fleet counts as a miss for this call. Default: `failOpen` of the cache. `keys`, `entries`,
+   * `count`, `clear`, `invalidateTag` and reads with `node` fail open only if the call itself sets this: the list ends,
+   * the count is 0, and a clear or an invalidation resolves although it may not have happened.
+   */
   readonly failOpen?: boolean | undefined
 }
 
@@ -95,6 +99,27 @@ export function givenSettings(options: CallOptions, usual: CallSettings): CallSe
   return { timeoutMs, failOpen, signal }
 }
 
+/**
+ * Returns the settings for one entry of setMany. A value that is not usable leaves the call's setting in place, because
+ * released versions accept any value here.
+ */
+export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, call: CallSettings): CallSettings {
+  if (timeoutMs === undefined && signal === undefined && failOpen === undefined) return call
+  const signals = [call.signal, signal].filter((each) => each instanceof AbortSignal)
+  return {
+    timeoutMs: isTimeoutMs(timeoutMs) ? timeoutMs : call.timeoutMs,
+    signal: signals.length > 1 ? AbortSignal.any(signals) : signals[0],
+    failOpen: typeof failOpen === 'boolean' ? failOpen : call.failOpen,
+  }
+}
+
+/**
+ * Returns the settings of a call that fails open only if it says so itself: the whole cache or one node is concerned.
+ */
+export function strictSettingsOf(options: CallOptions, cache: CallSettings): CallSettings {
+  return { ...callSettingsOf(options, cache), failOpen: options.failOpen === true }
+}
+
 /** checkCountOptions throws RINGHOLD_BAD_OPTION for an option that counting does not have. */
 export function checkCountOptions(options: unknown): void {
   checkNames(options, countNames, 'a count')
@@ -121,11 +146,15 @@ export function checkCallOptions(options: unknown): void {
 
 /** checkTimeoutMs throws RINGHOLD_BAD_OPTION unless a timeout is a number of milliseconds above 0, at most a day. */
 export function checkTimeoutMs(timeoutMs: unknown, name = 'timeoutMs'): asserts timeoutMs is number {
-  if (typeof timeoutMs !== 'number' || !(timeoutMs > 0 && timeoutMs <= timeoutMsMax)) {
+  if (!isTimeoutMs(timeoutMs)) {
     throw badOption(
       `\`${name}\` must be a number of milliseconds above 0 and at most ${timeoutMsMax}, not ${String(timeoutMs)}`,
     )
   }
+}
+
+function isTimeoutMs(timeoutMs: unknown): timeoutMs is number {
+  return typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= timeoutMsMax
 }
 
 /** checkFailOpen throws RINGHOLD_BAD_OPTION for what is neither true nor false, like the text of a variable. */

@@ -54,6 +54,19 @@ export interface SetOptions extends WriteOptions {
 export interface DeleteOptions extends WriteOptions {
   /** Delete only where the value has this version, or one of these. */
   readonly ifVersion?: Version | readonly Version[] | undefined
+  /**
+   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes have recorded the delete, which takes effect all the same. It
+   * applies with `ack: 'all'` only. Default: any number.
+   */
+  readonly minCopies?: number | undefined
+}
+
+/** The options of take. */
+export interface TakeOptions extends WriteOptions {
+  /**
+   * Takes the value only if it has this version, or one of these. Otherwise it stays, and the call returns undefined.
+   */
+  readonly ifVersion?: Version | readonly Version[] | undefined
 }
 
 /** CountOptions are the options of increment and decrement. */
@@ -71,14 +84,20 @@ export interface CountOptions extends WriteOptions {
 export interface TouchOptions extends WriteOptions {
   /** Whole milliseconds from now until the entry expires. Default: `ttlMs` of the key space, or never. */
   readonly ttlMs?: number | undefined
+  /**
+   * Changes the entry only if it has this version, or one of these. Otherwise `touch` returns false, and `getAndTouch`
+   * returns undefined.
+   */
+  readonly ifVersion?: Version | readonly Version[] | undefined
+  /**
+   * Makes `touch` reject with RINGHOLD_TOO_FEW_COPIES if fewer nodes hold the new TTL, which takes effect all the same.
+   * It applies with `ack: 'all'` only, and not to `getAndTouch`. Default: any number.
+   */
+  readonly minCopies?: number | undefined
 }
 
-/** SetEntry is one entry of setMany. */
-export type SetEntry<Value = unknown> = readonly [
-  key: string,
-  value: Value,
-  options?: Omit<SetOptions, 'timeoutMs' | 'signal'>,
-]
+/** One entry of setMany. Its options override those of the call; aborting its `signal` rejects the whole call. */
+export type SetEntry<Value = unknown> = readonly [key: string, value: Value, options?: SetOptions]
 
 /** Target is where a command goes, and the limits it keeps. */
 export interface Target {
@@ -89,10 +108,9 @@ export interface Target {
   readonly codec: Codec | undefined
 }
 
-/** CountedSet is a write that wants so many copies. The node does not hear of it: its answer says how many there are. */
-export interface CountedSet extends SetCommand {
-  readonly minCopies?: number | undefined
-}
+/** A write that requires a number of copies. The client checks that against the reply; the node is not told. */
+export type WithMinCopies<C> = C & { readonly minCopies?: number | undefined }
+export type CountedSet = WithMinCopies<SetCommand>
 
 /** A fleet keeps at most so many copies of an entry. */
 const copiesMax = 16
@@ -135,8 +153,19 @@ export function setCommand(target: Target, key: unknown, value: unknown, options
   }
 }
 
-export function deleteCommand({ cache, limits }: Target, key: unknown, options: DeleteOptions): DeleteCommand {
-  return { type: 'delete', cache, key: storedKeyOf(key, limits), condition: conditionOf(options), ack: ackOf(options) }
+export function deleteCommand(
+  { cache, limits }: Target,
+  key: unknown,
+  options: DeleteOptions,
+): WithMinCopies<DeleteCommand> {
+  return {
+    type: 'delete',
+    cache,
+    key: storedKeyOf(key, limits),
+    condition: conditionOf(options),
+    ack: ackOf(options),
+    minCopies: usableMinCopiesOf(options),
+  }
 }
 
 export function incrementCommand(target: Target, key: unknown, by: unknown, options: CountOptions): IncrementCommand {
@@ -161,15 +190,29 @@ export function touchCommand<Type extends TouchCommand['type']>(
   target: Target,
   key: unknown,
   options: TouchOptions,
-): TouchCommand & { readonly type: Type } {
+): WithMinCopies<TouchCommand> & { readonly type: Type } {
   const { cache, limits } = target
   const { ttlMs = target.ttlMs } = options
   if (ttlMs !== undefined) checkTtlMs(ttlMs)
-  return { type, cache, key: storedKeyOf(key, limits), ttlMs, ack: ackOf(options) }
+  return {
+    type,
+    cache,
+    key: storedKeyOf(key, limits),
+    ttlMs,
+    condition: entryConditionOf(options),
+    ack: ackOf(options),
+    minCopies: usableMinCopiesOf(options),
+  }
 }
 
-export function takeCommand({ cache, limits }: Target, key: unknown, options: WriteOptions): TakeCommand {
-  return { type: 'take', cache, key: storedKeyOf(key, limits), ack: ackOf(options) }
+export function takeCommand({ cache, limits }: Target, key: unknown, options: TakeOptions): TakeCommand {
+  return {
+    type: 'take',
+    cache,
+    key: storedKeyOf(key, limits),
+    condition: entryConditionOf(options),
+    ack: ackOf(options),
+  }
 }
 
 /** setCommandOf is setCommand for an entry of setMany, whose own options win over those of the call. */
@@ -211,6 +254,25 @@ function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined {
   }
   if (ack === 'one' || ack === 'none') throw badOption(`with \`ack: '${ack}'\` nobody waits for \`minCopies\``)
   return minCopies
+}
+
+/**
+ * Returns `minCopies` where it can apply. Deletes and touches accept any value for it, and released callers rely on
+ * that.
+ */
+function usableMinCopiesOf({ minCopies, ack = 'all' }: DeleteOptions): number | undefined {
+  return ack === 'all' && Number.isInteger(minCopies) ? minCopies : undefined
+}
+
+/**
+ * Returns the condition of a take or touch. These need an entry, so `ifPresent` adds nothing and `ifAbsent` never
+ * holds. A value that is not a version is accepted, as released callers expect, and matches no entry.
+ */
+function entryConditionOf({ ifAbsent, ifVersion }: SetOptions): Condition | undefined {
+  if (ifAbsent) return { type: 'absent' }
+  if (ifVersion === undefined || ifVersion === null) return undefined
+  const versions = [ifVersion].flat().filter(isVersion)
+  return { type: 'version', versions: versions.length === 0 ? [] : versionsOf(versions) }
 }
 
 function conditionOf({ ifAbsent, ifPresent, ifVersion }: SetOptions): Condition | undefined {

@@ -3,7 +3,15 @@ export type { LateDelete } from './call/late-deletes.ts'
 export type { CacheOptions, CallOptions, EntryOptions, ManyOptions } from './call-options.ts'
 export { Ringhold } from './client.ts'
 export type { Codec } from './codec.ts'
-export type { CountOptions, DeleteOptions, SetEntry, SetOptions, TouchOptions, WriteOptions } from './commands.ts'
+export type {
+  CountOptions,
+  DeleteOptions,
+  SetEntry,
+  SetOptions,
+  TakeOptions,
+  TouchOptions,
+  WriteOptions,
+} from './commands.ts'
 export type { ClientStats, ClientStatus } from './engine.ts'
 export type { RingholdEvents } from './events.ts'
 export type { AddressMap } from './fleet/addresses.ts'

@@ -1,5 +1,5 @@
 /** What is in a key space. Any node answers for the whole fleet, in plain HTTP: the work is theirs, not the client's. */
-import { type CallOptions, type CallSettings, callSettingsOf } from './call-options.ts'
+import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/addresses.ts'
 import { encodeTag, errorOf, RingholdError } from './protocol/index.ts'
@@ -35,28 +35,31 @@ export async function* pagesOf(space: Space, options: ListOptions): AsyncGenerat
   let cursor: string | undefined
   do {
     const path = pathOf(space, 'keys', { prefix, cursor, limit: String(pageKeys) })
-    const page = (await ask(space, { method: 'GET', path, settings })) as { keys: string[]; cursor?: string }
+    const page = (await ask(space, { method: 'GET', path, settings })) as
+      | { keys: string[]; cursor?: string }
+      | undefined
+    if (page === undefined) return
     yield page.keys
     cursor = page.cursor
   } while (cursor !== undefined)
 }
 
 export async function countOf(space: Space, options: ListOptions): Promise<number> {
-  const { prefix, settings } = selectionOf(space, { timeoutMs: wholeTimeoutMs, ...options })
+  const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
   const answer = await ask(space, { method: 'GET', path: pathOf(space, 'count', { prefix }), settings })
-  return (answer as { count: number }).count
+  return (answer as { count: number } | undefined)?.count ?? 0
 }
 
 /** clear deletes all keys, or those with a prefix; one that is given but empty or undefined is a variable that was not set. */
 export async function clear(space: Space, options: ListOptions): Promise<void> {
-  const { prefix, settings } = selectionOf(space, { timeoutMs: wholeTimeoutMs, ...options })
+  const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
   if ('prefix' in options && !prefix) throw badOption('`prefix` must not be empty; to clear everything, leave it out')
   await ask(space, { method: 'DELETE', path: pathOf(space, 'keys', { prefix }), settings })
 }
 
 /** invalidate deletes all that has one of these tags. */
 export async function invalidate(space: Space, tags: readonly string[], options: CallOptions): Promise<void> {
-  const settings = callSettingsOf(options, space.settings)
+  const settings = strictSettingsOf(options, space.settings)
   const paths: string[] = []
   for (const tag of tags) {
     encodeTag(tag)
@@ -70,10 +73,15 @@ export async function invalidate(space: Space, tags: readonly string[], options:
   }
 }
 
+function withWholeTimeout(options: ListOptions): ListOptions {
+  const { timeoutMs = wholeTimeoutMs } = { ...options }
+  return { ...options, timeoutMs }
+}
+
 function selectionOf({ settings }: Space, options: ListOptions) {
   const { prefix, ...others } = options
   if (prefix !== undefined && typeof prefix !== 'string') throw badOption('`prefix` must be a string')
-  return { prefix, settings: callSettingsOf(others, settings) }
+  return { prefix, settings: strictSettingsOf(others, settings) }
 }
 
 function pathOf({ cache }: Space, what: string, query: Readonly<Record<string, string | undefined>>): string {
@@ -87,8 +95,13 @@ interface Question {
   readonly settings: CallSettings
 }
 
-function ask({ engine }: Space, question: Question): Promise<unknown> {
-  return engine.plainCalls.run(question.settings, (over) => askInTurn(engine, question, over))
+/** Returns the JSON body of the reply, or undefined if it has none or the call fails open. */
+async function ask({ engine }: Space, question: Question): Promise<unknown> {
+  try {
+    return await engine.plainCalls.run(question.settings, (over) => askInTurn(engine, question, over))
+  } catch (error) {
+    return engine.failOpen(error, undefined, { ack: 'all', failOpen: question.settings.failOpen })
+  }
 }
 
 /** Asks one node after another until one answers. */
@@ -103,6 +116,7 @@ async function askInTurn(engine: Engine, question: Question, over: AbortSignal):
       else failure = refusalOf(errorOf(answer.reply))
       if (answer.type === 'answered' && !failure.retryable) throw failure
     }
+    if (question.settings.failOpen && !over.aborted) throw failure
     if (!over.aborted) await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
   throw new RingholdError('RINGHOLD_TIMEOUT', { cause: failure })

@@ -1,10 +1,11 @@
 /** What callers get of the outcomes of their commands. */
 import { type Codec, copyOf, decodeHit } from './codec.ts'
-import type { CountedSet } from './commands.ts'
+import type { CountedSet, WithMinCopies } from './commands.ts'
 import type { Reading } from './engine.ts'
 import type { CopyRole } from './own-copy.ts'
 import {
   type DeleteCommand,
+  type Deleted,
   freshOf,
   type GetCommand,
   type Hit,
@@ -158,8 +159,11 @@ export const setReading: Reading<CountedSet, SetResult> = {
   read: setResultOf,
   whenUnreachable: { stored: false, reason: 'unreachable', version: undefined },
 }
-export const deleteReading: Reading<DeleteCommand, boolean> = {
-  read: (outcome) => outcome.type === 'deleted',
+export const deleteReading: Reading<WithMinCopies<DeleteCommand>, boolean> = {
+  read: (outcome, { minCopies }) => {
+    if (outcome.type === 'deleted' || outcome.type === 'absent') checkCopies(outcome, minCopies)
+    return outcome.type === 'deleted'
+  },
   whenUnreachable: false,
 }
 
@@ -172,8 +176,11 @@ export const countReading: Reading<IncrementCommand, Count> = {
   },
   whenUnreachable: unknownCount,
 }
-export const touchReading: Reading<TouchCommand, boolean> = {
-  read: ({ type }) => type === 'replaced',
+export const touchReading: Reading<WithMinCopies<TouchCommand>, boolean> = {
+  read: (outcome, { minCopies }) => {
+    if (outcome.type === 'replaced') checkCopies(outcome, minCopies)
+    return outcome.type === 'replaced'
+  },
   whenUnreachable: false,
 }
 function entryOf<T>({ version, ttlMs, contentType, tags }: Hit, value: T): Entry<T> {
@@ -181,13 +188,17 @@ function entryOf<T>({ version, ttlMs, contentType, tags }: Hit, value: T): Entry
   return tags === undefined ? entry : { ...entry, tags: unpackTags(tags) }
 }
 
-function setResultOf(outcome: OutcomeOf<SetCommand>, { minCopies = 1 }: CountedSet): SetResult {
+function setResultOf(outcome: OutcomeOf<SetCommand>, { minCopies }: CountedSet): SetResult {
   if (outcome.type === 'accepted') return { stored: false, reason: 'accepted', version: undefined }
   if (outcome.type === 'condition-failed') return { stored: false, reason: 'condition', version: outcome.version }
   const { version, copies } = outcome
-  if (copies < minCopies) {
-    const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
-    throw new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, version, copies })
-  }
+  checkCopies(outcome, minCopies)
   return { stored: true, created: outcome.type === 'created', version, copies }
+}
+
+/** Throws RINGHOLD_TOO_FEW_COPIES. An outcome without a version wrote nothing, so it needs no copies. */
+function checkCopies({ version, copies }: Pick<Deleted, 'version' | 'copies'>, minCopies = 0): void {
+  if (version === undefined || copies === undefined || copies >= minCopies) return
+  const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
+  throw new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, version, copies })
 }

@@ -40,7 +40,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/fleet/limits': {
-    'a condition with too many versions is not forwarded, and other commands are unaffected': [
+    'a condition with too many versions for one frame is evaluated all the same': [
       'protocol/limits#conditionVersionsMax',
     ],
     'the JSON body of an increment is limited': ['http/key-changes#bodyBytesMax'],
@@ -65,6 +65,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/http/events-route': {
     'so many follow the events of a node, and one more when one is gone': ['http/events-route#followersMax'],
     'whoever does not read is cut off': ['http/events-route#unreadBytesMax'],
+  },
+  'node/http/preconditions': {
+    'a write with a very long condition gives up when its key keeps changing': [
+      'http/preconditions#longConditionAttemptsMax',
+    ],
   },
   'node/http/stats-route': {
     'a cache too many is refused for what it is, and those that are there serve on': ['protocol/limits#cachesMax'],
@@ -164,6 +169,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/peers/seal': {
     'a length that no write has is refused before anything is kept for it': ['peers/seal#sealedBytesMax'],
   },
+  'node/replication/derive': {
+    'a take that comes again when its value had to make room is refused, and takes nothing else': [
+      'replication/base/settings#dedupValueBytesMax',
+    ],
+  },
   'node/replication/evictions': {
     'what a coordinator evicted and had no room to list is evicted by its replicas after a comparison': [
       'store/eviction/eviction-list#listedMax',
@@ -184,8 +194,23 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'eviction notices beyond the queue for one peer are dropped': ['replication/transfer/evictions#waitingMax'],
   },
+  'node/replication/outcomes': {
+    'an outcome gets old with time, however far versions leap': ['replication/base/settings#dedupWindowMs'],
+    'a floor lasts for one to two generations, by time or by the number of clients': [
+      'replication/base/sequence-floors#floorClientsMax',
+      'replication/base/sequence-floors#floorKeptMs',
+    ],
+  },
   'node/replication/ownership': {
     'commands that wait are bounded in number and in time': ['replication/base/settings#waitingMax'],
+  },
+  'node/replication/retries': {
+    'a retry that has left the deduplication table is refused by the coordinator and by the replica': [
+      'replication/base/settings#dedupWritesMax',
+    ],
+    'a joining coordinator refuses the retries whose outcomes it was not handed': [
+      'replication/base/settings#dedupHandoverMax',
+    ],
   },
   'node/replication/wire/wire': {
     'a message that would be too long is not written': ['replication/base/wire/layout#messageBytesMax'],
@@ -299,9 +324,4 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** The limits of these files and folders are described in docs/guarantees.md instead of the table. */
-export const describedInGuarantees: readonly string[] = [
-  'replication/cuts/',
-  'replication/base/outcomes#',
-  'replication/base/kept-answers#',
-  'store/hybrid-clock#',
-]
+export const describedInGuarantees: readonly string[] = ['replication/cuts/', 'store/hybrid-clock#']

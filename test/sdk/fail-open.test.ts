@@ -146,3 +146,18 @@ overBoth('a key space and a call decide for themselves whether they go on withou
   await t.rejects(pages.set('a', 1, { failOpen: false }), refused)
   await t.rejects(pages.deleteMany(['a'], { failOpen: false }), { code: 'RINGHOLD_PARTIAL' })
 })
+
+test('calls on a whole cache or on one node fail open only if the call says so', async (t) => {
+  const fleet = await smallFleet(t, 1)
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, failOpen: true })
+  await fleet.owner('a').crash()
+  const options = { failOpen: true }
+  t.equal(await cache.count(options), 0)
+  t.match(await cache.keys(options).next(), { done: true })
+  t.match(await cache.entries(options).next(), { done: true })
+  t.equal(await cache.getEntry('a', { node: 'node-1', ...options }), undefined)
+  await cache.clear(options)
+  await cache.invalidateTag('tag', options)
+  t.equal(cache.stats().failedOpen, 6)
+  await t.rejects(cache.invalidateTag('tag', { timeoutMs: 50 }), { code: 'RINGHOLD_TIMEOUT' })
+})

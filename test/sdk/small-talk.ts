@@ -1,6 +1,7 @@
 /** The session of a small node by frames, and the commands in it that wait for their answers. */
 import {
   type Command,
+  CommandView,
   FrameReader,
   FrameWriter,
   frameFlags,
@@ -45,13 +46,19 @@ export class Exchange {
   readonly command: Command
   readonly isDirect: boolean
   readonly hasIdentity: boolean
+  readonly sequence: number
   readonly #id: number
   readonly #talk: SmallTalk
 
-  constructor(talk: SmallTalk, id: number, { command, flags }: { command: Command; flags: number }) {
+  constructor(
+    talk: SmallTalk,
+    id: number,
+    { command, flags, sequence }: { command: Command; flags: number; sequence: number },
+  ) {
     this.#talk = talk
     this.#id = id
     this.command = command
+    this.sequence = sequence
     this.isDirect = (flags & frameFlags.direct) !== 0
     this.hasIdentity = (flags & frameFlags.identity) !== 0
   }
@@ -113,9 +120,12 @@ export class SmallTalk {
       const { type, id, flags } = this.#reader
       if (type === frameTypes.ping) this.#pong()
       if (!isCommand(type)) continue
+      const { at } = this.#reader
+      const { sequence } = new CommandView().read(this.#reader, new Names())
+      this.#reader.at = at
       const { key, ...rest } = readCommand(this.#reader, new Names())
       const command = { ...rest, key: Buffer.from(key).toString() } as Command
-      exchanges.push(new Exchange(this, id, { command, flags }))
+      exchanges.push(new Exchange(this, id, { command, flags, sequence }))
     }
     this.waiting += exchanges.length
     for (const exchange of exchanges) this.#node.take(exchange)

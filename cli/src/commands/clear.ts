@@ -20,7 +20,7 @@ export function addClear(program: Command, shell: Shell): void {
 
 export async function clearCache(context: Context, { cache, ...selection }: Selection): Promise<Report> {
   checkCacheName(cache)
-  await withCache(context, cache, (target) => target.clear(selection))
+  await withCache(context, cache, (target) => target.clear({ ...selection, timeoutMs: context.givenTimeoutMs }))
   const { prefix } = selection
   const what = prefix === undefined ? 'everything' : `all keys with the prefix ${JSON.stringify(prefix)}`
   return { document: { cache, prefix, cleared: true }, note: `deleted: ${what} in ${cache}` }

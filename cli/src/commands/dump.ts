@@ -51,7 +51,7 @@ export function addRestore(program: Command, shell: Shell): void {
 export async function dump(context: Context, { cache, prefix }: Selection): Promise<Report> {
   checkCacheName(cache)
   const entries = await withCache(context, cache, async (target) => {
-    const bar = progressBar(context, await target.count({ prefix }))
+    const bar = progressBar(context, await target.count({ prefix, timeoutMs: context.givenTimeoutMs }))
     let written = 0
     // How large entries are shows when they have come: the next ones will be like them.
     let atOnce = 4

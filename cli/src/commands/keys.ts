@@ -52,6 +52,6 @@ export async function listKeys(context: Context, { cache, prefix }: Selection): 
 
 export async function countKeys(context: Context, { cache, prefix }: Selection): Promise<Report> {
   checkCacheName(cache)
-  const count = await withCache(context, cache, (target) => target.count({ prefix }))
+  const count = await withCache(context, cache, (target) => target.count({ prefix, timeoutMs: context.givenTimeoutMs }))
   return { document: { cache, prefix, count }, text: String(count) }
 }

@@ -23,6 +23,8 @@ export interface BatchResult<R> {
 
 export interface BatchOptions<C extends Command, R> extends ManyOptions {
   readonly settings: CallSettings
+  /** The settings of the commands that have their own. */
+  readonly ownSettings?: ReadonlyMap<C, CallSettings> | undefined
   readonly read: (outcome: OutcomeOf<C>, command: C) => R
 }
 
@@ -51,6 +53,7 @@ class Batch<C extends Command, R> {
   readonly #calls: readonly Call<C, R>[]
   readonly #dependencies: Dependencies
   readonly #settings: CallSettings
+  readonly #ownSettings: BatchOptions<C, R>['ownSettings']
   #next = 0
   #underWay = 0
   #bytesUnderWay = 0
@@ -69,9 +72,14 @@ class Batch<C extends Command, R> {
     this.#ended(call)
   }
 
-  constructor(dependencies: Dependencies, commands: readonly C[], { settings, read, onProgress }: BatchOptions<C, R>) {
+  constructor(
+    dependencies: Dependencies,
+    commands: readonly C[],
+    { settings, ownSettings, read, onProgress }: BatchOptions<C, R>,
+  ) {
     this.#dependencies = dependencies
     this.#settings = settings
+    this.#ownSettings = ownSettings
     this.#onProgress = onProgress
     this.#calls = commands.map((command) => new Call(dependencies, command, read))
   }
@@ -101,7 +109,7 @@ class Batch<C extends Command, R> {
         this.#next++
         this.#underWay++
         this.#bytesUnderWay += call.bytes
-        call.begin(this.#settings, this.#succeeded, this.#failed)
+        call.begin(this.#ownSettings?.get(call.command) ?? this.#settings, this.#succeeded, this.#failed)
       } else if (this.#underWay > 0) break
       else await admission.whenIdle(roomPauseMs)
     }

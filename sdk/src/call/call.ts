@@ -57,6 +57,16 @@ export interface Dependencies {
   readonly isDestroyed: boolean
 }
 
+/**
+ * A write that has waited this long, and has certainly not been executed, is sent with a new sequence number. Nodes
+ * refuse a number that is older than their deduplication window.
+ */
+const renumberAfterMs = 1_000
+/**
+ * Sequence numbers have 32 bits and skip 0. They only have to rise for each client, so all clients share the counter.
+ */
+let lastSequence = 0
+
 export class Call<C extends Command = Command, R = unknown> implements Attempt, Timed {
   readonly command: C
   /** What its value counts while it is under way: an array whose memory is handed over meanwhile has another length then. */
@@ -118,7 +128,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#reject = reject
     this.number = ++counters.requests
     if (this.command.type !== 'get') {
-      this.sequence = this.number >>> 0
+      this.#takeSequence()
       near.wrote(this.command.key)
     }
     const { signal } = settings
@@ -146,6 +156,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** send makes an attempt at a node. */
   send(peer: Peer, isDirect = true): void {
+    if (this.sentMs - this.#begunMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun) this.#takeSequence()
     this.peer = peer
     this.routes = this.#dependencies.fleet.routes
     this.isDirect = isDirect
@@ -191,6 +202,11 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   end(error: unknown, refusedBy?: Peer): void {
     this.#leave(refusedBy)
     this.#failed(error)
+  }
+
+  #takeSequence(): void {
+    lastSequence = (lastSequence % 0xffff_ffff) + 1
+    this.sequence = lastSequence
   }
 
   #failed(error: unknown): void {

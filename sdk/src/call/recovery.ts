@@ -11,7 +11,14 @@
 import type { Fleet, Peer } from '../fleet/fleet.ts'
 import { type Decision, decide, executedOf, noAttempts, pauseOf, type RoutedCall, stepOf } from '../fleet/router.ts'
 import type { TopologyWatch } from '../fleet/topology-watch.ts'
-import { type Command, capabilities, capabilityOf, conditionOf, RingholdError } from '../protocol/index.ts'
+import {
+  type Command,
+  capabilities,
+  capabilityOf,
+  conditionOf,
+  RingholdError,
+  withUnknownOutcome,
+} from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
 import type { Unanswered } from '../transport/attempt.ts'
@@ -66,7 +73,8 @@ export class Recovery {
     const decision = decide({ ...failure, node }, situation)
     if (decision.type === 'give-up') {
       const isForGood = failure.type === 'reply' && !failure.error.retryable
-      call.end(failure.error, isForGood ? peer : undefined)
+      const mayBeApplied = call.mayHaveRun && call.command.type !== 'get'
+      call.end(mayBeApplied ? withUnknownOutcome(failure.error) : failure.error, isForGood ? peer : undefined)
       return
     }
     call.attempts = decision.attempts

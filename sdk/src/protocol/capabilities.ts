@@ -3,7 +3,7 @@
  * on a frame that it cannot read. So each says in one number, of one bit for each, what it knows beyond the first release,
  * and is sent nothing else. Bits never change their meaning.
  */
-import { type Command, conditionOf } from './command.ts'
+import { type Command, conditionOf, isWideIncrement } from './command.ts'
 
 export const capabilities = {
   /** Writes carry their number and their deadline. */
@@ -24,6 +24,11 @@ export const capabilities = {
   conditions: 128,
   /** A frame may say to which trace the next command belongs. */
   traces: 256,
+  /**
+   * A forwarded take says how large a value its caller accepts, the operands of an increment may exceed 64 bits, and a
+   * token is handed over with the floors of the deduplication table.
+   */
+  exactReplies: 2_048,
 } as const
 
 /** allCapabilities is what this release knows. */
@@ -35,5 +40,6 @@ export function capabilityOf(command: Command<string | Uint8Array>): number {
   const lease = type === 'lease' || conditionOf(command)?.type === 'lease' ? capabilities.leases : 0
   if (type === 'set') return lease | (command.tags === undefined ? 0 : capabilities.cuts)
   if (type === 'get' || type === 'delete' || type === 'lease') return lease
-  return capabilities.commands | (conditionOf(command) === undefined ? 0 : capabilities.conditions)
+  const wide = type === 'increment' && isWideIncrement(command) ? capabilities.exactReplies : 0
+  return capabilities.commands | wide | (conditionOf(command) === undefined ? 0 : capabilities.conditions)
 }

@@ -1,14 +1,21 @@
 /** Writing commands as frames: keys are taken as text or as bytes. */
-import { type Command, type Condition, conditionOf } from './command.ts'
+import { type Command, type Condition, conditionOf, isWideIncrement } from './command.ts'
 import { contentTypeBytes, contentTypeNumber, writeContentType } from './frame-content-type.ts'
-import { commandHeadBytes, conditionTypes, frameFlags, frameTypes, identityBytes } from './frame-layout.ts'
+import {
+  commandHeadBytes,
+  conditionTypes,
+  frameFlags,
+  frameTypes,
+  identityBytes,
+  wideOperands,
+} from './frame-layout.ts'
 import type { FrameWriter } from './frame-writer.ts'
 import { utf8BytesPerUnit } from './key.ts'
 import { tagsBytes, writeTags } from './tags.ts'
 
 const u53Bytes = 8
 const conditionHeadBytes = 3
-const amountsBytes = 33
+const amountsBytes = 65
 
 /** isCommand tells whether a frame of this type is a command. */
 export function isCommand(type: number): boolean {
@@ -24,6 +31,8 @@ export interface Sending {
   /** When it is sent, and how long it may still be begun from then on. */
   readonly sentMs?: number
   readonly leftMs?: number
+  /** Whether to send the `valueBytesMax` of a take or get-and-touch; the receiver must know `exactReplies`. */
+  readonly hasValueLimit?: boolean
 }
 
 /** writeCommand appends a command whose fields have been checked. Only who knows of identities may be sent a `sequence`. */
@@ -59,15 +68,19 @@ function writeOther(
   { flags, more }: Pick<KeyFrame, 'flags' | 'more'>,
 ): void {
   const ttlMs = command.type === 'take' ? undefined : command.ttlMs
+  const returnsValue = command.type === 'take' || command.type === 'get-and-touch'
+  const valueBytesMax = returnsValue && sending.hasValueLimit ? command.valueBytesMax : undefined
+  const limit = valueBytesMax === undefined ? 0 : frameFlags.valueLimit
   writeKey(writer, command, {
     type: frameTypes[command.type],
     id: sending.id,
-    flags: flags | (ttlMs === undefined ? 0 : frameFlags.ttl),
+    flags: flags | limit | (ttlMs === undefined ? 0 : frameFlags.ttl),
     more: more + u53Bytes + amountsBytes,
   })
   if ((flags & frameFlags.identity) !== 0) writeIdentity(writer, sending)
   if (ttlMs !== undefined) writer.u53(ttlMs)
   if (command.condition !== undefined) writeCondition(writer, command.condition)
+  if (valueBytesMax !== undefined) writer.u32(valueBytesMax)
   if (command.type === 'lease') {
     writer.u53(command.lease)
     writer.u32(command.waitMs)
@@ -75,9 +88,15 @@ function writeOther(
   if (command.type !== 'increment') return
   const { by, initial, min, max } = command
   const bounds = [initial, min, max]
-  writer.u8(bounds.reduce((which, bound, at) => which | (bound === undefined ? 0 : 1 << at), 0))
-  writer.i64(by)
-  for (const bound of bounds) if (bound !== undefined) writer.i64(bound)
+  const wide = isWideIncrement(command) ? wideOperands : 0
+  writer.u8(bounds.reduce((which, bound, at) => which | (bound === undefined ? 0 : 1 << at), wide))
+  writeOperand(writer, by, wide)
+  for (const bound of bounds) if (bound !== undefined) writeOperand(writer, bound, wide)
+}
+
+function writeOperand(writer: FrameWriter, operand: bigint, wide: number): void {
+  writer.i64(operand)
+  if (wide !== 0) writer.i64(operand >> 64n)
 }
 
 function writeIdentity(writer: FrameWriter, { sequence = 0, sentMs = 0, leftMs = 0 }: Sending): void {

@@ -4,7 +4,7 @@
  */
 import { type ByteCommand, type Condition, commandTypes, conditionOf } from './command.ts'
 import { readContentType } from './frame-content-type.ts'
-import { commandHeadBytes, conditionTypes, frameFlags, frameTypes } from './frame-layout.ts'
+import { commandHeadBytes, conditionTypes, frameFlags, frameTypes, wideOperands } from './frame-layout.ts'
 import type { Names } from './frame-names.ts'
 import type { FrameReader } from './frame-reader.ts'
 import { conditionVersionsMax } from './limits.ts'
@@ -42,9 +42,13 @@ export class CommandView {
   /** Of a get: whether the tags are wanted, too. */
   isWhole = false
   ttlMs: number | undefined = undefined
+  /** Whether the caller asked explicitly for no expiry, so that the default TTL of the cache does not apply. */
+  neverExpires = false
   tags: Uint8Array | undefined = undefined
   condition: Condition | undefined = undefined
   ack: 'one' | 'none' | undefined = undefined
+  /** The largest value that the caller of a take or get-and-touch accepts, in bytes; undefined: any size. */
+  valueBytesMax: number | undefined = undefined
   /** Of an increment. */
   by = 0n
   initial: bigint | undefined = undefined
@@ -80,6 +84,7 @@ export class CommandView {
     view.ack = command.ack
     view.condition = conditionOf(command)
     if ('ttlMs' in command) view.ttlMs = command.ttlMs
+    if ('valueBytesMax' in command) view.valueBytesMax = command.valueBytesMax
     if (command.type === 'set') {
       view.value = command.value
       view.contentType = command.contentType
@@ -130,6 +135,8 @@ export class CommandView {
     kept.dueAt = this.dueAt
     kept.reserved = this.reserved
     kept.ttlMs = this.ttlMs
+    kept.neverExpires = this.neverExpires
+    kept.valueBytesMax = this.valueBytesMax
     if (this.type === 'set') {
       kept.value = new Uint8Array(this.value)
       kept.contentType = this.contentType
@@ -206,6 +213,8 @@ export class CommandView {
     this.condition = (flags & frameFlags.condition) === 0 ? undefined : readCondition(reader)
     this.ack = readAck(flags)
     if (type !== frameTypes.set) {
+      const returnsValue = type === frameTypes.take || type === frameTypes['get-and-touch']
+      this.valueBytesMax = returnsValue && (flags & frameFlags.valueLimit) !== 0 ? reader.u32() : undefined
       if (type === frameTypes.increment) this.#readAmounts(reader)
       else if (type === frameTypes.lease) this.#readLease(reader)
       reader.done()
@@ -224,8 +233,8 @@ export class CommandView {
 
   #readAmounts(reader: FrameReader): void {
     const which = reader.u8()
-    const bound = (bit: number) => ((which & bit) === 0 ? undefined : reader.i64())
-    this.by = reader.i64()
+    const bound = (bit: number) => ((which & bit) === 0 ? undefined : readOperand(reader, which))
+    this.by = readOperand(reader, which)
     this.initial = bound(1)
     this.min = bound(2)
     this.max = bound(4)
@@ -236,13 +245,19 @@ export class CommandView {
 export function readCommand(reader: FrameReader, names: Names): ByteCommand {
   const view = new CommandView().read(reader, names)
   const { type, cache, key, isWhole, value, contentType, ttlMs, tags, condition, ack } = view
-  const { by, initial, min, max, lease, waitMs } = view
+  const { by, initial, min, max, lease, waitMs, valueBytesMax } = view
   if (type === 'get') return isWhole ? { type, cache, key, isWhole } : { type, cache, key }
   if (type === 'delete') return { type, cache, key, condition, ack }
   if (type === 'set') return { type, cache, key, value, contentType, ttlMs, tags, condition, ack }
   if (type === 'increment') return { type, cache, key, by, initial, min, max, ttlMs, condition, ack }
   if (type === 'lease') return { type, cache, key, lease, condition, ttlMs, waitMs }
-  return type === 'take' ? { type, cache, key, condition, ack } : { type, cache, key, ttlMs, condition, ack }
+  const common = { cache, key, condition, ack, ...(valueBytesMax !== undefined && { valueBytesMax }) }
+  return type === 'take' ? { type, ...common } : { type, ...common, ttlMs }
+}
+
+function readOperand(reader: FrameReader, which: number): bigint {
+  const low = reader.i64()
+  return (which & wideOperands) === 0 ? low : (reader.i64() << 64n) | BigInt.asUintN(64, low)
 }
 
 function readAck(flags: number): 'one' | 'none' | undefined {

@@ -92,6 +92,8 @@ export interface TouchCommand<Key = string> {
   readonly key: Key
   /** undefined: it never expires. */
   readonly ttlMs?: number | undefined
+  /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
+  readonly valueBytesMax?: number | undefined
   readonly condition?: Condition | undefined
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
@@ -101,6 +103,8 @@ export interface TakeCommand<Key = string> {
   readonly type: 'take'
   readonly cache: string
   readonly key: Key
+  /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
+  readonly valueBytesMax?: number | undefined
   readonly condition?: Condition | undefined
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
@@ -138,6 +142,15 @@ export const commandTypes = ['get', 'set', 'delete', 'increment', 'touch', 'get-
 /** conditionOf is the condition of a command that may have one. */
 export function conditionOf(command: Command<string | Uint8Array>): Condition | undefined {
   return 'condition' in command ? command.condition : undefined
+}
+
+/** Returns whether an operand of an increment needs more than 64 bits. HTTP accepts any number of up to 19 digits. */
+export function isWideIncrement({ by, initial, min, max }: IncrementCommand<unknown>): boolean {
+  return isWide(by) || isWide(initial) || isWide(min) || isWide(max)
+}
+
+function isWide(operand: bigint | undefined): boolean {
+  return operand !== undefined && BigInt.asIntN(64, operand) !== operand
 }
 
 /** ackOf tells when a command counts as done. */

@@ -329,6 +329,11 @@ export class RingholdError extends Error {
   }
 }
 
+/** Returns the error with `executed: 'unknown'`, for a write that an earlier attempt or a replica may have applied. */
+export function withUnknownOutcome(error: RingholdError): RingholdError {
+  return error.executed === 'unknown' ? error : new RingholdError(error.code, { ...error.facts, executed: 'unknown' })
+}
+
 /** isErrorCode tells whether a text is one of the codes of the table. */
 export function isErrorCode(text: unknown): text is ErrorCode {
   return typeof text === 'string' && Object.hasOwn(errorTable, text)

@@ -8,7 +8,7 @@
  *      set       ─►  the same · [identity] · [ttl u53] · [condition] · [tags bytes u16 · tags] · [content type] · value
  *      delete    ─►  the same · [identity] · [condition]
  *      increment ─►  the same · [identity] · [ttl u53] · [condition] · which u8 · by i64 · [initial i64] · [min i64] · [max i64]
- *      touch     ─►  the same · [identity] · [ttl u53] · [condition]   (get-and-touch and take likewise)
+ *      touch     ─►  the same · [identity] · [ttl u53] · [condition] · [largest value u32]   (get-and-touch and take likewise)
  *      lease     ─►  the same · [identity] · [ttl u53] · [condition] · lease u53 · wait u32
  *      identity      number of the write u32 · sent u32 · left u32     the latter two in milliseconds, by the clock of the sender
  *      hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags bytes u16 · tags] · [content type] · value, left out where
@@ -82,6 +82,8 @@ export const frameFlags = {
   condition: 4,
   /** Of a get: its sender has the value of this version. Of a hit: that is the value, so it is left out. */
   version: 8,
+  /** A take or get-and-touch says how large a value its caller accepts. */
+  valueLimit: 8,
   reason: 16,
   /** A write is acknowledged when one node holds it, or when it was accepted. Neither: when all owners hold it. */
   ackOne: 16,
@@ -102,6 +104,9 @@ export const headBytes = 10
 
 /** commandHeadBytes is what a command has between its head and its cache name. */
 export const commandHeadBytes = 4
+
+/** The bit of an increment's `which` byte that makes each of its operands an i128 instead of an i64. */
+export const wideOperands = 8
 
 /** identityBytes is what the identity of a write takes. */
 export const identityBytes = 12

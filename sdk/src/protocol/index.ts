@@ -35,6 +35,7 @@ export {
   type Problem,
   problemOf,
   RingholdError,
+  withUnknownOutcome,
 } from './errors.ts'
 export * from './frames.ts'
 

@@ -34,7 +34,7 @@ import { Keyring } from './peers/keyring.ts'
 import { PeerServer } from './peers/peer-server.ts'
 import { Replicator } from './peers/replicator.ts'
 import { readSecrets } from './peers/secrets.ts'
-import { defaultCopiesSettings } from './replication/base/settings.ts'
+import { dedupWritesFor, defaultCopiesSettings } from './replication/base/settings.ts'
 import { Copies } from './replication/copies.ts'
 import { Executor } from './replication/executor.ts'
 import { isHandedOver } from './replication/handover.ts'
@@ -150,6 +150,7 @@ export class CacheNode {
       random: Math.random,
       answers: (now) => this.answers(now),
       memory: this.#pool,
+      settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax) },
     })
     this.#secretFile = this.#readSecretFile()
     this.replicator = new Replicator({

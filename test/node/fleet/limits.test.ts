@@ -22,7 +22,7 @@ test('a fleet at its limits', async (t) => {
       body,
     })
 
-  await t.test('a condition with too many versions is not forwarded, and other commands are unaffected', async (t) => {
+  await t.test('a condition with too many versions for one frame is evaluated all the same', async (t) => {
     const keys = Array.from({ length: 100 }, (_, at) => `key-${at}`)
     const [first, second] = keys.filter((key) => node.ring.coordinator(node.ring.token(key)) === 'n2')
     const commands = [
@@ -30,8 +30,8 @@ test('a fleet at its limits', async (t) => {
       { type: 'set', key: second, value: 1, ifNoneMatch: etags(conditionVersionsMax) },
     ]
     const reply = await post('batch', JSON.stringify({ commands }))
-    t.match(await reply.json(), { outcomes: [{ status: 400, code: 'RINGHOLD_BAD_CONDITION' }, { status: 201 }] })
-    t.equal(await client.get(first as string), undefined)
+    t.match(await reply.json(), { outcomes: [{ status: 201 }, { status: 201 }] })
+    t.equal(await client.get(first as string), 1)
   })
 
   await t.test('one invalidateTag call takes more tags than fit into a request', async (t) => {

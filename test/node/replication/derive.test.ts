@@ -1,7 +1,7 @@
 /** Commands whose write follows from what the key has: counting, touching, taking. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { answerBytesMax } from '#node/replication/base/kept-answers.js'
+import { defaultCopiesSettings } from '#node/replication/base/settings.js'
 import { SmallNet, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[]): SmallNet {
@@ -116,15 +116,15 @@ test('a value that is read and touched goes to its replica once', async (t) => {
   t.equal(copy?.identity?.answer, undefined)
 })
 
-test('a take that comes again when its value had to make room is a miss, and takes nothing else', async (t) => {
+test('a take that comes again when its value had to make room is refused, and takes nothing else', async (t) => {
   const net = fleet(['a'])
   const a = net.node('a')
   const value = 'x'.repeat(65_536)
-  for (let at = 0; at <= answerBytesMax / value.length; at++) {
+  for (let at = 0; at <= defaultCopiesSettings.dedupValueBytesMax / value.length; at++) {
     a.set('key', value)
     run(net, a, 'key', { type: 'take' }, 20_000 + at)
   }
   a.set('key', 'new')
-  t.strictSame(run(net, a, 'key', { type: 'take' }, 20_000), { type: 'miss' })
+  t.strictSame(run(net, a, 'key', { type: 'take' }, 20_000), 'RINGHOLD_OWNER_TIMEOUT')
   t.equal(a.holding('key'), 'new')
 })

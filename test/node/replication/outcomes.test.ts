@@ -1,11 +1,21 @@
 import assert from 'node:assert'
+import { allCapabilities, capabilities } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { answerBytesMax, overheadBytes } from '#node/replication/base/kept-answers.js'
-import { handedOverMax, keptMs, Outcomes, outcomesMax } from '#node/replication/base/outcomes.js'
+import { overheadBytes } from '#node/replication/base/kept-answers.js'
+import { halved, type Noted, Outcomes, readableBy } from '#node/replication/base/outcomes.js'
+import { floorClientsMax, floorKeptMs, SequenceFloors } from '#node/replication/base/sequence-floors.js'
+import { dedupWritesFor, defaultCopiesSettings } from '#node/replication/base/settings.js'
 import { TokenSet } from '#node/replication/base/token-set.js'
 import { versionsPerMs } from '#node/store/hybrid-clock.js'
 import { holds } from '../../property.ts'
+
+const {
+  dedupWritesMax: outcomesMax,
+  dedupWindowMs: keptMs,
+  dedupValueBytesMax: answerBytesMax,
+  dedupHandoverMax: handedOverMax,
+} = defaultCopiesSettings
 
 const someClients = fc.constantFrom(1, 2, Number.MAX_SAFE_INTEGER)
 const anyIdentity = fc.record({ client: someClients, sequence: fc.integer({ min: 1, max: 2_000 }) })
@@ -66,7 +76,7 @@ test('an outcome gets old with time, however far versions leap', async (t) => {
   for (const now of [0, keptMs - 1]) outcomes.tick(now)
   t.equal(outcomes.of(TokenSet.of([7])).length, 1_000)
   outcomes.tick(keptMs)
-  t.strictSame(outcomes.of(TokenSet.of([7])), [])
+  t.strictSame(outcomes.of(TokenSet.of([7])), [{ client: 1, sequence: 1_000, token: 0, version: 0, type: 'floor' }])
 })
 
 test('a count is told again as it was', async (t) => {
@@ -112,6 +122,60 @@ test('of a token in heavy use the newest outcomes are handed over, and those of 
   for (let sequence = 1; sequence <= handedOverMax + 5; sequence++)
     outcomes.note({ client: 1, sequence }, 7, 1, 'created')
   const handed = outcomes.of(TokenSet.of([7, 8]))
-  t.equal(handed.length, handedOverMax + 1)
+  t.equal(handed.length, handedOverMax + 2)
+  t.match(handed.at(-1), { type: 'floor', client: 1, sequence: 5 }, 'a floor stands for the older ones')
   t.match(handed.slice(0, 2), [{ token: 8 }, { token: 7, sequence: 6 }])
+})
+
+test('a noted write is either found or covered by a floor, also after a shortened handover', async (t) => {
+  const anyLimits = fc.record({ dedupWritesMax: fc.integer({ min: 1, max: 600 }), dedupHandoverMax: fc.nat(50) })
+  const anyWrites = fc.array(fc.tuple(someClients, fc.nat(3), fc.nat(400)), { maxLength: 700, size: 'max' })
+  const isNeverNew = fc.property(anyLimits, anyWrites, (limits, writes) => {
+    const settings = { ...defaultCopiesSettings, ...limits }
+    const [first, next] = [new Outcomes(settings), new Outcomes(settings)]
+    let now = 0
+    // The sequence numbers wrap around on the way.
+    const sequenceAt = (at: number) => ((0xffff_ff00 + at) % 0xffff_ffff) + 1
+    const identities = writes.map(([client, token, pauseMs], at) => {
+      const identity = { client, sequence: sequenceAt(at) }
+      assert.ok(!first.mayBeForgotten(identity), 'a new write is not refused')
+      first.note(identity, token, at + 1, 'created')
+      now += pauseMs / 4
+      first.tick(now)
+      return identity
+    })
+    next.learn(halved(first.of(TokenSet.of([0, 1, 2, 3])).concat(spare)))
+    for (const table of [first, next]) {
+      for (const identity of identities) assert.ok(table.find(identity) !== 0 || table.mayBeForgotten(identity))
+    }
+  })
+  holds(t, 'no retry looks new', isNeverNew, 100)
+})
+
+/** An outcome that makes sure a handover has something else to drop than floors. */
+const spare: Noted = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
+
+test('floors are handed only to peers that can read them', async (t) => {
+  const floor: Noted = { ...spare, type: 'floor' }
+  t.strictSame(readableBy(allCapabilities, [spare, floor]), [spare, floor])
+  t.strictSame(readableBy(allCapabilities & ~capabilities.exactReplies, [spare, floor]), [spare])
+})
+
+test('a floor lasts for one to two generations, by time or by the number of clients', async (t) => {
+  const timed = new SequenceFloors()
+  timed.raise(1, 5)
+  for (const now of [0, floorKeptMs, floorKeptMs + 1]) timed.tick(now)
+  t.strictSame([timed.covers(1, 5), timed.covers(1, 6)], [true, false])
+  timed.tick(2 * floorKeptMs + 1)
+  t.notOk(timed.covers(1, 5))
+  const crowded = new SequenceFloors()
+  for (let client = 1; client <= 2 * floorClientsMax; client++) crowded.raise(client, 5)
+  t.ok(crowded.covers(1, 5))
+  crowded.raise(2 * floorClientsMax + 1, 5)
+  t.strictSame([crowded.covers(1, 5), crowded.all().length], [false, floorClientsMax + 1])
+})
+
+test('the table grows with the memory of the node, within bounds', async (t) => {
+  const sizes = [16, 512, 1_024, 2_048, 65_536].map((mebibytes) => dedupWritesFor(mebibytes * 1_048_576))
+  t.strictSame(sizes, [262_144, 262_144, 524_288, 1_048_576, 1_048_576])
 })

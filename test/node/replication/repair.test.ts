@@ -10,7 +10,7 @@ const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`)
 const crowded = keysOfTokens(30, 60)
 const underReplicated = (peers: Peers): number => {
   let count = 0
-  for (const { parts } of peers.nodes.values()) count += parts.repair.underReplicatedTokens
+  for (const { parts } of peers.nodes.values()) count += parts.repair.countUnderReplicated()
   return count
 }
 const isRepaired = (peers: Peers) => () => underReplicated(peers) === 0
@@ -216,7 +216,7 @@ test('a restarted owner is filled again, one that died no more', async (t) => {
   peers.node('b').isCutOff = true
   peers.status('b', 'dead')
   peers.ring(['a'])
-  t.equal(peers.node('a').parts.repair.underReplicatedTokens, 0, 'one node has no other to hold copies')
+  t.equal(peers.node('a').parts.repair.countUnderReplicated(), 0, 'one node has no other to hold copies')
 })
 
 test('a replica that cannot take more is not offered the same again and again', async (t) => {

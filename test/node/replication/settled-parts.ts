@@ -23,7 +23,7 @@ export const settledParts: PartsFactory = (dependencies) => ({
     ownerMissed: nothing,
     dropped: nothing,
     tick: nothing,
-    underReplicatedTokens: 0,
+    countUnderReplicated: () => 0,
     bytesSent: 0,
   },
   strays: { tick: nothing, tokens: 0, entries: 0 },

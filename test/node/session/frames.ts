@@ -21,6 +21,7 @@ export interface Heard {
   readonly said: string
   readonly value?: string
   readonly detail?: string | undefined
+  readonly mayHaveRun?: true
 }
 
 const set = (key: string, value: string | Uint8Array): Command => {
@@ -63,7 +64,10 @@ export class Listener {
     const { id, type } = this.#reader
     if (isAnswer(type)) {
       const answer = readAnswer(this.#reader)
-      if (answer instanceof RingholdError) return { id, said: answer.code, detail: answer.facts.detail }
+      if (answer instanceof RingholdError) {
+        const mayHaveRun = answer.code === 'RINGHOLD_VALUE_TOO_LARGE' && answer.executed === 'unknown'
+        return { id, said: answer.code, detail: answer.facts.detail, ...(mayHaveRun && { mayHaveRun }) }
+      }
       const value = answer.type === 'hit' ? { value: Buffer.from(answer.value).toString() } : {}
       return { id, said: answer.type, ...value }
     }

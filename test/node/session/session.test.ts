@@ -291,6 +291,9 @@ test('a value that the client does not read is refused, not sent', async (t) => 
   session.receive(helloBytes(100))
   session.receive(bytesOf([commands.get('k')]))
   t.match(listener.answers, [{ said: 'RINGHOLD_VALUE_TOO_LARGE', detail: /101 bytes, more than the 100/ }])
+  session.receive(bytesOf([{ type: 'take', cache: 'default', key: 'k' }]))
+  const said = listener.answers.map(({ mayHaveRun }) => mayHaveRun)
+  t.strictSame(said, [undefined, true], 'a coordinator of an older version has deleted the value of a take')
 })
 
 test('a session that is finished ends when all is answered, and with an error within a frame', async (t) => {

@@ -90,3 +90,42 @@ test('a refusal for good shows the way as an outcome does', async (t) => {
   for (const together of [1, 2]) for (const exchange of await taken(together)) exchange.answer(new RingholdError(code))
   await Promise.all(refusals)
 })
+
+test('a refusal after an attempt that may have been executed does not say that nothing happened', async (t) => {
+  const fleet = await smallFleet(t, 1)
+  fleet.owner('a').knows = allCapabilities
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
+  const taken = holdCommands(fleet.owner('a'))
+  const refusal = t.rejects(cache.take('a'), { code: 'RINGHOLD_FORBIDDEN', executed: 'unknown' })
+  for (const code of ['RINGHOLD_OWNER_TIMEOUT', 'RINGHOLD_FORBIDDEN'] as const) {
+    for (const exchange of await taken(1)) exchange.answer(new RingholdError(code))
+  }
+  await refusal
+})
+
+test('a late retry gets a new sequence number only if no attempt can have been executed', async (t) => {
+  const fleet = await smallFleet(t, 1)
+  fleet.owner('a').knows = allCapabilities
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
+  const taken = holdCommands(fleet.owner('a'))
+  const writes = Promise.all([cache.set('no', 1), cache.set('unknown', 1)])
+  const first = await taken(2)
+  for (const exchange of first) {
+    const executed = exchange.command.key as 'no' | 'unknown'
+    exchange.answer(new RingholdError('RINGHOLD_OVERLOADED', { executed, retryAfterMs: 1_050 }))
+  }
+  const second = await taken(2)
+  for (const exchange of second) exchange.answer(stored)
+  await writes
+  const isKept = first.map(({ sequence }) => second.some((retry) => retry.sequence === sequence))
+  t.strictSame(isKept, [false, true])
+})
+
+test('an entry of setMany has its own timeout, signal and failOpen', async (t) => {
+  const fleet = await smallFleet(t, 1)
+  await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
+  holdCommands(fleet.owner('a'))
+  await t.rejects(cache.setMany([['a', 1, { timeoutMs: 20 }]]), { code: 'RINGHOLD_PARTIAL' })
+  t.match(await cache.setMany([['a', 1, { timeoutMs: 20, failOpen: true }]]), [{ reason: 'unreachable' }])
+  await t.rejects(cache.setMany([['a', 1, { signal: AbortSignal.abort() }]]), { name: 'AbortError' })
+})

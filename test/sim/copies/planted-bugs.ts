@@ -168,14 +168,14 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a write that comes again is executed again',
     seed: 19,
     file: `${replication}writes/execution.js`,
-    find: 'const known = number === 0 ? undefined : this.#writes.known(number, command);',
+    find: 'const known = number === 0 ? undefined : this.#retries.known(number, command);',
     replace: 'const known = undefined;',
   },
   {
     name: 'replicas do not learn which write they have a copy of',
     seed: 238,
     file: `${replication}copies.js`,
-    find: 'if (identity !== undefined)',
+    find: 'if (isNew)',
     replace: 'if (false)',
   },
   {

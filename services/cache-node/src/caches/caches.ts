@@ -92,7 +92,7 @@ export function keepTo(caches: Caches, command: CommandView): CommandView {
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax
   if (type === 'set' && value.length > valueBytesMax) throw tooLarge(value.length, cache, valueBytesMax)
   // Without one a lease ends; what deletes has none.
-  if (settings !== undefined && type !== 'lease' && type !== 'delete' && type !== 'take')
+  if (settings !== undefined && type !== 'lease' && type !== 'delete' && type !== 'take' && !command.neverExpires)
     command.ttlMs ??= settings.ttlMs
   return command
 }

@@ -11,6 +11,7 @@ import {
   CommandView,
   checkCacheName,
   checkKey,
+  type Outcome,
   packTags,
   problemOf,
   RingholdError,
@@ -24,8 +25,8 @@ import type { Origin } from '../replication/ownership/decide.ts'
 import { readBody } from './body.ts'
 import { jsonOf, storedOf } from './json-values.ts'
 import { countedOf, Whole, wholeOf } from './key-changes.ts'
-import { factsOf, resultOf } from './key-exchange.ts'
-import { conditionOf } from './preconditions.ts'
+import { factsOf, minCopiesIn, resultOf } from './key-exchange.ts'
+import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
 import { ackOf, strict, WriteQuery } from './schema.ts'
 
 export interface BatchRouteOptions {
@@ -102,36 +103,122 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
   app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
     const { cache } = request.params
     checkCacheName(cache)
-    const ack = ackOf(request.query.ack)
+    const batch = new Batch({
+      cache,
+      ack: ackOf(request.query.ack),
+      minCopies: minCopiesIn(request.headers, request.query),
+      execute: (command) => {
+        command.caller = request.raw.socket
+        return execute(request.raw, command, 'plain')
+      },
+      problemOf: (error) => {
+        if (error instanceof RingholdError) return problemOf(error, self) as BatchOutcome
+        request.log.error({ err: error }, 'a command failed')
+        return problemOf(new RingholdError('RINGHOLD_INTERNAL'), self) as BatchOutcome
+      },
+    })
     const { commands } = request.body
     const outcomes: BatchOutcome[] = []
-    let bytesLeft = batchBytesMax
     while (outcomes.length < commands.length) {
-      const abreast = distinctFrom(commands, outcomes.length)
-      const run = async (command: BatchCommand): Promise<BatchOutcome> => {
-        try {
-          const view = CommandView.of(commandOf(command, cache, ack))
-          view.caller = request.raw.socket
-          const { outcome } = await execute(request.raw, view, 'plain')
-          const result = resultOf(outcome)
-          if (result instanceof RingholdError) throw result
-          if (outcome.type === 'counted') return { status: result, ...factsOf(outcome), ...countedOf(outcome) }
-          if (outcome.type !== 'hit') return { status: result, ...factsOf(outcome) }
-          bytesLeft -= outcome.value.length
-          if (bytesLeft < 0) throw tooMuch()
-          return { status: result, ...factsOf(outcome), ...jsonOf(outcome) }
-        } catch (error) {
-          if (error instanceof RingholdError) return problemOf(error, self) as BatchOutcome
-          request.log.error({ err: error }, 'a command failed')
-          return problemOf(new RingholdError('RINGHOLD_INTERNAL'), self) as BatchOutcome
-        }
-      }
-      outcomes.push(...(await Promise.all(abreast.map(run))))
+      outcomes.push(...(await batch.run(distinctFrom(commands, outcomes.length))))
     }
     reply.header('cache-control', 'no-store')
     return { outcomes }
   })
   done()
+}
+
+interface BatchOptions {
+  readonly cache: string
+  readonly ack: 'one' | 'none' | undefined
+  readonly minCopies: number | undefined
+  readonly execute: (command: CommandView) => Executed | Promise<Executed>
+  readonly problemOf: (error: unknown) => BatchOutcome
+}
+
+/** The outcome of one command, or the error that it raised. */
+type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
+
+/**
+ * Batch executes the commands of one request, and keeps the values that it returns within `batchBytesMax`. A take or
+ * get-and-touch is told its limit beforehand, so that it either returns the value or leaves the entry unchanged.
+ */
+class Batch {
+  readonly #options: BatchOptions
+  #bytesLeft = batchBytesMax
+
+  constructor(options: BatchOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Executes commands on different keys concurrently. Takes and get-and-touches get equal shares of the remaining
+   * bytes. One whose value exceeds its share is executed again afterwards, with all bytes that remain by then.
+   */
+  async run(commands: readonly BatchCommand[]): Promise<BatchOutcome[]> {
+    const share = Math.floor(this.#bytesLeft / Math.max(1, commands.filter(isReadAndWrite).length))
+    const results = await Promise.all(commands.map((command) => this.#execute(command, share)))
+    for (const [at, command] of commands.entries()) {
+      if (isReadAndWrite(command)) this.#bytesLeft -= valueBytesOf(results[at] as Result)
+    }
+    const outcomes: BatchOutcome[] = []
+    for (const [at, command] of commands.entries()) {
+      let result = results[at] as Result
+      if (command.type === 'get') result = this.#admitRead(result)
+      else if (isReadAndWrite(command) && isTooLarge(result)) result = await this.#executeAlone(command)
+      outcomes.push(this.#outcomeOf(result))
+    }
+    return outcomes
+  }
+
+  #admitRead(result: Result): Result {
+    if (result.type !== 'hit') return result
+    if (result.value.length > this.#bytesLeft) return tooMuch()
+    this.#bytesLeft -= result.value.length
+    return result
+  }
+
+  async #executeAlone(command: BatchCommand): Promise<Result> {
+    const result = await this.#execute(command, this.#bytesLeft)
+    this.#bytesLeft -= valueBytesOf(result)
+    return isTooLarge(result) ? tooMuch() : result
+  }
+
+  async #execute(command: BatchCommand, valueBytesMax: number): Promise<Result> {
+    const { cache, ack, execute } = this.#options
+    try {
+      const view = CommandView.of(commandOf(command, cache, ack))
+      // A coordinator of an older version ignores the limit. Its values are returned, but no further ones are taken.
+      if (valueBytesMax < 0 && isReadAndWrite(command)) return tooMuch()
+      view.valueBytesMax = valueBytesMax
+      view.neverExpires = command.ttlMs === null
+      return await executeWithAnyCondition(view, execute)
+    } catch (error) {
+      return { type: 'error', error }
+    }
+  }
+
+  #outcomeOf(result: Result): BatchOutcome {
+    const { minCopies, problemOf } = this.#options
+    if (result.type === 'error') return problemOf(result.error)
+    const status = resultOf(result, minCopies)
+    if (status instanceof RingholdError) return problemOf(status)
+    if (result.type === 'counted') return { status, ...factsOf(result), ...countedOf(result) }
+    return { status, ...factsOf(result), ...(result.type === 'hit' && jsonOf(result)) }
+  }
+}
+
+function isReadAndWrite({ type }: BatchCommand): boolean {
+  return type === 'take' || type === 'get-and-touch'
+}
+
+function valueBytesOf(result: Result): number {
+  return result.type === 'hit' ? result.value.length : 0
+}
+
+function isTooLarge(result: Result): boolean {
+  if (result.type !== 'error' || !(result.error instanceof RingholdError)) return false
+  return result.error.code === 'RINGHOLD_VALUE_TOO_LARGE' && result.error.executed === 'no'
 }
 
 /** Commands on one key take effect in their order, so those that are under way together have different ones. */
@@ -194,9 +281,9 @@ function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | u
   }
 }
 
-function tooMuch(): RingholdError {
+function tooMuch(): Result {
   const detail = `the values of one batch are at most ${batchBytesMax} bytes together: read this key by itself`
-  return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
+  return { type: 'error', error: new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail }) }
 }
 
 function bad(detail: string): RingholdError {

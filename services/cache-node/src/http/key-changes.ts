@@ -1,12 +1,13 @@
 /** Commands that change what a key has, without sending it: counting, another time to live, taking it out. What they need comes as JSON. */
+import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { type ByteCommand, type Counted, RingholdError } from '@ringhold/sdk/protocol'
+import { type ByteCommand, CommandView, type Counted, isTtlMs, RingholdError } from '@ringhold/sdk/protocol'
 import type { preValidationHookHandler } from 'fastify'
 import type { Static } from 'typebox'
 import * as Type from 'typebox'
-import { keyUrl } from './key-exchange.ts'
+import { keyUrl, ttlMsIn } from './key-exchange.ts'
+import { changeConditionOf } from './key-leases.ts'
 import type { KeyWrites, Target } from './key-writes.ts'
-import { type ConditionHeaders, conditionOf } from './preconditions.ts'
 import { ackOf, strict, WriteQuery } from './schema.ts'
 
 export interface KeyChangesOptions {
@@ -76,7 +77,8 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     next()
   }
   app.post(`${keyUrl}/increment`, { schema: increment, preValidation }, async (request, reply) => {
-    const { by = 1, initial, min, max, ttlMs } = request.body
+    const headerTtlMs = ttlMsIn(request.headers)
+    const { by = 1, initial, min, max, ttlMs = isTtlMs(headerTtlMs) ? headerTtlMs : undefined } = request.body
     const executed = await writes.run(request, (target) => ({
       type: 'increment',
       ...target,
@@ -85,11 +87,11 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
       min: wholeOf(min),
       max: wholeOf(max),
       ttlMs,
-      condition: conditionOf(request.headers),
+      condition: changeConditionOf(request.headers),
       ack: ackOf(request.query.ack),
     }))
     const { outcome } = executed
-    return writes.answer(reply, executed, { body: outcome.type === 'counted' ? countedOf(outcome) : undefined })
+    return writes.answer(reply, executed, outcome.type === 'counted' ? countedOf(outcome) : undefined)
   })
 
   const touch = { ...common, summary: 'Give an entry another time to live', body: Touch, replies: { 204: 'Done.' } }
@@ -106,7 +108,7 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
   const take = { ...common, summary: 'Read a value and delete it', replies: { 200: '*/*' } }
   app.post(`${keyUrl}/take`, { schema: take }, async (request, reply) => {
     const executed = await writes.run(request, (target) => {
-      return { type: 'take', ...target, condition: conditionOf(request.headers), ack: ackOf(request.query.ack) }
+      return { type: 'take', ...target, condition: changeConditionOf(request.headers), ack: ackOf(request.query.ack) }
     })
     return writes.answer(reply, executed)
   })
@@ -122,11 +124,20 @@ function touchOf(
   }: {
     readonly body: Static<typeof Touch>
     readonly query: Static<typeof WriteQuery>
-    readonly headers: ConditionHeaders
+    readonly headers: IncomingHttpHeaders
   },
   target: Target,
 ): ByteCommand {
-  return { type, ...target, ttlMs: body.ttlMs ?? undefined, condition: conditionOf(headers), ack: ackOf(query.ack) }
+  const ttlMs = body.ttlMs ?? undefined
+  const command = CommandView.of({
+    type,
+    ...target,
+    ttlMs,
+    condition: changeConditionOf(headers),
+    ack: ackOf(query.ack),
+  })
+  command.neverExpires = body.ttlMs === null
+  return command
 }
 
 /** wholeOf returns a number of a request as commands have it. */

@@ -8,6 +8,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import {
+  type Ack,
   type ByteCommand,
   etagOf,
   type Hit,
@@ -145,8 +146,25 @@ export function describe({ self, rings }: Answerer, by: string, found?: string):
 
 const statuses = { hit: 200, created: 201, replaced: 204, deleted: 204, accepted: 202, held: 202 } as const
 
-/** resultOf returns the status of what a command came to, or its error. */
-export function resultOf(outcome: Outcome): number | RingholdError {
+/** Returns the number in the `min-copies` header, or undefined if there is none that can apply with this `ack`. */
+export function minCopiesIn(headers: IncomingHttpHeaders, { ack = 'all' }: { readonly ack?: Ack }): number | undefined {
+  const field = headers[headerNames.minCopies]
+  return typeof field === 'string' && /^[1-9]\d?$/.test(field) && ack === 'all' ? Number(field) : undefined
+}
+
+/** Returns the number in the `ttl-ms` header, or undefined if it has none. The executor checks its range. */
+export function ttlMsIn(headers: IncomingHttpHeaders): number | undefined {
+  const field = headers[headerNames.ttl]
+  return typeof field === 'string' && /^\d{1,16}$/.test(field) ? Number(field) : undefined
+}
+
+/** Returns the status of an outcome, or its error. A write with fewer than `minCopies` copies is an error. */
+export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdError {
+  const { copies } = outcome as Partial<Written>
+  if (copies !== undefined && copies < minCopies) {
+    const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
+    return new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, copies })
+  }
   switch (outcome.type) {
     case 'miss':
       return keyNotFound(outcome.reason)

@@ -8,6 +8,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { Executed } from '../replication/executor.ts'
+import { conditionOf } from './preconditions.ts'
 
 /** Longest lease, and how long a request waits for that of another. */
 const leaseMsMax = 60_000
@@ -43,6 +44,15 @@ export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { r
   throw badLease('goes with no other condition')
 }
 
+/**
+ * Returns the condition of an increment, touch or take: its entity tags, or else its lease. These routes accept any
+ * text in the lease header, and one that is not a number matches no lease.
+ */
+export function changeConditionOf(headers: IncomingHttpHeaders): Condition | undefined {
+  const field = headers[headerNames.lease]
+  return conditionOf(headers) ?? (field ? { type: 'lease', versions: [numberIn(field)] } : undefined)
+}
+
 /** askLease returns the number of a lease; 'changed': the key is to be read again; undefined: there is none to be had. */
 export async function askLease({
   cache,
@@ -67,9 +77,13 @@ export async function askLease({
 function leaseIn(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.lease]
   if (field === undefined) return undefined
-  const number = typeof field === 'string' && /^\d{1,16}$/.test(field) ? Number(field) : Number.NaN
+  const number = numberIn(field)
   if (Number.isSafeInteger(number)) return number
   throw badLease('takes a whole number')
+}
+
+function numberIn(field: string | string[]): number {
+  return typeof field === 'string' && /^\d{1,16}$/.test(field) ? Number(field) : Number.NaN
 }
 
 function badLease(what: string): RingholdError {

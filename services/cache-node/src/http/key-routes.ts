@@ -2,14 +2,14 @@
  * PUT and DELETE of a key. The value is the body, raw, with its content type; everything else travels in header fields.
  * Reads are in key-reads.ts, what follows from the value that is there in key-changes.ts.
  */
-import type { IncomingMessage } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { type Ack, defaultContentType, headerNames, packTags, parseTags, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { BufferPool } from '../net/buffer-pool.ts'
 import { type Body, readBody } from './body.ts'
-import { keyUrl } from './key-exchange.ts'
+import { keyUrl, minCopiesIn, ttlMsIn } from './key-exchange.ts'
 import { leaseConditionOf } from './key-leases.ts'
 import type { KeyWrites } from './key-writes.ts'
 import { conditionOf } from './preconditions.ts'
@@ -46,7 +46,10 @@ const putSchema = {
 const deleteSchema = {
   ...common,
   summary: 'Delete a key',
-  fields: { 'if-match': 'An ETag: delete only this version.' },
+  fields: {
+    'if-match': 'An ETag: delete only this version.',
+    [headerNames.minCopies]: 'Answer 503 if fewer nodes have recorded the delete.',
+  },
   replies: { 202: 'Accepted, with ack=none.', 204: 'Deleted.' },
 }
 
@@ -73,7 +76,7 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     if (headers['content-range'] !== undefined) {
       throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'Content-Range: a value is written as a whole' })
     }
-    const minCopies = minCopiesOf(headers[headerNames.minCopies], query.ack)
+    checkMinCopies(headers, query)
     const value = (request.body as Body | undefined)?.bytes ?? noBytes
     const executed = await writes.run(
       request,
@@ -82,14 +85,14 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
         ...target,
         value,
         contentType: headers['content-type'] ?? defaultContentType,
-        ttlMs: ttlMsOf(headers[headerNames.ttl]),
+        ttlMs: ttlMsOf(headers),
         tags: tagsOf(headers[headerNames.tags]),
         condition: leaseConditionOf(headers) ?? conditionOf(headers),
         ack: ackOf(query.ack),
       }),
       () => release(request),
     )
-    return writes.answer(reply, executed, { minCopies })
+    return writes.answer(reply, executed)
   })
 
   app.delete(keyUrl, { schema: deleteSchema }, async (request, reply) => {
@@ -111,9 +114,8 @@ function release(request: FastifyRequest): void {
 }
 
 /** Nobody waits for copies where the write is acknowledged before it has them. */
-function minCopiesOf(field: string | string[] | undefined, ack: Ack = 'all'): number | undefined {
-  if (field === undefined) return undefined
-  if (typeof field === 'string' && /^[1-9]\d?$/.test(field) && ack === 'all') return Number(field)
+function checkMinCopies(headers: IncomingHttpHeaders, query: { readonly ack?: Ack }): void {
+  if (headers[headerNames.minCopies] === undefined || minCopiesIn(headers, query) !== undefined) return
   const detail = `${headerNames.minCopies} takes a whole number from 1 to 99, and goes with ack=all only`
   throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
 }
@@ -124,8 +126,9 @@ function tagsOf(field: string | string[] | undefined): Uint8Array | undefined {
 }
 
 /** Throws RINGHOLD_BAD_TTL, quoting the field as it came, unless it is a plain number; execute judges the number. */
-function ttlMsOf(field: string | string[] | undefined): number | undefined {
-  if (field === undefined) return undefined
-  if (typeof field === 'string' && /^\d{1,16}$/.test(field)) return Number(field)
+function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
+  const field = headers[headerNames.ttl]
+  const ttlMs = ttlMsIn(headers)
+  if (field === undefined || ttlMs !== undefined) return ttlMs
   throw new RingholdError('RINGHOLD_BAD_TTL', { detail: `the time to live ${JSON.stringify(field)} is not usable` })
 }

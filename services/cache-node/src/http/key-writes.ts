@@ -4,6 +4,7 @@
  */
 import { type ByteCommand, CommandView, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { Static } from 'typebox'
 import { whenOver } from '../net/connection-end.ts'
 import { sendProblem } from '../net/problems.ts'
 import { checkCoding } from '../net/strictness.ts'
@@ -15,22 +16,17 @@ import {
   factsOf,
   type KeyOrder,
   keyPathOf,
+  minCopiesIn,
   originOf,
   type RestExecute,
   resultOf,
 } from './key-exchange.ts'
+import type { WriteQuery } from './schema.ts'
 
 export interface KeyWritesOptions extends Answerer {
   /** With a sink, the bytes of the command are good until it returns. */
   readonly execute: RestExecute
   readonly order: KeyOrder
-}
-
-export interface AnswerOptions {
-  /** With fewer copies than these the reply is an error. Default: any number will do. */
-  readonly minCopies?: number | undefined
-  /** Default: none. */
-  readonly body?: unknown
 }
 
 /** Target is the key of a write. */
@@ -89,14 +85,16 @@ export class KeyWrites {
   }
 
   /** answer sends what a write came to: of a hit the value, else `body`. */
-  answer(reply: FastifyReply, { outcome, by }: Executed, { minCopies = 0, body }: AnswerOptions = {}): FastifyReply {
+  answer(reply: FastifyReply, { outcome, by }: Executed, body?: unknown): FastifyReply {
     const { etag, copies, ttlMs } = factsOf(outcome)
     reply.headers(describe(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))
     if (etag !== undefined) reply.header('etag', etag)
     if (copies !== undefined) reply.header(headerNames.copies, String(copies))
     if (ttlMs !== undefined) reply.header(headerNames.ttl, String(ttlMs))
-    const isShort = copies !== undefined && copies < minCopies
-    const result = isShort ? tooFewCopies(copies, minCopies) : resultOf(outcome)
+    const result = resultOf(
+      outcome,
+      minCopiesIn(reply.request.headers, reply.request.query as Static<typeof WriteQuery>),
+    )
     if (result instanceof RingholdError) return sendProblem(reply, result, this.#options.self)
     reply.code(result)
     if (outcome.type !== 'hit') return reply.send(body)
@@ -117,9 +115,4 @@ export class KeyWrites {
     whenOver(reply.raw, over)
     return { cache: path.cache, key: Buffer.from(path.key), before, over }
   }
-}
-
-function tooFewCopies(copies: number, minCopies: number): RingholdError {
-  const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
-  return new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, copies })
 }

@@ -1,5 +1,18 @@
 /** If-Match and If-None-Match (RFC 9110 §13), for writes as the condition of a command, for reads as what to answer. */
-import { type Condition, parseEtags, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  type Condition,
+  conditionVersionsMax,
+  type Outcome,
+  parseEtags,
+  RingholdError,
+  type Version,
+} from '@ringhold/sdk/protocol'
+import type { Executed } from '../replication/executor.ts'
+import { holds } from '../replication/writes/condition.ts'
+
+/** How often a write with a very long list of entity tags is attempted while other writes keep changing its key. */
+export const longConditionAttemptsMax = 16
 
 /** ConditionHeaders are the two header fields as they came. */
 export interface ConditionHeaders {
@@ -26,6 +39,32 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
   }
   const excluded = new Set(noneMatch)
   return { type: 'version', versions: match.filter((version) => !excluded.has(version)) }
+}
+
+/**
+ * Executes a command whose condition may list more versions than a frame carries, which only a batch has space for.
+ * Such a list is evaluated here, and the command becomes a compare-and-set on the version that the key was found to
+ * have.
+ */
+export async function executeWithAnyCondition(
+  command: CommandView,
+  execute: (command: CommandView) => Executed | Promise<Executed>,
+): Promise<Outcome> {
+  const { condition } = command
+  if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) {
+    return (await execute(command)).outcome
+  }
+  // An empty list never holds, so the first attempt only finds out the present version.
+  let expected: Condition = { type: 'version', versions: [] }
+  for (let attempt = 0; attempt < longConditionAttemptsMax; attempt++) {
+    const narrowed = command.kept()
+    narrowed.condition = expected
+    const { outcome } = await execute(narrowed)
+    if (outcome.type !== 'condition-failed' || !holds(condition, outcome.version)) return outcome
+    expected = outcome.version === undefined ? { type: 'absent' } : { type: 'version', versions: [outcome.version] }
+  }
+  const detail = `the key kept changing while a condition with over ${conditionVersionsMax} entity tags was evaluated`
+  throw new RingholdError('RINGHOLD_OVERLOADED', { detail })
 }
 
 /** ReadAnswer is what the conditions of a read make of a hit: send it, say 304, or say 412. */

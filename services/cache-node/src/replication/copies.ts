@@ -43,6 +43,7 @@ import { Execution } from './writes/execution.ts'
 import { Hints } from './writes/hints.ts'
 import type { PendingCommand } from './writes/pending-command.ts'
 import { Replicas } from './writes/replicas.ts'
+import { Retries } from './writes/retries.ts'
 import { Routing } from './writes/routing.ts'
 import { plainMemory, type ValueMemory } from './writes/value-memory.ts'
 import { Waiting } from './writes/waiting.ts'
@@ -120,7 +121,7 @@ export class Copies {
     const replicas = new Replicas({ core, hints })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
     const writes = new Writes({ core, ownership, replicas, evictions, counters, answers, memory, resume })
-    const execution = new Execution({ core, writes, waiting, counters })
+    const execution = new Execution({ core, writes, retries: new Retries({ core, replicas }), waiting, counters })
     this.#core = core
     this.#answers = answers
     this.#check = new CommandCheck(limits)
@@ -318,6 +319,7 @@ export class Copies {
   get status(): CopiesStatus {
     const { sync, repair, strays } = this.#data
     const entries = () => this.#entries()
+    const hints = this.#hints
     return {
       tokens: {
         held: this.#ownership.count('held'),
@@ -325,7 +327,7 @@ export class Copies {
         provisional: this.#ownership.count('provisional'),
       },
       get underReplicatedTokens() {
-        return repair.underReplicatedTokens
+        return repair.countUnderReplicated(hints.tokens)
       },
       syncingTokens: sync.syncingTokens,
       get strayTokens() {
@@ -439,7 +441,9 @@ export class Copies {
       if (applied === 'too-large' || applied === 'full') return applied
       // Whoever coordinates the key has found room for the name.
       if (applied === 'caches') return 'full'
-      if (identity !== undefined) core.outcomes.note(identity, token, version, type)
+      // A hint or a retry may bring a write a second time. Its first outcome stands.
+      const isNew = identity !== undefined && (applied !== 'stale' || core.outcomes.find(identity) === 0)
+      if (isNew) core.outcomes.note(identity, token, version, type)
       if (applied !== 'stale' && this.#ownership.state(token) === 'held') {
         core.changed(place)
         contested ??= new TokenSet()

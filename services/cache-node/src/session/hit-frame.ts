@@ -4,11 +4,11 @@ import {
   type FrameWriter,
   frameFlags,
   frameOverheadBytesMax,
-  RingholdError,
   writeError,
   writeHitHead,
 } from '@ringhold/sdk/protocol'
 import { type HitSink, ttlMsLeft } from '../replication/base/hit-sink.ts'
+import { tooLarge } from '../replication/writes/derive.ts'
 import type { Watch } from '../watches/watches.ts'
 
 const nowhere = new Uint8Array(0)
@@ -69,10 +69,4 @@ export class HitFrame implements HitSink {
     this.at = writeHitHead(this.#writer, id, this, this.length)
     this.target = this.#writer.buffer
   }
-}
-
-/** tooLarge is the error of a value that the client would refuse to read. */
-export function tooLarge(valueBytes: number, valueBytesMax: number): RingholdError {
-  const detail = `the value has ${valueBytes} bytes, more than the ${valueBytesMax} that this client reads`
-  return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }

@@ -15,14 +15,16 @@ import {
   type Names,
   type Outcome,
   RingholdError,
+  withUnknownOutcome,
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
+import { tooLarge } from '../replication/writes/derive.ts'
 import { Later } from '../replication/writes/later.ts'
 import type { Watch } from '../watches/watches.ts'
 import { ClientClock } from './client-clock.ts'
 import type { SessionHandler } from './handler.ts'
-import { HitFrame, tooLarge } from './hit-frame.ts'
+import { HitFrame } from './hit-frame.ts'
 
 export interface ResponderOptions {
   readonly handler: SessionHandler
@@ -85,6 +87,7 @@ export class Responder {
     const command = view.read(this.#reader, this.#names)
     if (!this.#mayWait) command.waitMs = 0
     command.client = this.#client
+    command.valueBytesMax = this.#hit.valueBytesMax
     if (command.sequence !== 0) command.dueAt = this.#clock.dueAt(command, heardAt)
     this.#execute(command, heardAt)
   }
@@ -142,19 +145,20 @@ export class Responder {
       const executed = this.#handler.execute(command, isDirect ? 'direct' : 'plain', this.#hit, heardAt)
       if (executed === undefined) {
         if (this.#hit.isPutOff) this.putOff = command.kept()
-      } else if (executed instanceof Later) this.#wait(id, executed, command.type === 'lease' ? 0 : 1)
-      else this.#answer(id, executed.outcome)
+      } else if (executed instanceof Later) this.#wait(id, executed, command.type)
+      else this.#answer(id, executed.outcome, command.type)
     } catch (error) {
       this.#refuse(id, error)
     }
   }
 
-  #wait(id: number, later: Later, counts: number): void {
+  #wait(id: number, later: Later, type: CommandView['type']): void {
+    const counts = type === 'lease' ? 0 : 1
     this.waiting++
     this.underWay += counts
     later.tell({
       succeed: ({ outcome }) => {
-        this.#answer(id, outcome)
+        this.#answer(id, outcome, type)
         this.#waited(counts)
       },
       fail: (error) => {
@@ -170,11 +174,13 @@ export class Responder {
     this.#onAnswer()
   }
 
-  #answer(id: number, outcome: Outcome): void {
+  #answer(id: number, outcome: Outcome, type: CommandView['type']): void {
     if (this.#isOver) return
     const { valueBytesMax } = this.#hit
     if (outcome.type === 'hit' && outcome.value.length > valueBytesMax) {
-      this.#refuse(id, tooLarge(outcome.value.length, valueBytesMax))
+      // A coordinator of an older version does not know the limit, and has changed the entry by now.
+      const error = tooLarge(outcome.value.length, valueBytesMax)
+      this.#refuse(id, type === 'get' ? error : withUnknownOutcome(error))
     } else writeOutcome(this.#writer, id, outcome)
   }
 

@@ -10,6 +10,7 @@ import {
   allCapabilities,
   CommandView,
   capabilities,
+  capabilityOf,
   defaultLimits,
   FrameWriter,
   RingholdError,
@@ -313,6 +314,22 @@ test('a value that the other side could not read is as good as deleted there', a
   t.match(reader.request().request, { copies: [{ type: 'tombstone', version: 7, ttlMs: 5 }, { type: 'entry' }] })
 })
 
+test('the value limit of a take and wide operands go only to peers that read them', async (t) => {
+  const place = { cache: 'c', key: new Uint8Array(1) }
+  const limits = [allCapabilities, allCapabilities & ~capabilities.exactReplies].map((knows) => {
+    const writer = Object.assign(newWriter(), { knows })
+    const command = { type: 'take', ...place, valueBytesMax: 0 } as const
+    writer.request(1, { envelope, request: { type: 'command', command } })
+    const reader = newReader()
+    reader.feed(writer.take())
+    reader.next()
+    return (reader.request().request as { command: typeof command }).command.valueBytesMax
+  })
+  t.strictSame(limits, [0, undefined])
+  const needed = [2n ** 63n - 1n, 2n ** 63n].map((by) => capabilityOf({ type: 'increment', ...place, by }))
+  t.strictSame(needed, [capabilities.commands, capabilities.commands | capabilities.exactReplies])
+})
+
 test('a message that would be too long is not written', async (t) => {
   const writer = newWriter()
   const value = new Uint8Array(1_048_576)
@@ -351,5 +368,6 @@ test('of more outcomes than an answer to a claim holds, the newest come', async 
   reader.feed(writer.take())
   reader.next()
   const { reply } = reader.reply()
-  t.equal(reply.type === 'released' && reply.outcomes?.at(-1)?.sequence, 40_000)
+  const last = reply.type === 'released' && reply.outcomes?.slice(-2)
+  t.match(last, [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }], 'and a floor for the others')
 })

@@ -47,7 +47,7 @@ export class Core {
   readonly asks: Asks
   readonly leases = new Leases()
   readonly watches: Watches
-  readonly outcomes = new Outcomes()
+  readonly outcomes: Outcomes
   /** How often the ring has changed. One may come back, and what was asked under it before is worth nothing then. */
   ringChanges = 0
   #ring: Ring
@@ -71,6 +71,7 @@ export class Core {
     this.#ring = new Ring({ members: [], seed })
     this.ringBefore = this.#ring
     this.asks = new Asks(this)
+    this.outcomes = new Outcomes(settings)
     this.watches = new Watches(seed)
   }
 

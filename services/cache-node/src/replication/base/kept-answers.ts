@@ -5,22 +5,22 @@
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
-/** answerBytesMax bounds the other answers, with their values. */
-export const answerBytesMax = 16_777_216
-/** overheadBytes is what the objects of one of these take. */
+/** overheadBytes is the heap memory of one kept take, without its value. */
 export const overheadBytes = 384
 const kinds = { counted: 0, created: 1, touched: 2 } as const
 
 export class KeptAnswers {
   readonly #size: number
+  readonly #bytesMax: number
   #columns: AnswerColumns | undefined
   readonly #others = new Map<number, Outcome>()
   #bytes = 0
   /** None of the others has a lower number. A Map that is asked for its first entry walks over all that were deleted. */
   #oldest = 0
 
-  /** `size`: how far apart the numbers are at most that are asked for. */
-  constructor(size: number) {
+  /** `size` is the capacity of the deduplication table, and `bytesMax` bounds the taken values. */
+  constructor(size: number, bytesMax: number) {
+    this.#bytesMax = bytesMax
     this.#size = size
   }
 
@@ -34,7 +34,7 @@ export class KeptAnswers {
     if (this.#others.size === 0) this.#oldest = number
     this.#others.set(number, answer)
     this.#bytes += bytesOf(answer)
-    while (this.#bytes > answerBytesMax) this.#dropOldest()
+    while (this.#bytes > this.#bytesMax) this.#dropOldest()
   }
 
   get(number: number, version: Version): Outcome | undefined {

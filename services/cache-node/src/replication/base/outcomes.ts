@@ -1,29 +1,32 @@
 /**
- * Outcomes: what became of the last writes, by the identity of each. One that comes again, because its answer was lost or its
- * connection broke, is answered from here, and not executed again.
+ * The deduplication table holds the outcomes of recent writes by their idempotency keys. A write that is retried after
+ * a lost reply or a broken connection is answered from here instead of being executed again.
  *
  *      numbers    1, 2, 3 …                in the order in which they were noted; the last ones are kept, in a ring
  *      chains     head ─► number ─► number of the one before with the same head …
  *
- * It grows while what it would overwrite is younger than `keptMs`, up to `outcomesMax`. Whoever executes a write notes it,
- * and so does whoever gets its copy; answers to claims pass on what was noted of the tokens.
+ * The ring grows while the entry that it would overwrite is younger than `dedupWindowMs`, up to `dedupWritesMax`. A
+ * write that leaves the window or the ring raises the floor of its client (sequence-floors.ts), so that its retry is
+ * refused and never taken for a new write. The coordinator and the replicas each note a write. The reply to a claim
+ * passes the outcomes of its tokens, and all floors, to the next coordinator.
  */
-import type { Outcome, Version } from '@ringhold/sdk/protocol'
+import { capabilities, type Outcome, type Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { KeptAnswers } from './kept-answers.ts'
+import { SequenceFloors } from './sequence-floors.ts'
+import { type CopiesSettings, defaultCopiesSettings } from './settings.ts'
 import type { TokenSet } from './token-set.ts'
 
-/** outcomesMax is how many are kept at most; they take 40 bytes each. */
-export const outcomesMax = 262_144
-/** keptMs is for how long they are kept as long as there is room. */
-export const keptMs = 10_000
-/** handedOverMax is how many go along with a token, the newest: its commands wait meanwhile. */
-export const handedOverMax = 16_384
+export type DedupSettings = Pick<
+  CopiesSettings,
+  'dedupWritesMax' | 'dedupWindowMs' | 'dedupValueBytesMax' | 'dedupHandoverMax'
+>
+
 const sizeAtFirst = 256
 const markEveryMs = 1_000
 
-/** outcomeTypes are the numbers of what writes come to; 'under way' before that is known. */
-export const outcomeTypes = ['under way', 'created', 'replaced', 'deleted', 'absent'] as const
+/** The outcomes by their numbers on the wire. 'under way' is not known yet; 'floor' carries a floor in a handover. */
+export const outcomeTypes = ['under way', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
 /** Identity is what a write is known by, however often and on whatever way it comes. */
@@ -53,20 +56,39 @@ export class Outcomes {
   #versions = new Float64Array(sizeAtFirst)
   #tokens = new Uint16Array(sizeAtFirst)
   #types = new Uint8Array(sizeAtFirst)
-  readonly #answers = new KeptAnswers(outcomesMax)
+  readonly #settings: DedupSettings
+  readonly #sizeMax: number
+  readonly #answers: KeptAnswers
+  readonly #floors = new SequenceFloors()
   /** How far the numbers had come, and when. Versions tell no age: they leap with the clock of any peer. */
   readonly #marks: { readonly at: number; readonly last: number }[] = []
-  /** The last number that is older than `keptMs`. */
+  /** The last number that is older than `dedupWindowMs`. */
   #lastOld = 0
+  /** The last number that has raised the floor of its client. */
+  #lastRetired = 0
+
+  constructor(settings: DedupSettings = defaultCopiesSettings) {
+    this.#settings = settings
+    this.#sizeMax = 2 ** Math.floor(Math.log2(settings.dedupWritesMax))
+    this.#size = Math.min(sizeAtFirst, this.#sizeMax)
+    this.#answers = new KeptAnswers(this.#sizeMax, settings.dedupValueBytesMax)
+  }
 
   tick(now: number): void {
     const marks = this.#marks
     if (now - (marks.at(-1)?.at ?? Number.NEGATIVE_INFINITY) >= markEveryMs) marks.push({ at: now, last: this.#last })
-    while (marks[0] !== undefined && now - marks[0].at >= keptMs) {
+    while (marks[0] !== undefined && now - marks[0].at >= this.#settings.dedupWindowMs) {
       this.#lastOld = marks[0].last
       marks.shift()
     }
+    while (this.#lastRetired < this.#lastOld) this.#retireNext()
+    this.#floors.tick(now)
     this.#answers.forget(this.#last - this.#size)
+  }
+
+  /** Returns whether a write that `find` does not know may have been executed all the same. */
+  mayBeForgotten({ client, sequence }: Identity): boolean {
+    return this.#floors.covers(client, sequence)
   }
 
   /** find returns the number of a write; 0: it is not known. */
@@ -86,7 +108,8 @@ export class Outcomes {
     if (sequence === 0) return 0
     const number = ++this.#last
     if (answer !== undefined) this.#answers.keep(number, answer)
-    if (this.#size < outcomesMax && number - this.#size > this.#lastOld) this.#grow()
+    if (this.#size < this.#sizeMax && number - this.#size > this.#lastOld) this.#grow()
+    if (number - this.#size > this.#lastRetired) this.#retireNext()
     const at = number & (this.#size - 1)
     const head = this.#headOf(client, sequence)
     this.#before[at] = this.#heads[head] as number
@@ -120,32 +143,44 @@ export class Outcomes {
     return this.#versions[number & (this.#size - 1)] as number
   }
 
-  /** of lists what is known of tokens, of young writes that are done, the oldest first. */
+  /** Returns what the next coordinator of these tokens needs: their recent outcomes, oldest first, and the floors. */
   of(tokens: TokenSet): Noted[] {
     const noted: Noted[] = []
-    const counts = new Uint16Array(tokenCount)
+    const counts = new Uint32Array(tokenCount)
+    const leftOut = new SequenceFloors()
     const forgotten = Math.max(this.#lastOld, this.#last - this.#size)
     // Tens of thousands are looked at for a few: it is asked seldom, so that the engine hardly gets to know the loop.
     for (let number = this.#last; number > forgotten; number--) {
       const at = number & (this.#size - 1)
       const token = this.#tokens[at] as number
-      if (!tokens.has(token) || counts[token] === handedOverMax) continue
+      if (!tokens.has(token)) continue
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
       if (sequence === 0 || type === 'under way') continue
       const client = this.#clients[at] as number
+      if (counts[token] === this.#settings.dedupHandoverMax) {
+        leftOut.raise(client, sequence)
+        continue
+      }
       counts[token] = (counts[token] as number) + 1
       noted.push({ client, sequence, token, version, type, answer: this.answerOf(number) })
     }
-    return noted.reverse()
+    return [...noted.reverse(), ...notedFloors(this.#floors), ...notedFloors(leftOut)]
   }
 
   /** learn takes over what another node knows. */
   learn(others: readonly Noted[]): void {
     for (const other of others) {
-      if (this.find(other) === 0) this.note(other, other.token, other.version, other.type)
+      if (other.type === 'floor') this.#floors.raise(other.client, other.sequence)
+      else if (this.find(other) === 0) this.note(other, other.token, other.version, other.type)
     }
+  }
+
+  #retireNext(): void {
+    const at = ++this.#lastRetired & (this.#size - 1)
+    const sequence = this.#sequences[at] as number
+    if (sequence !== 0) this.#floors.raise(this.#clients[at] as number, sequence)
   }
 
   #headOf(client: number, sequence: number): number {
@@ -176,4 +211,25 @@ export class Outcomes {
       this.#heads[head] = number
     }
   }
+}
+
+/** Returns the part of a handover that a peer with these capabilities can read. */
+export function readableBy(knows: number, noted: readonly Noted[]): readonly Noted[] {
+  return (knows & capabilities.exactReplies) === 0 ? noted.filter(({ type }) => type !== 'floor') : noted
+}
+
+/** Shortens a handover that does not fit into a message: the older half of its outcomes is replaced by floors. */
+export function halved(noted: readonly Noted[]): Noted[] {
+  const outcomes = noted.filter(({ type }) => type !== 'floor')
+  if (outcomes.length === 0) return noted.slice(Math.ceil(noted.length / 2))
+  const older = outcomes.splice(0, Math.ceil(outcomes.length / 2))
+  const floors = new SequenceFloors()
+  for (const { client, sequence } of [...noted.filter(({ type }) => type === 'floor'), ...older]) {
+    floors.raise(client, sequence)
+  }
+  return [...outcomes, ...notedFloors(floors)]
+}
+
+function notedFloors(floors: SequenceFloors): Noted[] {
+  return floors.all().map(({ client, sequence }) => ({ client, sequence, token: 0, version: 0, type: 'floor' }))
 }

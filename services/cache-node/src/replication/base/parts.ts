@@ -63,7 +63,8 @@ export interface Repair {
   /** dropped says that the store was emptied. */
   dropped(): void
   tick(): void
-  readonly underReplicatedTokens: number
+  /** Counts the tokens coordinated here that may lack a copy. `hinted` are the tokens with undelivered hints. */
+  countUnderReplicated(hinted?: TokenSet): number
   readonly bytesSent: number
 }
 

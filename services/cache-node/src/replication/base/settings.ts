@@ -40,6 +40,17 @@ export interface CopiesSettings {
   readonly pageBytesMax: number
   readonly pullsMax: number
   readonly pullBytesPerSecond: number
+  /**
+   * Writes that the deduplication table holds, rounded down to a power of two. Each takes 39 bytes, or 64 once counters
+   * are used. A retry of a write that has left the table is refused. Default: 262,144; see `dedupWritesFor`.
+   */
+  readonly dedupWritesMax: number
+  /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
+  readonly dedupWindowMs: number
+  /** Bytes of taken values that are kept for retries. Beyond that, the retry of a take is refused. Default: 16 MiB. */
+  readonly dedupValueBytesMax: number
+  /** Writes per token that are handed to its next coordinator, which refuses retries of older ones. Default: 16,384. */
+  readonly dedupHandoverMax: number
 }
 
 export const defaultCopiesSettings: CopiesSettings = {
@@ -65,4 +76,15 @@ export const defaultCopiesSettings: CopiesSettings = {
   pageBytesMax: 262_144,
   pullsMax: 2,
   pullBytesPerSecond: 256 * 1_048_576,
+  dedupWritesMax: 262_144,
+  dedupWindowMs: 10_000,
+  dedupValueBytesMax: 16 * 1_048_576,
+  dedupHandoverMax: 16_384,
+}
+
+/**
+ * Returns `dedupWritesMax` for a node: one write per 2 KiB of its memory (about 3 %), from the default to 1,048,576.
+ */
+export function dedupWritesFor(memoryBytesMax: number): number {
+  return Math.min(1_048_576, Math.max(defaultCopiesSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))
 }

@@ -15,7 +15,7 @@
  * (a write on its way) is not moved; what differs for good (nothing can be done about it) is not listed again.
  */
 import type { View } from '@ringhold/sdk/membership'
-import type { Ring } from '@ringhold/sdk/ring'
+import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../base/core.ts'
 import type { Holdings, Repair as RepairPart, Sync } from '../base/parts.ts'
 import type { AskSettled, TokenDigest } from '../base/peer-request.ts'
@@ -81,10 +81,14 @@ export class Repair implements RepairPart, PullListener {
     options.pulls.tell(this)
   }
 
-  get underReplicatedTokens(): number {
+  countUnderReplicated(hinted?: TokenSet): number {
+    const { standing, holdings } = this.#options
     let count = 0
-    for (const token of this.#options.standing.coordinated) {
-      if (this.#options.holdings.holds(token) && this.#confirmations.lacking(token) > 0) count++
+    for (let token = 0; token < tokenCount; token++) {
+      if (!holdings.holds(token)) continue
+      // After a failover, the token's first owner is unreachable and receives none of its writes.
+      const isLacking = holdings.state(token) === 'provisional' || hinted?.has(token)
+      if (isLacking || (standing.rank(token) === 0 && this.#confirmations.lacking(token) > 0)) count++
     }
     return count
   }

@@ -24,9 +24,21 @@ export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
   return type !== 'get' && type !== 'set' && type !== 'delete' && type !== 'lease'
 }
 
-/** isKnownAgain tells whether the outcome of a write is kept. To touch twice is as good as once, and saves keeping the value. */
-export function isKnownAgain({ type, sequence }: Pick<CommandView, 'type' | 'sequence'>): boolean {
-  return sequence !== 0 && type !== 'get-and-touch'
+/** Returns whether a write is deduplicated. A get-and-touch without a condition is not, because it can be repeated. */
+export function isKnownAgain({ type, sequence, condition }: CommandView): boolean {
+  return sequence !== 0 && (type !== 'get-and-touch' || condition !== undefined)
+}
+
+/** Returns the reply that the deduplication table keeps. The value of a get-and-touch stays in the store instead. */
+export function keptAnswerOf(derived: Derived | undefined, version: Version): Outcome | undefined {
+  const answer = derived?.outcome(version, 1)
+  return answer?.type === 'hit' && derived?.entry !== undefined ? undefined : answer
+}
+
+/** Returns the error for a value that is larger than its caller accepts. */
+export function tooLarge(valueBytes: number, valueBytesMax: number): RingholdError {
+  const detail = `the value has ${valueBytes} bytes, more than the ${valueBytesMax} that this client reads`
+  return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }
 
 /** derive turns a command into a write; an outcome where there is nothing to write. Throws what refuses it: nothing is changed then. */
@@ -35,6 +47,9 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   if (command.type === 'increment') return increment(command, present, now)
   if (present === undefined) return miss
   const { value, contentType, expiresAt, tags } = present
+  const { valueBytesMax = Number.POSITIVE_INFINITY } = command
+  const isValueReturned = command.type !== 'touch' && command.ack !== 'none'
+  if (isValueReturned && value.length > valueBytesMax) throw tooLarge(value.length, valueBytesMax)
   if (command.type === 'take') {
     const ttlMs = ttlMsLeft(expiresAt, now)
     return { entry: undefined, outcome: (version) => ({ type: 'hit', value, contentType, version, ttlMs }) }

@@ -8,12 +8,14 @@ import type { Counters } from './counters.ts'
 import { isKnownAgain } from './derive.ts'
 import { type Done, type Executed, HIT_IN_SINK } from './executed.ts'
 import type { PendingCommand } from './pending-command.ts'
+import type { Retries } from './retries.ts'
 import type { Waiting } from './waiting.ts'
 import type { Writes } from './writes.ts'
 
 export interface ExecutionOptions {
   readonly core: Core
   readonly writes: Writes
+  readonly retries: Retries
   readonly waiting: Waiting
   readonly counters: Counters
 }
@@ -35,13 +37,15 @@ const nothing = new Uint8Array(0)
 export class Execution {
   readonly #core: Core
   readonly #writes: Writes
+  readonly #retries: Retries
   readonly #waiting: Waiting
   readonly #counters: Counters
   readonly #value = new OwnValue()
 
-  constructor({ core, writes, waiting, counters }: ExecutionOptions) {
+  constructor({ core, writes, retries, waiting, counters }: ExecutionOptions) {
     this.#core = core
     this.#writes = writes
+    this.#retries = retries
     this.#waiting = waiting
     this.#counters = counters
   }
@@ -55,10 +59,15 @@ export class Execution {
       const mayWait = command.client !== 0 && this.#writes.isAhead(command)
       return mayWait ? 'must-wait' : this.#read(command, sink)
     }
-    const number = isKnownAgain(command) ? this.#core.outcomes.find(command) : 0
+    const isDeduplicated = isKnownAgain(command)
+    const number = isDeduplicated ? this.#core.outcomes.find(command) : 0
     if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
-    const known = number === 0 ? undefined : this.#writes.known(number, command)
-    if (known !== undefined) return { outcome: known, by: this.#core.self }
+    const known = number === 0 ? undefined : this.#retries.known(number, command)
+    if (known !== undefined) {
+      const outcome = this.#retries.confirm(command, known, done)
+      return outcome && { outcome, by: this.#core.self }
+    }
+    if (isDeduplicated && number === 0) this.#retries.checkIsNew(command)
     if (command.type === 'lease') return this.#lease(command, done)
     return this.#writes.begin(command, done, sink !== undefined)
   }

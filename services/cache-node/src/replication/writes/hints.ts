@@ -6,12 +6,13 @@
  * They are bounded in bytes and in age; what is let go is left to repair.
  */
 import type { Version } from '@ringhold/sdk/protocol'
-import type { Place } from '../../store/store.ts'
+import type { Change, Place } from '../../store/store.ts'
 import { copyOf } from '../base/copy.ts'
 import type { Core } from '../base/core.ts'
 import type { Identity } from '../base/outcomes.ts'
 import type { Repair } from '../base/parts.ts'
 import type { AskSettled, Copy } from '../base/peer-request.ts'
+import { TokenSet } from '../base/token-set.ts'
 import type { Write } from './write.ts'
 
 /** Missed is a write that an owner lacks. */
@@ -41,6 +42,15 @@ export interface HintsOptions {
   readonly repair: Pick<Repair, 'ownerMissed'>
 }
 
+/** Returns the idempotency key of a write if the key's present record is that write, or a counter that includes it. */
+export function identityIn(
+  change: Change,
+  { version, identity }: Pick<Hint, 'version' | 'identity'>,
+): Identity | undefined {
+  const isIncluded = change.version === version || (change.version > version && identity?.answer?.type === 'counted')
+  return isIncluded ? identity : undefined
+}
+
 export class Hints {
   readonly #core: Core
   readonly #repair: Pick<Repair, 'ownerMissed'>
@@ -57,6 +67,17 @@ export class Hints {
     return this.#size
   }
 
+  /** The tokens with undelivered hints for a node that still owns them. */
+  get tokens(): TokenSet {
+    const tokens = new TokenSet()
+    for (const [owner, { hints }] of this.#backlogs) {
+      for (const token of TokenSet.of(hints.map(({ place }) => place.token))) {
+        if (this.#core.ring.owners(token).includes(owner)) tokens.add(token)
+      }
+    }
+    return tokens
+  }
+
   /** keep remembers that an owner missed a key, or gives up when there is no room for that. */
   keep(owner: string, { place: { token, cache, key }, change: { version }, identity }: Missed): void {
     const backlog = this.#backlog(owner)
@@ -67,8 +88,8 @@ export class Hints {
     }
     // The key is part of what was received: a copy does not keep all of that.
     const place = { token, cache, key: new Uint8Array(key) }
-    // What was taken out would take the memory that hints save.
-    const known = identity?.answer?.type === 'hit' ? undefined : identity
+    // A taken value would use the memory that hints save, so only the idempotency key of a take is kept.
+    const known = identity?.answer?.type === 'hit' ? { ...identity, answer: undefined } : identity
     backlog.hints.push({ place, version, identity: known, at: this.#core.now })
     backlog.bytes += bytes
     this.#size++
@@ -84,6 +105,7 @@ export class Hints {
     const backlog = this.#backlogs.get(owner)
     if (backlog === undefined || backlog.underWay > 0 || this.#core.isAway(owner)) return
     const copies: Copy[] = []
+    const places: Place[] = []
     let bytes = 0
     while (copies.length + 1 < batchMax && bytes < this.#core.settings.pageBytesMax) {
       const hint = backlog.hints[backlog.underWay]
@@ -92,6 +114,7 @@ export class Hints {
       const copy = this.#copy(hint)
       if (copy === undefined) continue
       copies.push(copy)
+      places.push(hint.place)
       bytes += copy.type === 'entry' ? copy.value.length : 0
     }
     if (copies.length === 0) {
@@ -99,7 +122,7 @@ export class Hints {
       return
     }
     const { replicaTimeoutMs } = this.#core.settings
-    const settled = (outcome: AskSettled) => this.#settled(owner, backlog, outcome)
+    const settled = (outcome: AskSettled) => this.#settled(owner, backlog, { places, outcome })
     this.#core.ask(owner, { type: 'apply', copies }, settled, replicaTimeoutMs)
   }
 
@@ -129,10 +152,15 @@ export class Hints {
     this.#drop(owner, backlog, old)
   }
 
-  #settled(owner: string, backlog: Backlog, outcome: AskSettled): void {
+  #settled(owner: string, backlog: Backlog, { places, outcome }: { places: Place[]; outcome: AskSettled }): void {
     if (this.#backlogs.get(owner) !== backlog) return
-    if (outcome.type === 'reply' && outcome.reply.type === 'applied') this.#delivered(owner, backlog)
-    else backlog.underWay = 0
+    if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
+      backlog.underWay = 0
+      return
+    }
+    const { results } = outcome.reply
+    for (const [at, place] of places.entries()) if (results[at] !== 'held') this.giveUp(owner, place)
+    this.#delivered(owner, backlog)
   }
 
   #delivered(owner: string, backlog: Backlog): void {
@@ -152,8 +180,7 @@ export class Hints {
     const { store, now } = this.#core
     const change = store.change(place, now)
     if (change === undefined) return undefined
-    const isIncluded = change.version === version || (change.version > version && identity?.answer?.type === 'counted')
-    return copyOf(place, change, now, isIncluded ? identity : undefined)
+    return copyOf(place, change, now, identityIn(change, { version, identity }))
   }
 
   #backlog(owner: string): Backlog {

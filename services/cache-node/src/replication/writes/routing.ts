@@ -9,7 +9,7 @@
  * A node coordinates in the stead of another only when it could not reach any owner before it, and was its replica when
  * it went (failovers.ts). So two coordinators at once take a broken link, or one that is so slow that its node is suspect.
  */
-import { type CommandView, conditionVersionsMax, type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
+import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import type { Core } from '../base/core.ts'
 import type { Sync } from '../base/parts.ts'
 import type { AskSettled } from '../base/peer-request.ts'
@@ -138,7 +138,7 @@ export class Routing {
   #fail(pending: PendingCommand, error: RingholdError): void {
     if (error.retryable) this.#options.waiting.sendBack(pending)
     this.#options.waiting.dismiss(pending)
-    pending.done.fail(error)
+    pending.done.fail(pending.mayBeDone && pending.command.isWrite ? withUnknownOutcome(error) : error)
   }
 
   /** Whether the key can be relied on now; otherwise the pending command goes on when it was fetched. */
@@ -202,7 +202,6 @@ export class Routing {
   #ask(pending: PendingCommand, owner: string): void {
     const { waiting, counters } = this.#options
     const { now, settings } = this.#core
-    checkForwardable(pending.command)
     waiting.admit(pending)
     counters.forwarded++
     const { command, rank, origin } = pending
@@ -226,7 +225,8 @@ export class Routing {
     command.leftMs = leftMs
     if (command.sequence !== 0) return
     command.client = identity.client
-    command.sequence = ++identity.sequence
+    identity.sequence = (identity.sequence % 0xffff_ffff) + 1
+    command.sequence = identity.sequence
   }
 
   #asked(pending: PendingCommand, { owner, askedAt }: { owner: string; askedAt: number }, outcome: AskSettled): void {
@@ -308,13 +308,6 @@ function doubt(pending: PendingCommand): void {
 /** Whether executing a command twice is not the same as once: the first release does not know again what comes again. */
 function isOnce({ command }: PendingCommand): boolean {
   return command.condition !== undefined
-}
-
-/** Throws for a command that a peer could not parse, because the peer would close the connection that all clients share. */
-function checkForwardable({ condition }: CommandView): void {
-  if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) return
-  const detail = `the condition lists ${condition.versions.length} versions, and the limit is ${conditionVersionsMax}`
-  throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
 }
 
 /** Whether a command is a write that does not ask what is there. */

@@ -11,7 +11,14 @@
  *
  * Whether two keys are one is judged by 16 bits of a hash: keys that share them wait for each other, which is harmless.
  */
-import { type CommandView, cachesMax, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  cachesMax,
+  type Outcome,
+  RingholdError,
+  type Version,
+  withUnknownOutcome,
+} from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 import { type KeyRange, rangeOf } from '../../store/key-range.ts'
 import type { Change, Entry, Place, Refused, Written } from '../../store/store.ts'
@@ -23,7 +30,7 @@ import type { Answers } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { holds } from './condition.ts'
 import type { Counters } from './counters.ts'
-import { type Derived, derive, isDerived, isKnownAgain } from './derive.ts'
+import { type Derived, derive, isDerived, isKnownAgain, keptAnswerOf } from './derive.ts'
 import type { Done, Executed } from './executed.ts'
 import { Increments } from './increments.ts'
 import type { PendingCommand } from './pending-command.ts'
@@ -90,18 +97,6 @@ export class Writes {
     return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
   }
 
-  /** known is what a command came to that has this number among the outcomes; undefined: to nothing. */
-  known(number: number, { ack, type: asked }: CommandView): Outcome | undefined {
-    const { outcomes } = this.#core
-    const type = outcomes.typeOf(number)
-    if (type === 'under way') return undefined
-    if (ack === 'none') return accepted
-    const answer = outcomes.answerOf(number)
-    // The value that it took had to make room, as if it had been evicted just before.
-    if (answer === undefined && asked === 'take') return { type: 'miss' }
-    return answer ?? { type, version: outcomes.versionOf(number), copies: 1 }
-  }
-
   /** isAhead tells whether the client of a read has sent a write of its key before, which is not applied yet. */
   isAhead(command: CommandView): boolean {
     const { client, token } = command
@@ -149,7 +144,12 @@ export class Writes {
     this.#begun(write)
     if (ack === 'none') return this.#executed(accepted)
     if (ack === 'one') {
-      this.#apply(write)
+      try {
+        this.#apply(write)
+      } catch (error) {
+        // Its copies have been sent, and a replica may apply them.
+        throw error instanceof RingholdError ? withUnknownOutcome(error) : error
+      }
       return this.#executed(outcomeOf(write))
     }
     write.done = done
@@ -182,12 +182,12 @@ export class Writes {
     const change = this.#change(command, command.value, derived)
     const { version } = change
     const outcome = change.type === 'entry' ? this.#put(command.token, command, change) : this.#bury(command, change)
-    const answer = derived?.outcome(version, 1)
+    const answer = keptAnswerOf(derived, version)
     const { client, sequence, token } = command
     if (isKnownAgain(command)) this.#core.outcomes.note({ client, sequence, answer }, token, version, outcome.type)
     this.#core.changed(command)
     this.#options.evictions.overwrote(command, version)
-    return command.ack === 'none' ? accepted : (answer ?? outcome)
+    return command.ack === 'none' ? accepted : (answer ?? derived?.outcome(version, 1) ?? outcome)
   }
 
   /** judge returns an outcome that says why a command is not executed; undefined: it is. RFC 9110 §13.2.1 lets a 404 go first. */
@@ -216,7 +216,7 @@ export class Writes {
     const { client, sequence } = command
     if (client !== 0) write.ownSlot = ownSlotOf(keySlot, client)
     if (isKnownAgain(command)) {
-      write.identity = { client, sequence, answer: derived?.outcome(change.version, 1) }
+      write.identity = { client, sequence, answer: keptAnswerOf(derived, change.version) }
       write.number = this.#core.outcomes.note(write.identity, token, change.version, 'under way')
     }
     return write
@@ -262,7 +262,7 @@ export class Writes {
     try {
       if (isHeld || write.waits === 0) this.#apply(write)
     } catch (error) {
-      write.error = error as RingholdError
+      write.error = error instanceof RingholdError ? withUnknownOutcome(error) : (error as RingholdError)
     }
     if (write.waits > 0) return
     this.#tell(write)

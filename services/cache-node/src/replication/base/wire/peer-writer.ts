@@ -9,6 +9,7 @@ import {
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
+import { halved, readableBy } from '../outcomes.ts'
 import type { Copy, Cut, Envelope, KeyReference, PeerReply, PeerRequest, TokenDigest } from '../peer-request.ts'
 import type { TokenSet } from '../token-set.ts'
 import {
@@ -140,7 +141,8 @@ export class PeerWriter extends FrameWriter {
     const view = command instanceof CommandView && this.#mayIdentify ? command : nameless
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
-    writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs })
+    const hasValueLimit = (this.knows & capabilities.exactReplies) !== 0
+    writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit })
     return this.#whole('command', client > 0 ? flags | frameFlags.identity : flags, client)
   }
 
@@ -187,13 +189,13 @@ export class PeerWriter extends FrameWriter {
 
   /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
   #released({ held, digests, outcomes = [], cuts = [] }: Extract<PeerReply, { type: 'released' }>): boolean {
-    const told = this.#mayIdentify ? outcomes : []
+    const told = this.#mayIdentify ? readableBy(this.knows, outcomes) : []
     const known = (this.knows & capabilities.cuts) === 0 ? [] : cuts
     const outcomesBytes = told.reduce((sum, noted) => sum + outcomeBytes + answerBytes(noted), told.length > 0 ? 4 : 0)
     const bytes = tokenSetBytes + digestsBytes(digests) + outcomesBytes + countBytes + cutsBytes(known)
     const flags = (told.length > 0 ? frameFlags.identity : 0) | (known.length > 0 ? frameFlags.cuts : 0)
     if (!this.#begin('released', bytes, { flags })) {
-      const newer = told.slice(Math.ceil(told.length / 2))
+      const newer = halved(told)
       return told.length > 0 && this.#released({ type: 'released', held, digests, outcomes: newer, cuts })
     }
     if (known.length > 0) {
