@@ -71,7 +71,7 @@ function testNamesIn(text: string): string[] {
   return names
 }
 
-/** Returns the limit and the value of each row, without the header and the section titles. Throws for a malformed row. */
+/** Returns the limit and the value of each row, skipping the header and section titles. Throws for a malformed row. */
 function rowsIn(page: string): { id: string; value: number }[] {
   const lines = page.split('\n').filter((line) => line.startsWith('|') && !line.startsWith('| **'))
   return lines.slice(2).map((line) => {

@@ -58,7 +58,7 @@ export class UnsentReplies {
     done()
   }
 
-  /** Starts one waiting request per event-loop iteration. The newest goes first, as its caller most likely still waits. */
+  /** Starts one waiting request per event-loop iteration. The newest goes first: its caller still waits. */
   #resume(): void {
     if (this.#waiting.length === 0 || this.#bytes > unsentBytesMax) return
     this.#waiting.pop()?.()
