@@ -2,11 +2,12 @@
  * Calls to one cache that are recorded in its model, and whose replies are checked against it. Methods do not reject:
  * violations and failed calls go to the findings.
  */
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Cache } from '@ringhold/sdk'
 import { keyPath } from '@ringhold/sdk/protocol'
 import { request } from 'undici'
 import type { Findings } from './findings.ts'
-import { describeOperation, Model, type Operation, type Violation, type WriteSettings } from './model.ts'
+import { describeOperation, Model, type Operation, type Result, type Violation, type WriteSettings } from './model.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
 /** One client's handle on the cache. */
@@ -22,8 +23,11 @@ export interface Write extends WriteSettings {
   readonly bytes: number
 }
 
+type HttpMethod = 'GET' | 'PUT' | 'DELETE'
+
 /** A counter starts at the id of the write that creates it times this, so every result names that write. */
 const counterSpan = 2 ** 26
+const httpBackoffMs = 100
 
 export class CheckedCache {
   readonly name: string
@@ -52,9 +56,11 @@ export class CheckedCache {
       const results = await caller.cache.setMany(
         distinct.map((write) => [write.key, this.#valueOf(operation, write), { tags: write.tags, ttlMs: write.ttlMs }]),
       )
-      for (const result of results) {
+      for (const [index, result] of results.entries()) {
         if (!result.stored) throw new Error(`an unconditional write was not stored: ${result.reason}`)
-        if (result.copies < 2) this.#findings.singleCopyWrites++
+        if (result.copies >= 2) continue
+        this.#findings.singleCopyWrites++
+        this.#model.noteSingleCopy(operation, (distinct[index] as Write).key)
       }
     })
   }
@@ -181,10 +187,24 @@ export class CheckedCache {
     })
   }
 
-  /** Sends one plain HTTP request to a node, which forwards it if another node coordinates the key. */
-  http(url: string, method: 'GET' | 'PUT' | 'DELETE', write: Write, timeoutMs: number): Promise<void> {
+  /**
+   * Sends a plain HTTP request to a node, which forwards it if another node coordinates the key. Like the SDK, this
+   * retries until the timeout if the node answers with a retryable error.
+   */
+  async http(url: string, method: HttpMethod, write: Write, timeoutMs: number): Promise<void> {
+    const deadlineMs = performance.now() + timeoutMs
+    while (!(await this.#httpOnce(url, method, write, deadlineMs))) {
+      this.#findings.httpRetries++
+      await pause(httpBackoffMs)
+    }
+  }
+
+  /** Returns false if the request should be retried. */
+  async #httpOnce(url: string, method: HttpMethod, write: Write, deadlineMs: number): Promise<boolean> {
+    let isRetried = false
+    const timeoutMs = Math.max(1, Math.ceil(deadlineMs - performance.now()))
     const { key, tags, ttlMs } = write
-    return this.#call(`HTTP ${method}`, async (operation) => {
+    await this.#call(`HTTP ${method}`, async (operation) => {
       if (method === 'DELETE') this.#model.delete(operation, key)
       const headers = { 'cache-tags': tags?.join(), 'ttl-ms': ttlMs?.toString() }
       const { statusCode, body } = await request(url + keyPath(this.name, key), {
@@ -195,10 +215,14 @@ export class CheckedCache {
       })
       const bytes = Buffer.from(await body.arrayBuffer())
       const isMiss = statusCode === 404 && method !== 'PUT'
+      isRetried = statusCode >= 500 && JSON.parse(String(bytes)).retryable === true && performance.now() < deadlineMs
+      if (isRetried) return 'failed'
       if (statusCode >= 300 && !isMiss) throw Object.assign(new Error(`${url}: ${bytes}`), { code: statusCode })
       if (method === 'GET') this.#checkRead(operation, key, isMiss ? undefined : bytes, 0)
       if (method === 'DELETE') this.#checkDeleted(operation, [key], isMiss ? 0 : 1)
+      return 'applied'
     })
+    return !isRetried
   }
 
   async #incrementOnce(caller: Caller, key: string): Promise<number | undefined> {
@@ -217,15 +241,16 @@ export class CheckedCache {
     return value
   }
 
-  /** Runs one operation. It counts as applied unless `run` rejects or returns 'possibly applied'. */
-  async #call(name: string, run: (operation: Operation) => Promise<unknown>): Promise<void> {
+  /** Runs one operation, and reports it as a failed call if `run` rejects. */
+  async #call(name: string, run: (operation: Operation) => Promise<Result | undefined>): Promise<void> {
     const operation = this.#model.begin(name)
+    let result: Result = 'failed'
     try {
-      this.#model.end(operation, (await run(operation)) === 'possibly applied' ? 'possibly applied' : 'applied')
+      result = (await run(operation)) ?? 'applied'
     } catch (error) {
-      this.#model.end(operation, 'failed')
       this.#findings.addFailure(`${name} in ${this.name}`, error)
     }
+    this.#model.end(operation, result)
     const ms = performance.now() - operation.beganMs
     if (ms > this.#findings.slowestCall.ms) this.#findings.slowestCall = { name: `${name} in ${this.name}`, ms }
   }

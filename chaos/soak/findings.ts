@@ -18,12 +18,14 @@ export class Findings {
     failed: 0,
   }
   readonly examples: string[] = []
-  /** Failed calls by operation and error code. */
-  readonly failures = new Map<string, number>()
+  /** Failed calls by operation and error code, with the message of the first one. */
+  readonly failures = new Map<string, { count: number; readonly first: string }>()
   hits = 0
   misses = 0
   /** Writes that were acknowledged with one copy, which a crash may lose. */
   singleCopyWrites = 0
+  /** Plain HTTP requests that were sent again after an error that allows it. */
+  httpRetries = 0
   slowestCall = { name: 'none', ms: 0 }
   #isClosed = false
 
@@ -47,8 +49,11 @@ export class Findings {
     if (this.#isClosed) return
     const { code = 'no code', message, cause } = error as Error & { code?: string }
     const label = `${name}: ${code}`
-    this.failures.set(label, (this.failures.get(label) ?? 0) + 1)
     const reason = cause instanceof Error ? ` (${cause.message})` : ''
-    this.add('failed', () => `at ${(performance.now() / 1000).toFixed(3)} s, ${label}: ${message}${reason}`)
+    const first = `at ${(performance.now() / 1000).toFixed(3)} s: ${message}${reason}`
+    const failure = this.failures.get(label) ?? { count: 0, first }
+    this.failures.set(label, failure)
+    failure.count++
+    this.add('failed', () => `${label}, ${first}`)
   }
 }

@@ -54,7 +54,7 @@ const rows = rowsOf(result, options, isStrict)
 const failed = rows.filter(({ status }) => status === 'FAILED')
 if (failed.length > 0) {
   for (const text of [...result.logs, ...result.findings.examples]) print(`\n${text}`)
-  for (const [label, count] of result.findings.failures) print(`${count} × ${label}`)
+  for (const [label, { count, first }] of result.findings.failures) print(`${count} × ${label}, first ${first}`)
   if (result.abortedBy !== undefined) print(`\nThe run was aborted: ${result.abortedBy}`)
 }
 print(`\n${tableOf(rows)}\n`)

@@ -30,6 +30,9 @@ export interface Operation {
   isCertain: boolean
 }
 
+/** How an operation ended. A failed one may have been applied, and may still be applied for a while. */
+export type Result = 'applied' | 'possibly applied' | 'failed'
+
 export interface WriteSettings {
   readonly tags?: readonly string[] | undefined
   readonly ttlMs?: number | undefined
@@ -41,6 +44,8 @@ export interface HistoryEvent extends WriteSettings {
   /** Identifies the value among the writes of its key; undefined for a removal. */
   readonly id?: number
   isTaken?: boolean
+  /** Whether the write was acknowledged with only one copy. */
+  isSingleCopy?: boolean
   /** If the value is a counter, the increments that have been acknowledged. */
   increments?: number
 }
@@ -97,7 +102,7 @@ export class Model {
   }
 
   /** Ends an operation. Check its replies first: afterwards the model may drop the events that explain them. */
-  end(operation: Operation, result: 'applied' | 'possibly applied' | 'failed'): void {
+  end(operation: Operation, result: Result): void {
     operation.endedMs = this.#options.now() + (result === 'failed' ? lateEffectMs : 0)
     operation.orderedMs = Math.min(operation.orderedMs, operation.endedMs)
     operation.isCertain = result === 'applied'
@@ -110,6 +115,12 @@ export class Model {
     const id = ++history.lastId
     history.events = this.#appended(history.events, { operation, id, tags, ttlMs })
     return id
+  }
+
+  /** Notes that a write was acknowledged with one copy. This excuses nothing, but it is shown in the history. */
+  noteSingleCopy(operation: Operation, key: string): void {
+    const write = this.#eventsOf(key).findLast((event) => event.operation === operation)
+    if (write !== undefined) write.isSingleCopy = true
   }
 
   /** Removes a conditional write that is known not to have happened. */
@@ -255,6 +266,6 @@ function superseding(event: HistoryEvent, others: readonly HistoryEvent[], atMs:
   )
 }
 
-function detailOf({ id, tags, ttlMs }: HistoryEvent): string {
-  return id === undefined ? '' : JSON.stringify({ value: id, tags, ttlMs })
+function detailOf({ id, tags, ttlMs, isSingleCopy }: HistoryEvent): string {
+  return id === undefined ? '' : JSON.stringify({ value: id, tags, ttlMs, isSingleCopy })
 }

@@ -43,6 +43,11 @@ export interface SoakResult {
 const progressEveryMs = 15_000
 const crashPollMs = 250
 const logLinesMax = 12
+const nodeEnv = {
+  RINGHOLD_CACHES: JSON.stringify(cacheSettings),
+  // A leave that times out counts as a crash. On a slow machine it should show as a slow restart instead.
+  RINGHOLD_LEAVE_TIMEOUT_MS: '60000',
+}
 
 export class SoakRun {
   readonly #options: SoakOptions
@@ -68,7 +73,7 @@ export class SoakRun {
 
   /** Runs the test, and ends its nodes whatever happens. A crash or `interruption` ends the run early. */
   static async run(options: SoakOptions, log: (line: string) => void, interruption: AbortSignal): Promise<SoakResult> {
-    const envOf = () => ({ RINGHOLD_CACHES: JSON.stringify(cacheSettings) })
+    const envOf = () => nodeEnv
     const fleet = await Fleet.start({ size: 3, spare: 0, memory: String(options.memoryBytes), envOf })
     const run = new SoakRun(options, fleet, log)
     try {
@@ -133,11 +138,9 @@ export class SoakRun {
   }
 
   async #connect(): Promise<Ringhold> {
-    const client = await Ringhold.connect({
-      nodes: this.#fleet.urls,
-      timeoutMs: this.#options.timeoutMs,
-      valueBytesMax,
-    })
+    const { timeoutMs } = this.#options
+    const nodes = this.#fleet.urls
+    const client = await Ringhold.connect({ nodes, timeoutMs, connectTimeoutMs: timeoutMs, valueBytesMax })
     // `getOrSet` reports a failure of the cache only as an event.
     client.on('error', (error) => this.#result.findings.addFailure('error event', error))
     this.#clients.push(client)

@@ -57,6 +57,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     { name: 'slowest call, s', value: `${seconds([findings.slowestCall.ms])} (${findings.slowestCall.name})` },
     none('crashes', result.crashes),
     none('failed calls', failed),
+    { ...none('retried HTTP requests', findings.httpRetries), status: ifStrict(findings.httpRetries === 0) },
     none('stale values', stale),
     none('resurrected or expired values', resurrected + expired),
     none('foreign or corrupt values', foreign + corrupt),

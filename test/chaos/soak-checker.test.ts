@@ -3,7 +3,14 @@ import type { Cache } from '@ringhold/sdk'
 import { test } from 'tap'
 import { type Caller, CheckedCache } from '#chaos/soak/checked-cache.js'
 import { Findings } from '#chaos/soak/findings.js'
-import { expiryToleranceMs, lateEffectMs, Model, nearCacheLagMs, type Operation } from '#chaos/soak/model.js'
+import {
+  expiryToleranceMs,
+  lateEffectMs,
+  Model,
+  nearCacheLagMs,
+  type Operation,
+  type Result,
+} from '#chaos/soak/model.js'
 import { growthMiB } from '#chaos/soak/resources.js'
 import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
 import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
@@ -19,7 +26,7 @@ class History {
   }
 
   /** Runs an operation from its beginning to its acknowledgement. */
-  run<T>(record: (operation: Operation) => T, result: Parameters<Model['end']>[1] = 'applied'): T {
+  run<T>(record: (operation: Operation) => T, result: Result = 'applied'): T {
     const operation = this.model.begin('call')
     const returned = record(operation)
     this.model.end(operation, result)
