@@ -13,7 +13,7 @@ const usage = `npm run soak [-- OPTIONS]
   --deletes=10000  deletes per second
   --tags=1000      tag invalidations per second
   --load=1         factor for the rates of all other operations
-  --timeout=10s    time after which a call fails
+  --timeout=30s    time after which a call fails (10s in a strict run)
   --strict         also fail on low rates, slow restarts and growing RSS (implied by a duration of 10m or more)`
 
 const strictFromMs = 10 * 60_000
@@ -28,11 +28,14 @@ const values = optionsOf(usage, {
   deletes: { type: 'string', default: '10000' },
   tags: { type: 'string', default: '1000' },
   load: { type: 'string', default: '1' },
-  timeout: { type: 'string', default: '10s' },
+  timeout: { type: 'string' },
   strict: { type: 'boolean', default: false },
 })
+const durationMs = quantityOf('duration', timeUnits)
+const isStrict = values.strict || durationMs >= strictFromMs
+values.timeout ??= isStrict ? '10s' : '30s'
 const options: SoakOptions = {
-  durationMs: quantityOf('duration', timeUnits),
+  durationMs,
   seed: quantityOf('seed'),
   memoryBytes: Math.round(quantityOf('memory', sizeUnits)),
   largestBytes: Math.round(quantityOf('largest', sizeUnits)),
@@ -42,7 +45,6 @@ const options: SoakOptions = {
   timeoutMs: quantityOf('timeout', timeUnits),
 }
 if (options.largestBytes > valueBytesMax) giveUp(usage, `--largest must be at most 8MiB, not ${values.largest}`)
-const isStrict = values.strict || options.durationMs >= strictFromMs
 
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interruption.abort())
@@ -64,7 +66,7 @@ print(failed.length === 0 ? 'soak: passed' : `soak: FAILED: ${failed.map(({ name
 process.stdout.write('', () => process.exit(failed.length === 0 ? 0 : 1))
 
 function quantityOf(name: Exclude<keyof typeof values, 'strict'>, units: Record<string, number> = { '': 1 }): number {
-  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([A-Za-z]*)$/.exec(values[name]) ?? []
+  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([A-Za-z]*)$/.exec(values[name] ?? '') ?? []
   const quantity = Number(amount) * (units[unit] ?? Number.NaN)
   if (!Number.isNaN(quantity)) return quantity
   const expected = '' in units ? 'a number' : `a number followed by one of ${Object.keys(units).join(', ')}`

@@ -130,7 +130,8 @@ export class SoakRun {
   }
 
   async #restart(index: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<number> {
-    const { name } = this.#fleet.node(index)
+    const { name, ended } = this.#fleet.node(index)
+    void ended.then(() => this.#log(`${name} has exited`))
     this.#log(`stopping ${name} with ${signal}`)
     const ms = await this.#restarts.restart(index, signal, this.#ended.signal)
     this.#log(`${name} is back, and all copies are restored, after ${(ms / 1000).toFixed(1)} s`)
