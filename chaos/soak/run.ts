@@ -141,7 +141,8 @@ export class SoakRun {
   async #connect(): Promise<Ringhold> {
     const { timeoutMs } = this.#options
     const nodes = this.#fleet.urls
-    const client = await Ringhold.connect({ nodes, timeoutMs, connectTimeoutMs: timeoutMs, valueBytesMax })
+    // Busy-waiting for replies (`awakeUs`) would take CPU time from the nodes.
+    const client = await Ringhold.connect({ nodes, timeoutMs, awakeUs: 0, connectTimeoutMs: timeoutMs, valueBytesMax })
     // `getOrSet` reports a failure of the cache only as an event.
     client.on('error', (error) => this.#result.findings.addFailure('error event', error))
     this.#clients.push(client)

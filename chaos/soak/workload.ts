@@ -7,7 +7,8 @@
  *     counters   evictable; tagged, invalidated and cleared while they are incremented
  *     sessions   reserved with `memoryShare`; no entry may be lost
  *
- * The caches share key and tag names, so an operation that reaches into another cache is noticed.
+ * The caches share key and tag names, so an operation that reaches into another cache is noticed. The rates of
+ * everything but deletes and tags are low, so that the clients and three nodes fit on two cores; `load` raises them.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Ringhold } from '@ringhold/sdk'
@@ -126,10 +127,10 @@ export class Workload {
       await cache.get(this.#caller(cache), keys.slice(0, 5))
     }
     return [
-      { name, perSecond: rate * 0.85, batch: 500, concurrency: 6, run: absent(pages) },
-      { name, perSecond: rate * 0.095, batch: 200, run: absent(sessions) },
-      { name, perSecond: rate * 0.05, batch: 50, run: present(pages, () => random.skewed(this.#pageCount)) },
-      { name, perSecond: rate * 0.005, batch: 10, run: present(sessions, () => this.#changingSession()) },
+      { name, perSecond: rate * 0.89, batch: 500, concurrency: 6, run: absent(pages) },
+      { name, perSecond: rate * 0.098, batch: 250, run: absent(sessions) },
+      { name, perSecond: rate * 0.01, batch: 50, run: present(pages, () => random.skewed(this.#pageCount)) },
+      { name, perSecond: rate * 0.002, batch: 10, run: present(sessions, () => this.#changingSession()) },
     ]
   }
 
@@ -137,9 +138,9 @@ export class Workload {
     const [random, pages, sessions] = [this.#random, this.#pages, this.#sessions]
     const rate = this.#options.tagsPerSecond * headroom
     const name = 'tags'
-    // A fifth of a batch are tags of single entries. The others are new each time, and hit nothing.
+    // A twentieth of a batch are tags of single entries. The others are new each time, and hit nothing.
     const rows = (cache: CheckedCache, index: () => number) => async (batch: number) => {
-      const indexes = times(batch / 5, index)
+      const indexes = times(batch / 20, index)
       await cache.invalidate(this.#caller(cache), indexes.map(rowTagOf), this.#unused(batch - indexes.length))
       await cache.get(this.#caller(cache), indexes.map(keyOf))
     }
@@ -150,10 +151,10 @@ export class Workload {
     }
     const single = (): Promise<void> => pages.invalidate(this.#caller(pages), [rowTagOf(random.below(hotPages))])
     return [
-      { name, perSecond: rate * 0.88, batch: 100, run: rows(pages, () => random.skewed(this.#pageCount)) },
-      { name, perSecond: rate * 0.1, batch: 50, run: rows(sessions, () => this.#changingSession()) },
-      { name, perSecond: rate * 0.01, run: group },
-      { name, perSecond: rate * 0.01, run: single },
+      { name, perSecond: rate * 0.896, batch: 200, run: rows(pages, () => random.skewed(this.#pageCount)) },
+      { name, perSecond: rate * 0.1, batch: 100, run: rows(sessions, () => this.#changingSession()) },
+      { name, perSecond: rate * 0.002, run: group },
+      { name, perSecond: rate * 0.002, run: single },
     ]
   }
 
@@ -164,10 +165,10 @@ export class Workload {
     const scratch = (): Write => ({ key: keyOf(random.below(scratchCount)), bytes: random.between(40, 400) })
     const name = 'writes'
     return [
-      { name, perSecond: 1_200, batch: 60, run: set(this.#pages, () => this.#page(random.skewed(this.#pageCount))) },
-      { name, perSecond: 200, batch: 25, run: set(this.#sessions, () => this.#session(this.#changingSession())) },
-      { name, perSecond: 200, batch: 50, run: set(this.#scratch, scratch) },
-      { name: 'large writes', perSecond: 1, concurrency: 1, run: set(this.#files, () => this.#file()) },
+      { name, perSecond: 360, batch: 60, run: set(this.#pages, () => this.#page(random.skewed(this.#pageCount))) },
+      { name, perSecond: 50, batch: 25, run: set(this.#sessions, () => this.#session(this.#changingSession())) },
+      { name, perSecond: 50, batch: 50, run: set(this.#scratch, scratch) },
+      { name: 'large writes', perSecond: 1 / 3, concurrency: 1, run: set(this.#files, () => this.#file()) },
     ]
   }
 
@@ -180,12 +181,12 @@ export class Workload {
       cache.get(this.#callersOf(cache).near, keys(batch, hotPages))
     const name = 'reads'
     return [
-      { name, perSecond: 1_500, batch: 100, run: get(this.#pages, this.#pageCount) },
-      { name, perSecond: 1_000, batch: 100, run: get(this.#sessions, this.#sessionCount) },
-      { name, perSecond: 200, batch: 50, run: get(this.#scratch, scratchCount) },
-      { name: 'large reads', perSecond: 1, concurrency: 1, run: get(this.#files, fileCount) },
-      { name: 'near-cache reads', perSecond: 500, batch: 50, run: getNear(this.#pages) },
-      { name: 'near-cache reads', perSecond: 200, batch: 50, run: getNear(this.#sessions) },
+      { name, perSecond: 300, batch: 100, run: get(this.#pages, this.#pageCount) },
+      { name, perSecond: 300, batch: 100, run: get(this.#sessions, this.#sessionCount) },
+      { name, perSecond: 50, batch: 50, run: get(this.#scratch, scratchCount) },
+      { name: 'large reads', perSecond: 1 / 3, concurrency: 1, run: get(this.#files, fileCount) },
+      { name: 'near-cache reads', perSecond: 50, batch: 50, run: getNear(this.#pages) },
+      { name: 'near-cache reads', perSecond: 50, batch: 50, run: getNear(this.#sessions) },
       { name: 'near-cache reads', perSecond: 100, batch: 50, run: getNear(this.#scratch) },
     ]
   }
@@ -208,13 +209,13 @@ export class Workload {
       void removal.then(() => {
         isRemoved = true
       })
-      while (!isRemoved) await Promise.all([counters.increment(this.#callersOf(counters).plain, key), pause(1)])
+      while (!isRemoved) await Promise.all([counters.increment(this.#callersOf(counters).plain, key), pause(5)])
       await counters.get(caller, [key])
     }
     return [
-      { name: 'increments', perSecond: 120, batch: 6, run: increment(counters) },
-      { name: 'increments', perSecond: 120, batch: 6, run: increment(this.#sessions) },
-      { name: 'counter removals', perSecond: 1, concurrency: 1, run: removeWhileCounting },
+      { name: 'increments', perSecond: 24, batch: 6, run: increment(counters) },
+      { name: 'increments', perSecond: 24, batch: 6, run: increment(this.#sessions) },
+      { name: 'counter removals', perSecond: 1 / 3, concurrency: 1, run: removeWhileCounting },
     ]
   }
 
@@ -252,12 +253,12 @@ export class Workload {
       return scratch.clearPrefix(this.#caller(scratch), prefix, keys)
     }
     return [
-      { name: 'takes', perSecond: 30, batch: 2, run: take },
-      { name: 'getOrSet', perSecond: 30, batch: 2, concurrency: 8, run: getOrSet },
-      { name: 'HTTP requests', perSecond: 30, run: http },
-      { name: 'scans', perSecond: 1 / 4, concurrency: 1, run: scan },
-      { name: 'clears', perSecond: 1 / 4, concurrency: 1, run: clearScratch },
-      { name: 'clears', perSecond: 1 / 110, concurrency: 1, run: () => pages.clear(this.#caller(pages)) },
+      { name: 'takes', perSecond: 4, batch: 2, run: take },
+      { name: 'getOrSet', perSecond: 4, batch: 2, concurrency: 8, run: getOrSet },
+      { name: 'HTTP requests', perSecond: 4, run: http },
+      { name: 'scans', perSecond: 1 / 8, concurrency: 1, run: scan },
+      { name: 'clears', perSecond: 1 / 6, concurrency: 1, run: clearScratch },
+      { name: 'clears', perSecond: 1 / 420, concurrency: 1, run: () => pages.clear(this.#caller(pages)) },
     ]
   }
 
