@@ -5,6 +5,32 @@
 
 /** The limits that each test crosses, by test file and test name. */
 export const crossings: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
+  'node/replication/cuts': {
+    'an invalidation fails with a code when a member stays silent without being declared dead': [
+      'replication/cuts/broadcasts#broadcastMsMax',
+    ],
+    'invalidations beyond the rounds in flight wait and share a round, and none is refused': [
+      'replication/cuts/cuts#invalidationRoundsMax',
+    ],
+  },
+  'node/store/deletion-records': {
+    'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
+      'store/deletion-budgets#tombstonesShareMax',
+    ],
+    'tombstones may take half of the memory while a peer has no version floors': [
+      'store/deletion-budgets#legacyTombstonesShareMax',
+    ],
+    'invalidations beyond the tag log delete the entries with their tags and no others': [
+      'store/deletion-budgets#tagLogShareMax',
+    ],
+    'the versions of expired entries raise a floor when their table overflows within the grace period': [
+      'store/deletion-budgets#expiredVersionsShareMax',
+    ],
+    'the floors of more caches than have their own apply to all caches': ['store/version-floors#cacheFloorsMax'],
+  },
+  'node/store/hybrid-clock': {
+    'a version from any time ahead is followed, and versions stay safe integers': ['store/hybrid-clock#versionMax'],
+  },
   'node/access/audit': {
     'kinds of audit lines beyond the limit are counted as one kind': ['access/audit#kindsMax'],
   },
@@ -285,6 +311,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'membership/settings': ['healthMax', 'investigationsMax'],
   'node-process': ['stopMsMax'],
   'peers/gossiper': ['announceMsMax'],
+  'store/hybrid-clock': ['acceptedMax', 'marksMax'],
   'peers/peer-link': ['idleLooksMax', 'numberMax'],
   'peers/peer-server': ['outdatedMsMax'],
   'peers/seal': ['shortBytesMax'],
@@ -322,6 +349,3 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'store/reader': ['sharedValueBytesMax'],
   'store/writer': ['keyBytesMax'],
 }
-
-/** The limits of these files and folders are described in docs/guarantees.md instead of the table. */
-export const describedInGuarantees: readonly string[] = ['replication/cuts/', 'store/hybrid-clock#']

@@ -3,13 +3,14 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { sep } from 'node:path'
 import { test } from 'tap'
 import ts from 'typescript'
-import { crossings, describedInGuarantees, tuningConstants } from './inventory.ts'
+import { crossings, tuningConstants } from './inventory.ts'
 
 const root = new URL('../../../', import.meta.url)
 const nodeSources = 'services/cache-node/src/'
 const units: Readonly<Record<string, number>> = {
   '': 1,
   bytes: 1,
+  '%': 0.01,
   characters: 1,
   KiB: 2 ** 10,
   MiB: 2 ** 20,
@@ -75,7 +76,7 @@ function testNamesIn(text: string): string[] {
 function rowsIn(page: string): { id: string; value: number }[] {
   const lines = page.split('\n').filter((line) => line.startsWith('|') && !line.startsWith('| **'))
   return lines.slice(2).map((line) => {
-    const row = /^\| \[`(\w+)`\]\(\.\.\/(\S+)\) \| [^|]+ \| ([\d,.]+) ?(\w*) \| [^|]+ \|$/.exec(line)
+    const row = /^\| \[`(\w+)`\]\(\.\.\/(\S+)\) \| [^|]+ \| ([\d,.]+) ?([\w%]*) \| [^|]+ \|$/.exec(line)
     if (row === null) throw new Error(`This row needs a linked name, a description, a value and a behaviour: ${line}`)
     const [, name = '', path = '', number = '', unit = ''] = row
     return { id: idOf(path, name), value: Number(number.replaceAll(',', '')) * (units[unit] ?? Number.NaN) }
@@ -110,9 +111,9 @@ test('every documented limit is crossed by a named test', async (t) => {
 
 test('every constant named ...Max is a documented limit or a tuning constant', async (t) => {
   const tuning = Object.entries(tuningConstants).flatMap(([file, names]) => names.map((name) => `${file}#${name}`))
-  const unlisted = [...constants.keys()]
-    .filter((id) => id.endsWith('Max') && !documented.includes(id) && !tuning.includes(id))
-    .filter((id) => !describedInGuarantees.some((prefix) => id.startsWith(prefix)))
+  const unlisted = [...constants.keys()].filter(
+    (id) => id.endsWith('Max') && !documented.includes(id) && !tuning.includes(id),
+  )
   t.strictSame(unlisted, [], 'add these to docs/limits.md, or to tuningConstants in inventory.ts')
   const obsolete = tuning.filter((id) => !constants.has(id) || documented.includes(id))
   t.strictSame(obsolete, [], 'remove these from tuningConstants in inventory.ts')

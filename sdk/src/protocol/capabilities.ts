@@ -24,11 +24,13 @@ export const capabilities = {
   conditions: 128,
   /** A frame may say to which trace the next command belongs. */
   traces: 256,
+  /** Peers exchange version floors, and fetch the tag invalidations that they missed. */
+  floors: 512,
   /**
    * A forwarded take says how large a value its caller accepts, the operands of an increment may exceed 64 bits, and a
-   * token is handed over with the floors of the deduplication table.
+   * token is handed over with the bounds of the deduplication table.
    */
-  exactReplies: 2_048,
+  exactReplies: 1_024,
 } as const
 
 /** allCapabilities is what this release knows. */

@@ -1,6 +1,7 @@
 import { capabilities, defaultLimits, encodeTag, packTags, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { tagCutsMax } from '#node/replication/cuts/cuts.js'
+import { broadcastMsMax } from '#node/replication/cuts/broadcasts.js'
+import { invalidationRoundsMax } from '#node/replication/cuts/cuts.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { SmallNet } from './small-net.ts'
@@ -133,25 +134,6 @@ test('what has an invalidated tag is gone on every node, and no older value of i
   t.strictSame(left(net, 'a'), ['key-3', ...keys.slice(20)])
 })
 
-test('too many cuts of tags become one of their cache, and all are forgotten after the grace', async (t) => {
-  const net = fleetWithKeys(['a'])
-  const { copies, store } = net.node('a')
-  const cuts = Array.from({ length: tagCutsMax + 1 }, (_, tag) => ({
-    cache: 'other',
-    tag,
-    version: tag + 1,
-    ttlMs: 5_000,
-  }))
-  copies.receive(1, { from: 'b', incarnation: 1, clock: 0 }, { type: 'cut', cuts }, net.node('a').moment)
-  t.equal(store.cutOf('other'), tagCutsMax / 2)
-  t.equal(store.lastCutOf('other'), tagCutsMax + 1)
-  t.strictSame(left(net, 'a'), keys)
-  net.run(5_400)
-  while (store.settle());
-  net.run(400)
-  t.ok(store.lastCutOf('other') < 0)
-})
-
 test('tags wait until all members have said that they keep them, and are refused where one does not', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   const tags = packTags(['list'])
@@ -220,4 +202,107 @@ test('members are asked once whether they know cuts: the next clear takes two ro
   const next = clear(net, 'c')
   net.run(5)
   t.equal(next.error, 'none')
+})
+
+test('an invalidation fails with a code when a member stays silent without being declared dead', async (t) => {
+  const net = fleetWithKeys(['a', 'b'])
+  net.node('b').isDown = true
+  const invalidated = invalidate(net, 'a', 'list')
+  net.run(broadcastMsMax + 40)
+  t.match(invalidated.error, { code: 'RINGHOLD_OWNER_TIMEOUT', message: /no answer from b/ })
+})
+
+test('invalidations beyond the rounds in flight wait and share a round, and none is refused', async (t) => {
+  const net = fleetWithKeys(['a', 'b'])
+  clear(net, 'a')
+  net.run(cutMs)
+  net.sent.length = 0
+  const boxes = Array.from({ length: 3_000 }, (_, tag) => invalidate(net, 'a', `tag-${tag}`))
+  let abandoned: RingholdError | undefined
+  const { copies, moment, store } = net.node('a')
+  copies.cut({ cache: 'other', caller: { destroyed: true } }, moment, (error) => {
+    abandoned = error
+  })
+  net.run(3 * cutMs)
+  t.strictSame(new Set(boxes.map(({ error }) => error)), new Set(['none']))
+  t.equal(
+    net.sent.filter(({ request }) => request.type === 'cut' && request.ring !== undefined).length,
+    2 * (invalidationRoundsMax + 1),
+  )
+  t.match(abandoned, { executed: 'no' })
+  t.ok(store.cutOf('other') < 0, 'a waiting request whose caller has gone is not executed')
+})
+
+test('a node that joins is sent the invalidations that a member missed once, and no others', async (t) => {
+  const net = fleetWithKeys(['a', 'b', 'c'])
+  for (let tag = 0; tag < 100; tag++) invalidate(net, 'a', `delivered-${tag}`)
+  net.run(3 * cutMs)
+  net.node('c').isDown = true
+  net.tell({ ...net.all, c: 'dead' }, ['a', 'b'])
+  for (let tag = 0; tag < 5_000; tag++) invalidate(net, 'a', `missed-${tag}`)
+  net.run(100)
+  net.sent.length = 0
+  const { store } = net.add('d')
+  net.tell({ ...net.all, c: 'dead' }, ['a', 'b', 'd'])
+  net.run(1_000)
+  const knows = (tag: string) => store.tagCutOf('default', tagHash(encodeTag(tag))) !== undefined
+  t.strictSame([knows('delivered-0'), knows('missed-4999')], [false, true])
+  const pages = net.sent.filter(({ from, request }) => from === 'd' && request.type === 'missed-cuts')
+  t.equal(pages.length, 4, 'two pages from each of two peers')
+})
+
+test('an invalidation reaches a node that has joined without the knowledge of the node that was asked', async (t) => {
+  const net = fleetWithKeys(['a', 'b'])
+  for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })
+  net.run(100)
+  net.add('c')
+  net.tell(net.all, ['b', 'c'])
+  net.run(1_500)
+  const invalidated = invalidate(net, 'a', 'list')
+  net.run(100)
+  t.equal(invalidated.error, undefined)
+  net.tell(net.all, ['a'])
+  for (let ms = 0; ms < 100 && invalidated.error === undefined; ms++) net.run(1)
+  t.equal(invalidated.error, 'none')
+  t.ok(net.node('c').store.tagCutOf('default', tagHash(encodeTag('list'))))
+  t.strictSame(left(net, 'c'), [])
+})
+
+for (const how of ['clear', 'invalidateTag']) {
+  test(`a counter with increments in flight starts again after ${how}`, async (t) => {
+    const net = fleetWithKeys(['a', 'b'])
+    const key = net.keyOf('a', ['a'])
+    net.node('a').set(key, '1000000', { tags: packTags(['list']) })
+    net.run(100)
+    const increment = () =>
+      net.node('a').execute({ type: 'increment', cache: 'default', key: Buffer.from(key), by: 1n })
+    let ended: ReturnType<typeof clear> | undefined
+    for (let ms = 0; ms < 30; ms++) {
+      increment()
+      if (ms === 10) ended = how === 'clear' ? clear(net, 'b') : invalidate(net, 'b', 'list')
+      net.run(1)
+    }
+    net.run(50)
+    t.equal(ended?.error, 'none')
+    const count = Number(net.node('a').holding(key))
+    t.ok(count > 0 && count < 30, `the counter is ${count}`)
+  })
+}
+
+test('a node with a correct clock clears entries whose versions are years ahead', async (t) => {
+  const net = fleetWithKeys(['a', 'b'])
+  net.node('a').aheadMs = 1_000 * 86_400_000
+  for (const key of keys) net.node('a').set(key, 'new')
+  net.run(100)
+  net.node('a').aheadMs = 0
+  net.add('c')
+  net.tell(net.all)
+  net.run(500)
+  const cleared = clear(net, 'c')
+  net.run(cutMs)
+  t.equal(cleared.error, 'none')
+  t.strictSame(left(net, 'c'), [])
+  for (const key of keys) net.node('c').set(key, 'newer')
+  net.run(100)
+  t.strictSame(left(net, 'b'), keys)
 })

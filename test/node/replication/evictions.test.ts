@@ -1,6 +1,5 @@
 /** Who decides what goes when memory is full, and that nobody sends it back. */
 import { test } from 'tap'
-import { versionEpochMs } from '#node/store/hybrid-clock.js'
 import { Peers } from './peers.ts'
 
 const value = 'x'.repeat(16_000)
@@ -67,7 +66,7 @@ test('what a coordinator evicted and had no room to list is evicted by its repli
   write(peers, key, 3)
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
   const { store, core } = peers.node('a')
-  core.clock.accept(3, versionEpochMs)
+  core.clock.accept(3)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
   t.capture(store, 'welcomeFrom', () => undefined)
@@ -86,7 +85,7 @@ test('a replica to which a late copy brings back what it was told to evict is to
   write(peers, key, 3)
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
   const { store, core } = peers.node('a')
-  core.clock.accept(3, versionEpochMs)
+  core.clock.accept(3)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
   t.capture(store, 'welcomeFrom', () => undefined)
@@ -108,7 +107,7 @@ test('a delete that only a replica has comes to its coordinator, also where that
   write(peers, key, 3)
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
   const { store, core } = peers.node('a')
-  core.clock.accept(9, versionEpochMs)
+  core.clock.accept(9)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
   t.capture(store, 'welcomeFrom', () => undefined)

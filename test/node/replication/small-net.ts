@@ -14,9 +14,9 @@ import type { Answers, Origin } from '#node/replication/ownership/decide.js'
 import { newCounters } from '#node/replication/writes/counters.js'
 import { type Executed, HIT_IN_SINK } from '#node/replication/writes/executed.js'
 import type { ValueMemory } from '#node/replication/writes/value-memory.js'
-import type { ByteStore } from '#node/store/byte-store.js'
+import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
+import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
-import { smallStore } from '../store/small-store.ts'
 import { settledParts } from './settled-parts.ts'
 
 /** What becomes of a message: its delay, or 'lost', or 'refused' (requests only). */
@@ -37,6 +37,7 @@ export interface SmallNetOptions {
   readonly settings?: Partial<CopiesSettings>
   readonly parts?: PartsFactory
   readonly memory?: ValueMemory
+  readonly budgets?: Partial<DeletionBudgets>
 }
 
 const seed = 7
@@ -109,11 +110,13 @@ export class SmallNet {
 
 export class SmallNode {
   readonly name: string
-  readonly store: ByteStore = smallStore()
+  readonly store: ByteStore
   readonly copies: Copies
   readonly counters = newCounters()
   answers: Answers = 'yes'
   incarnation = 1
+  /** How far its wall clock is ahead. */
+  aheadMs = 0
   /** A node that is down refuses. */
   isDown = false
   readonly #net: SmallNet
@@ -124,7 +127,8 @@ export class SmallNode {
   constructor(net: SmallNet, name: string) {
     this.#net = net
     this.name = name
-    const { copies = 2, settings, memory, parts = settledParts } = net.options
+    const { copies = 2, settings, memory, budgets, parts = settledParts } = net.options
+    this.store = new ByteStore({ bytesMax: bytesMaxMin, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
     this.#rings = new RingOfView({ seed, copies })
     const options = {
       self: name,
@@ -141,7 +145,7 @@ export class SmallNode {
   }
 
   get moment() {
-    return { now: this.#net.now, wallMs: wallMs + this.#net.now }
+    return { now: this.#net.now, wallMs: wallMs + this.#net.now + this.aheadMs }
   }
 
   view(statuses: Record<string, Status>): void {

@@ -5,6 +5,7 @@
 import fc from 'fast-check'
 import { test } from 'tap'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
+import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
 import type { KeyRange } from '#node/store/key-range.js'
 import { restBytes } from '#node/store/memory/segments.js'
 import type { Change, Entry, Evicted, Place, Reading } from '#node/store/store.js'
@@ -47,6 +48,7 @@ interface Limits {
   readonly bytesMax: number
   readonly segmentBytes: number
   readonly shares: ReadonlyMap<string, number>
+  readonly budgets?: Partial<DeletionBudgets>
 }
 
 const defaultLimits: Limits = { bytesMax: bytesMaxMin, segmentBytes: 2 ** 18, shares: new Map() }
@@ -56,6 +58,11 @@ const tinyLimits: fc.Arbitrary<Limits> = fc.noBias(
   fc.record({
     bytesMax: fc.integer({ min: 160 * 1_024, max: 1_024 * 1_024 }),
     segmentBytes: fc.constantFrom(4_096, 8_192, 16_384),
+    budgets: fc.record({
+      tombstoneBytesMax: fc.integer({ min: 0, max: 8_192 }),
+      tagRecordsMax: fc.integer({ min: 1, max: 64 }),
+      expiredVersionBytesMax: fc.integer({ min: 0, max: 4_096 }),
+    }),
     shares: fc.tuple(...caches.map(() => fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 90 })))).map((percents) => {
       const total = percents.reduce((sum, percent) => sum + percent)
       const scale = Math.min(1, 90 / total) / 100
@@ -112,6 +119,8 @@ class Machine {
   evictionsBesideShares = 0
   /** Writes that found no room outside other caches' shares. */
   unstored = 0
+  /** Tombstones that a version floor has replaced. */
+  floored = 0
   /** The keys that were announced last, with their tickets. */
   readonly #expected = new Map<string, KeyRange>()
   /** The names and versions of all entries that the store has reported as evicted. */
@@ -126,7 +135,7 @@ class Machine {
   run({ kind, key, size, ttlMs }: Operation): void {
     this.operations++
     const place = placeOf(key)
-    const known = this.naive.get(place, this.now)
+    const known = this.known(place)
     if (kind === 'step') this.now += size % 4_000
     else if (kind === 'sweep') this.store.sweep(this.now, 10)
     else if (kind === 'compact') this.store.compact()
@@ -138,6 +147,16 @@ class Machine {
     else if (kind === 'drop') this.drop(key)
     else if (kind === 'cut') this.cut(place, size)
     else this.checkShares(place, size, () => this.write(kind, place, { known, size, ttlMs }))
+  }
+
+  /** Returns what the naive store has of a key. A tombstone may be missing only if a version floor covers it. */
+  known(place: Place): Change | undefined {
+    const known = this.naive.get(place, this.now)
+    if (known?.type !== 'tombstone' || this.store.version(place, this.now) !== undefined) return known
+    equal(this.store.floors.dropped(place.token) >= known.version, true, 'a floor covers the dropped tombstone')
+    this.naive.delete(place)
+    this.floored++
+    return undefined
   }
 
   /** Runs a write, and checks the accounting and that it evicted nothing that a share protects. */
@@ -298,9 +317,11 @@ class Machine {
     const contentType = `text/${size % 1_500}`
     const tags = size % 4 === 0 ? undefined : packTags([tagOf(size), `a longer tag ${size}`])
     const entry: Change = { type: 'entry', value, contentType, version, expiresAt, tags }
+    // The replication engine refuses what a dropped invalidation may cover.
+    if (tags !== undefined && this.store.floors.mayBeInvalidated(place.cache, version)) return
     const held = this.store.version(place, this.now)
     if (held === undefined && known?.type === 'entry') this.lose(place)
-    else equal(held, known?.version, 'version held')
+    else equal(held, this.known(place)?.version, 'version held')
     if (kind === 'write') {
       const replaces = held !== undefined && known?.type === 'entry'
       equal(this.store.write(place, entry, this.now), replaces ? 'replaced' : 'created', 'outcome of a write')
@@ -358,9 +379,12 @@ class Machine {
     this.takeEvicted()
     for (const { place, change } of this.naive.values(this.now)) {
       if (change.type === 'entry') this.read(place, change)
-      else equal(this.store.version(place, this.now), change.version, 'a tombstone in its grace')
     }
     while (this.store.sweep(this.now, 1_000) > 0);
+    for (const { place, change } of this.naive.values(this.now)) {
+      if (change.type === 'tombstone')
+        equal(this.store.version(place, this.now), this.known(place)?.version, 'a tombstone')
+    }
     const stats = this.store.stats(this.now)
     const left = this.naive.values(this.now)
     equal(stats.entries, left.filter(({ change }) => change.type === 'entry').length, 'entries')
@@ -409,6 +433,7 @@ test('small values: nothing is lost', (t) => {
   const property = fc.property(operations(1_000, sizesUpTo(1_024, 10)), (list) => {
     const machine = play(defaultLimits, list)
     equal(machine.store.evictions, machine.evictedByOrder, 'evictions')
+    equal(machine.floored, 0, 'dropped tombstones')
   })
   holds(t, 'the store answers as the naive one does', property, 10)
   t.end()
@@ -429,7 +454,7 @@ test('pages miss nothing that is there throughout, whatever is written, dropped,
 
 test('tiny limits: answers are right, every loss is a reported eviction, and shares and bounds hold', (t) => {
   const runs = Number(process.env.STORE_MODEL_RUNS ?? 40)
-  const reached = { evictions: 0, compactedBytes: 0, evictionsBesideShares: 0, unstored: 0 }
+  const reached = { evictions: 0, compactedBytes: 0, evictionsBesideShares: 0, unstored: 0, floored: 0 }
   const cases = fc.tuple(tinyLimits, fc.constantFrom(1, 5, 30)).chain(([limits, smallPerLarge]) => {
     const small = { arbitrary: sizesUpTo(2_048, 8), weight: smallPerLarge }
     const large = { arbitrary: sizesUpTo(limits.bytesMax / 2, 4), weight: 1 }
@@ -441,6 +466,7 @@ test('tiny limits: answers are right, every loss is a reported eviction, and sha
     reached.compactedBytes += machine.store.stats(machine.now).compactedBytes
     reached.evictionsBesideShares += machine.evictionsBesideShares
     reached.unstored += machine.unstored
+    reached.floored += machine.floored
   })
   holds(t, 'the store answers as the naive one does, or has evicted', property, runs)
   for (const [name, count] of Object.entries(reached)) t.ok(count > 0, `${name}: ${count}`)

@@ -234,21 +234,6 @@ test('tombstones in their grace are not evicted; after it they go without being 
   t.match(store.stats(11_000), { tombstones: 0, expirations: 0 })
 })
 
-test('a store full of tombstones refuses writes and loses nothing by it', async (t) => {
-  const store = smallStore()
-  const key = '.'.repeat(500)
-  let count = 0
-  let applied = 'applied'
-  for (; applied === 'applied' && count < 100_000; count++) {
-    applied = store.apply(at(`${key}${count}`), { type: 'tombstone', version: 1, keptUntil: 10_000 }, 0)
-  }
-  t.equal(applied, 'full')
-  t.equal(store.write(at('k'), entry(filling.value), 0), 'full')
-  t.equal(store.stats(0).tombstones, count - 1)
-  while (store.sweep(20_000, 1_000) > 0);
-  t.equal(store.write(at('k'), entry(filling.value), 20_000), 'created')
-})
-
 test('equal contents have equal digests, in whatever order they came; a lost entry shows', async (t) => {
   const [one, other] = [smallStore(), new ByteStore({ bytesMax: bytesMaxMin, secret: [8, 9], now: 0 })]
   const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)

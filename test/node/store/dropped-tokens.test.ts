@@ -98,14 +98,3 @@ test('a token may be dropped any number of times before the memory of the first 
       t.fail('not dropped')
   }
 })
-
-test('a store that dropped tombstones have filled takes writes again at once', async (t) => {
-  const store = smallStore()
-  const key = '.'.repeat(500)
-  const place = (index: number): Place => ({ token: 1, cache: 'default', key: Buffer.from(`${key}${index}`) })
-  let index = 0
-  while (store.apply(place(index), { type: 'tombstone', version: 1, keptUntil: 1e6 }, 0) === 'applied') index++
-  t.equal(store.write(at(2), entry('x'.repeat(100_000)), 0), 'full')
-  store.drop([1])
-  t.equal(store.write(at(2), entry('x'.repeat(100_000)), 0), 'created')
-})

@@ -1,17 +1,19 @@
 import { test } from 'tap'
 import { ExpiredVersions } from '#node/store/expired-versions.js'
 
-test('the highest version that expired is remembered, until too many others have expired', async (t) => {
-  const expiredVersions = new ExpiredVersions(0)
+test('the highest expired version of a key is kept until it is the oldest of a full set, which is reported', async (t) => {
+  const displaced: number[][] = []
+  const expiredVersions = new ExpiredVersions(0, (...record) => displaced.push(record))
   const sign = { hash: 0xfedcba98 | 0, mark: -1 }
   t.equal(expiredVersions.isEmpty, true)
   t.equal(expiredVersions.versionOf(sign), undefined)
-  expiredVersions.note(sign, 2 ** 50 + 1)
-  expiredVersions.note(sign, 7)
+  expiredVersions.note(sign, 2 ** 50 + 1, 77, 3_000)
+  expiredVersions.note(sign, 7, 77, 3_000)
   t.equal(expiredVersions.isEmpty, false)
   t.equal(expiredVersions.versionOf(sign), 2 ** 50 + 1)
-  t.equal(expiredVersions.versionOf({ ...sign, mark: 1 }), undefined, 'one half of a sign is not enough')
-  for (let mark = 1; mark <= 8; mark++) expiredVersions.note({ ...sign, mark }, mark)
+  t.equal(expiredVersions.versionOf({ ...sign, mark: 1 }), undefined, 'half of a fingerprint is not enough')
+  for (let mark = 1; mark <= 8; mark++) expiredVersions.note({ ...sign, mark }, mark, 5, 4_000)
   t.equal(expiredVersions.versionOf(sign), undefined)
   t.equal(expiredVersions.versionOf({ ...sign, mark: 8 }), 8)
+  t.strictSame(displaced, [[77, 2 ** 50 + 1, 3_000]])
 })

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { aheadMsMax, HybridClock, marksMax, versionEpochMs, versionsPerMs } from '#node/store/hybrid-clock.js'
+import { HybridClock, marksMax, versionEpochMs, versionMax, versionsPerMs } from '#node/store/hybrid-clock.js'
 import { holds } from '../../property.ts'
 
 const wallMs = versionEpochMs + 1_000
@@ -23,7 +23,8 @@ test('each version is higher than all before it, whatever the wall clock does an
     const clock = new HybridClock()
     let highest = -1
     for (const { wall, accepted } of steps) {
-      if (accepted !== null && clock.accept(accepted, versionEpochMs + wall)) highest = Math.max(highest, accepted)
+      clock.accept(accepted ?? 0)
+      highest = Math.max(highest, accepted ?? 0)
       const version = clock.next(versionEpochMs + wall)
       if (version <= highest || !Number.isSafeInteger(version)) return false
       highest = version
@@ -38,18 +39,36 @@ test('nodes that count through the same numbers never issue the same version', a
   const issued = new Set<number>()
   for (const name of names) {
     const clock = new HybridClock(name)
-    clock.accept(2_000 * versionsPerMs, wallMs)
+    clock.accept(2_000 * versionsPerMs)
     for (let count = 0; count < 1_000; count++) issued.add(clock.next(wallMs))
   }
   t.equal(issued.size, names.length * 1_000)
 })
 
-test('a version from more than a day ahead is not believed', async (t) => {
+test('a version from any time ahead is followed, and versions stay safe integers', async (t) => {
   const clock = new HybridClock()
-  const dayAhead = (1_000 + aheadMsMax) * versionsPerMs
-  t.notOk(clock.accept(dayAhead + 1, wallMs))
-  t.notOk(clock.accept(Number.NaN, wallMs))
+  const decadeAhead = (1_000 + 3_650 * 86_400_000) * versionsPerMs
+  clock.accept(Number.NaN)
   t.equal(clock.next(wallMs), 1_000 * versionsPerMs)
-  t.ok(clock.accept(dayAhead, wallMs))
-  t.equal(clock.next(wallMs), dayAhead + marksMax)
+  clock.accept(decadeAhead)
+  t.equal(clock.next(wallMs), decadeAhead + marksMax)
+  const broken = new HybridClock()
+  t.equal(broken.next(Date.UTC(9999, 0)), versionMax)
+  clock.accept(broken.next(Date.UTC(9999, 0)))
+  t.equal(clock.next(wallMs), versionMax + 2 * marksMax)
+  clock.accept(Number.MAX_SAFE_INTEGER)
+  t.equal(clock.next(wallMs), versionMax + 3 * marksMax, 'no clock issues that one')
+})
+
+test('a clock that is ahead still measures how long ago a version was issued, and the wall clock catches up', async (t) => {
+  const clock = new HybridClock()
+  clock.accept(61_000 * versionsPerMs)
+  const issued = clock.next(wallMs)
+  const advance = (from: number, to: number) => {
+    for (let now = from; now <= to; now += 100) clock.advance(now, wallMs + now)
+  }
+  advance(0, 10_000)
+  t.equal(clock.agoMs(issued, wallMs + 10_000), 9_000)
+  advance(10_100, 700_000)
+  t.equal(clock.next(wallMs + 700_000), 701_000 * versionsPerMs)
 })

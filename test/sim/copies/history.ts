@@ -57,6 +57,9 @@ export class History {
   /** Whether a node ever evicted it for want of room. */
   wasEvicted = false
 
+  /** The versions of tombstones that no delete wrote: a node made them up for a key that it does not hold. */
+  readonly standIns = new Set<number>()
+
   constructor(key: SimKey) {
     this.key = key
   }

@@ -13,7 +13,7 @@ export interface SimKey {
 }
 
 const headerBytes = 12
-const keysMax = 200
+const keysMax = 600
 const encoder = new TextEncoder()
 let all: SimKey[] | undefined
 

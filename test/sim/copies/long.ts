@@ -1,10 +1,10 @@
 /**
  * `npm run sim:long -- [count] [first seed] [processes]` runs so many seeds, each once, over all cores, and sums up what
- * happened in them. Every tenth plan is a crowded one (plan.ts). Failures are told as they come; interrupted, it sums up what was run until then.
+ * happened in them. Every tenth plan is a crowded one, and seeds from 20000000 on have tiny limits (plan.ts). Failures are told as they come; interrupted, it sums up what was run until then.
  */
 import { availableParallelism } from 'node:os'
 import { runCrew } from './crew.ts'
-import { crowdedFrom } from './plan.ts'
+import { crowdedFrom, tinyFrom } from './plan.ts'
 
 /** What must have happened at least once in a long run; else the faults miss what they are for. */
 const sometimes = [
@@ -50,7 +50,8 @@ await runCrew({
     if (runs % runsPerReport === 0) process.stdout.write(`${soFar()}\n`)
   },
 })
-const never = sometimes.filter((what) => !totals.get(what))
+const expected = first >= tinyFrom ? [...sometimes, 'version floors', 'missed-cuts', 'stayed deleted'] : sometimes
+const never = expected.filter((what) => !totals.get(what))
 for (const [what, times] of [...totals].sort()) process.stdout.write(`${String(times).padStart(12)} ${what}\n`)
 process.stdout.write(`${soFar()}${failures.length > 0 ? `: ${failures.join(', ')}` : ''}\n`)
 if (never.length > 0) process.stdout.write(`never happened: ${never.join(', ')}\n`)

@@ -8,6 +8,7 @@
  *     token by then
  *   - what was acknowledged is held by someone until it is overwritten, expires, is evicted, or as many of its holders
  *     crashed, without a repair in between, as it had copies
+ *   - a version floor hides an acknowledged entry only after links were broken or a process crashed
  *   - a write is not begun after its deadline (but for what nodes with wrong clocks pass on over broken links)
  *   - a write that came from its client once does not overwrite what was acknowledged since it was executed
  *   - while no link was broken, a write is executed once however often it was sent
@@ -56,6 +57,8 @@ export interface OracleOptions {
   /** How many owners each token has. */
   readonly copies: number
   readonly note: (text: string) => void
+  /** The highest version floor that any process has for a token. */
+  readonly highestFloor: (token: number) => number
   /** Who coordinates a token beside this process. */
   readonly coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
 }
@@ -69,6 +72,8 @@ export class Oracle {
   readonly histories: readonly History[]
   /** Whether no link was broken since the fleet was last at rest. */
   isStrict = true
+  /** Whether any process has ended without leaving. */
+  hasCrashed = false
   readonly #byName = new Map<string, History>()
   /** What each operation writes, by its number. */
   readonly #writes: Written[] = []
@@ -76,10 +81,12 @@ export class Oracle {
   readonly #stampedAt = new Map<number, number>()
   readonly #now: () => number
   readonly #copies: number
+  readonly #highestFloor: (token: number) => number
   readonly #note: (text: string) => void
   readonly #coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
 
-  constructor(keys: readonly SimKey[], { now, copies, note, coordinatorBeside }: OracleOptions) {
+  constructor(keys: readonly SimKey[], { now, copies, note, coordinatorBeside, highestFloor }: OracleOptions) {
+    this.#highestFloor = highestFloor
     this.#copies = copies
     this.#coordinatorBeside = coordinatorBeside
     this.histories = keys.map((key) => new History(key))
@@ -150,6 +157,11 @@ export class Oracle {
     write.version = version
   }
 
+  /** Called when a node answers a fetch with a tombstone that it does not hold. */
+  stoodIn(name: string, version: number): void {
+    this.#byName.get(name)?.standIns.add(version)
+  }
+
   // What stores do.
 
   changed(node: SimNode, name: string, change: Change | undefined, cause: Cause) {
@@ -161,6 +173,10 @@ export class Oracle {
     if (before !== undefined && before.version > change.version && before.expiresAt > now + 1) {
       const kind = before.type === 'tombstone' ? 'the delete' : 'version'
       this.breach(`${node.name} replaced ${kind} ${before.version} of ${name} by ${change.version}`)
+    }
+    const isStandIn = change.type === 'tombstone' && history.standIns.has(change.version)
+    if (isStandIn && history.issued.get(change.version)?.type !== 'tombstone') {
+      return this.#replacedByStandIn(node, history, change.version)
     }
     const issued = this.#issue(node, history, change)
     const deadline = change.type === 'entry' ? change.expiresAt : change.keptUntil
@@ -174,6 +190,26 @@ export class Oracle {
     history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, change.version))
     const { promise } = history
     if (promise !== undefined && history.holdersOf(promise.version, now) >= promise.copies) promise.crashes = 0
+  }
+
+  /** Such a tombstone may remove only what was deleted, overwritten or evicted, or what a floor may hide. */
+  #replacedByStandIn(node: SimNode, history: History, version: number): void {
+    const { promise, key } = history
+    const goneAt = this.#now() + expiryToleranceMs
+    const hides =
+      promise !== undefined && promise.version < version && history.issued.get(promise.version)?.type === 'entry'
+    if (hides && !history.isGone(promise.version, goneAt) && !history.isDeletedAbove(promise.version)) {
+      if (!this.#mayFloorHide(history, promise.version)) {
+        this.breach(`${node.name} deleted ${key.name} at ${promise.version} by a floor of ${version}`)
+      }
+    }
+    history.holders.delete(node)
+    history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, version))
+    history.excusedUpTo = Math.max(history.excusedUpTo, version - 1)
+  }
+
+  #mayFloorHide({ key }: History, version: number): boolean {
+    return (!this.isStrict || this.hasCrashed) && version < this.#highestFloor(key.token)
   }
 
   #issue(node: SimNode, history: History, change: Change): Issued {
@@ -218,7 +254,12 @@ export class Oracle {
     if (node.isLeaving && cause === 'dropped') this.#hasLess(node, history)
     if (held.expiresAt <= now + 1) return
     const { name } = history.key
-    if (held.type === 'tombstone' && (cause === 'removed' || cause === 'evicted')) {
+    const isFloored = held.type === 'tombstone' && this.#isUnderFloor(node, history, cause, held.version)
+    if (isFloored || (cause === 'told' && this.#mayFloorHide(history, held.version))) {
+      history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
+      return
+    }
+    if (held.type === 'tombstone' && (cause === 'floored' || cause === 'removed' || cause === 'evicted')) {
       this.breach(`${node.name} forgot the delete ${held.version} of ${name}`)
     }
     if (cause === 'evicted') {
@@ -237,6 +278,12 @@ export class Oracle {
     }
   }
 
+  /** A tombstone may go early if a floor replaces it: that of its store, or that of the owners when a stray is dropped. */
+  #isUnderFloor({ store }: SimNode, { key }: History, cause: Cause, version: number): boolean {
+    if (cause === 'dropped') return this.#highestFloor(key.token) >= version
+    return store.floors.dropped(key.token) >= version
+  }
+
   #excuse(history: History, version: number): void {
     history.excusedUpTo = Math.max(history.excusedUpTo, version)
     if (history.shown <= version) history.hideAll()
@@ -249,6 +296,7 @@ export class Oracle {
 
   /** ended is called when a process has said farewell, and when it ends: all that it held is gone. */
   ended(node: SimNode): void {
+    this.hasCrashed ||= !node.isLeaving
     for (const history of this.histories) {
       if (node.isLeaving) this.#hasLess(node, history)
       const held = history.holders.get(node)

@@ -3,6 +3,8 @@
  * printed, shrunk and run again. Each seed draws first which faults it has and how strong they are ("swarm testing",
  * Groce et al. 2012): runs with few kinds of faults go deeper than runs with a little of everything.
  */
+import type { CopiesSettings } from '#node/replication/base/settings.js'
+import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
 import { between, oneOf, type Random, type Range, streamOf, wholeBetween } from './streams.ts'
 
 /** Fault is something that goes wrong, at a time of the chaos; nodes are numbers from 1. `ms` is how long it lasts. */
@@ -31,6 +33,12 @@ export type Fault = { readonly at: number } & (
   | { readonly type: 'squeeze'; readonly ms: number }
 )
 
+/** TinyLimits are the budgets of every store for deletion records, and the limits of the replication engine. */
+export interface TinyLimits {
+  readonly budgets: Omit<DeletionBudgets, 'graceMs'>
+  readonly settings: Partial<CopiesSettings>
+}
+
 export interface Plan {
   readonly seed: number
   /** Nodes that run from the beginning. */
@@ -56,6 +64,8 @@ export interface Plan {
   readonly hasTickets?: boolean
   /** Whether the last client is a plain caller of HTTP: it asks any node, once, and hangs up when its time is over. */
   readonly hasPlainCaller?: boolean
+  /** Limits so small that a run crosses them many times. Default: those of sim-settings.ts. */
+  readonly limits?: TinyLimits
   readonly chaosMs: number
   readonly faults: readonly Fault[]
 }
@@ -68,6 +78,9 @@ export const nodesMax = 9
  * plan of one draw hardly ever shows.
  */
 export const crowdedFrom = 1_000_000
+
+/** Seeds from here on draw plans with tiny limits. Every tenth of them is crowded. */
+export const tinyFrom = 20_000_000
 
 /** Long enough for all to hold the others dead, and have told them so as long as they do. */
 const partedUntilMs = 16_000
@@ -106,7 +119,7 @@ export function planOf(seed: number): Plan {
   const chaosMs = between(random, [6_000, 16_000])
   const allowed = kinds.filter((type) => seed % 3 > 0 || !breaksLinks({ type } as Fault))
   const faults = faultsOf(random, { allowed, nodes, chaosMs })
-  if (seed >= crowdedFrom) {
+  if (seed >= tinyFrom ? seed % 10 === 0 : seed >= crowdedFrom) {
     const crowd = streamOf(seed, 'crowd')
     for (let draws = wholeBetween(crowd, [1, 2]); draws > 0; draws--) {
       faults.push(...faultsOf(crowd, { allowed, nodes, chaosMs }))
@@ -137,8 +150,32 @@ export function planOf(seed: number): Plan {
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
+    ...(seed >= tinyFrom && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
     chaosMs: Math.round(isSeedGone ? partedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
+  }
+}
+
+function tinyLimitsOf(random: Random): TinyLimits {
+  const sometimes = (settings: Partial<CopiesSettings>) => (random() < 0.3 ? settings : {})
+  return {
+    budgets: {
+      // A tombstone takes about 48 bytes, and the version of an expired entry 22.
+      tombstoneBytesMax: oneOf(random, [200, 500, 1_500]),
+      tagRecordsMax: oneOf(random, [16, 32, 128]),
+      expiredVersionBytesMax: oneOf(random, [176, 704, 1_000_000]),
+    },
+    settings: {
+      ...sometimes({ hintBytesMax: oneOf(random, [0, 200, 1_000]) }),
+      ...sometimes({ hintMs: oneOf(random, [100, 1_000]) }),
+      ...sometimes({ writesMax: oneOf(random, [2, 8]) }),
+      ...sometimes({ waitingMax: oneOf(random, [2, 8]), extraDeletesMax: oneOf(random, [1, 4]) }),
+      ...sometimes({ waitingBytesMax: oneOf(random, [200, 2_000_000]) }),
+      ...sometimes({ fetchedBytesMax: oneOf(random, [0, 300]) }),
+      ...sometimes({ pullsMax: 1 }),
+      ...sometimes({ dedupWritesMax: oneOf(random, [16, 64]), dedupValueBytesMax: oneOf(random, [400, 4_000]) }),
+      ...sometimes({ dedupHandoverMax: oneOf(random, [1, 4]) }),
+    },
   }
 }
 

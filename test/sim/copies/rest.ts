@@ -56,7 +56,11 @@ function unrestOfCopies(world: World): string | undefined {
 
 function unrestOfKey({ running, now }: World, history: History): string | undefined {
   const { key, holders, excusedUpTo } = history
-  const lasting = [...holders].filter(([, { expiresAt }]) => expiresAt > now + expiryToleranceMs)
+  // Once a node has dropped deletion records of a token, owners need not hold the same tombstones.
+  const hasFloor = running.some(({ store }) => store.floors.dropped(key.token) > 0)
+  const lasting = [...holders].filter(
+    ([, { type, expiresAt }]) => expiresAt > now + expiryToleranceMs && (type === 'entry' || !hasFloor),
+  )
   const top = Math.max(0, ...lasting.map(([, { version }]) => version))
   if (top === 0) return undefined
   const owners = running[0]?.ring.owners(key.token) ?? []

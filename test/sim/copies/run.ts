@@ -36,6 +36,7 @@ export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result 
   }
   const { oracle, hash, network, now, counts, traffic, lines } = world
   for (const node of world.running) world.count('refutations', node.membership.sightings.refutations)
+  if (world.running.some(({ store }) => store.floors.isActive)) world.count('version floors')
   world.count('provisional coordination', world.coordination.provisional)
   return {
     plan,
@@ -50,8 +51,8 @@ export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result 
 }
 
 function phases(world: World): void {
-  const { plan, schedule, chaos, traffic, counting, clearing, tickets, oracle } = world
-  const loads = [traffic, counting, clearing, tickets]
+  const { plan, schedule, chaos, traffic, counting, clearing, tickets, deleting, oracle } = world
+  const loads = [traffic, counting, clearing, tickets, deleting]
   const isBroken = () => oracle.breaches.length > 0
   const wait = (ms: number) => !schedule.runUntil(world.now + ms, isBroken)
   for (const name of world.seedNames) world.start(name)
@@ -76,6 +77,7 @@ function phases(world: World): void {
   traffic.readAll()
   counting.check()
   clearing.check()
+  deleting.check()
   if (!wait(callMsMax)) return
   calm(world)
 }

@@ -13,7 +13,7 @@ import { Membership } from '#node/membership/membership.js'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { defaultSettings } from '#node/membership/settings.js'
 import type { Effect as CopiesEffect } from '#node/replication/base/effect.js'
-import type { Envelope, PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
+import type { Copy, Envelope, PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
 import { defaultCopiesSettings } from '#node/replication/base/settings.js'
 import { Copies } from '#node/replication/copies.js'
 import type { Cutting } from '#node/replication/cuts/cuts.js'
@@ -23,7 +23,7 @@ import type { ScanPage, ScanRequest } from '#node/replication/scans/scan.js'
 import { newCounters } from '#node/replication/writes/counters.js'
 import { type Executed, HIT_IN_SINK } from '#node/replication/writes/executed.js'
 import { HybridClock, marksMax } from '#node/store/hybrid-clock.js'
-import { fleetName, keysOf } from './keys.ts'
+import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
 import { copyOfReply, copyOfRequest, lent, spoilingMemory } from './messages.ts'
 import type { Condition, Server } from './network.ts'
@@ -31,7 +31,7 @@ import type { Oracle } from './oracle.ts'
 import { ringOf } from './rings.ts'
 import { copiesSettings, membershipSettings } from './sim-settings.ts'
 import { streamOf } from './streams.ts'
-import { WatchedStore } from './watched-store.ts'
+import { nameOf, WatchedStore } from './watched-store.ts'
 import type { World } from './world.ts'
 
 /** Answer is what a client gets. */
@@ -62,6 +62,7 @@ export class SimNode implements Server {
   readonly membership: Membership
   readonly store: WatchedStore
   readonly copies: Copies
+  readonly versions: HybridClock
   readonly broken = new Set<() => void>()
   condition: Condition = 'up'
   isDroppingAll = false
@@ -105,6 +106,7 @@ export class SimNode implements Server {
     })
     const { oracle } = world
     const versions = new RisingClock(name, oracle)
+    this.versions = versions
     this.#mark = versions.after(0) % marksMax
     const index = new Map(keysOf(plan.keys).map((key) => [key.name, key]))
     this.store = new WatchedStore(
@@ -113,9 +115,10 @@ export class SimNode implements Server {
           if (index.has(key)) oracle.changed(this, key, change, cause)
         },
         held: () => world.heldBy(this, index),
+        isForgetful: plan.limits !== undefined,
         isSmall: plan.faults.some(({ type }) => type === 'squeeze'),
       },
-      { secret: [1, 2], now: this.localNow },
+      { secret: [1, 2], now: this.localNow, budgets: { ...plan.limits?.budgets, graceMs: plan.tombstoneGraceMs } },
     )
     this.copies = new Copies({
       self: name,
@@ -423,6 +426,8 @@ export class SimNode implements Server {
     const world = this.#world
     const target = world.at(this.member(to)?.urls.peer ?? '')
     const sent = copyOfRequest(request)
+    // A write in flight is not in the store yet either, but has an idempotency key.
+    if (request.type === 'apply') this.#noteStandIns(request.copies.filter(({ identity }) => identity === undefined))
     world.asked(this, to, request)
     world.network.exchange<Replied>({
       from: this,
@@ -440,12 +445,22 @@ export class SimNode implements Server {
     })
   }
 
+  /** Tells the oracle of the tombstones in a reply that stand for a key which the store does not hold. */
+  #noteStandIns(copies: readonly Copy[]): void {
+    for (const { type, cache, key, version } of copies) {
+      if (type !== 'tombstone' || cache !== cacheName) continue
+      const stored = this.store.version({ token: this.ring.tokenOfBytes(key), cache, key }, this.localNow)
+      if (stored === undefined) this.#world.oracle.stoodIn(nameOf(key), version)
+    }
+  }
+
   #answer({ requestId, envelope, reply }: Extract<CopiesEffect, { type: 'answer' }>): void {
     const waiting = this.#answers.get(requestId)
     this.#answers.delete(requestId)
     if (waiting?.command && reply.type === 'outcome') {
       this.#world.oracle.executed(this, waiting.command, reply.outcome)
     }
+    if (reply.type === 'copies') this.#noteStandIns(reply.copies)
     this.#world.replied(this, reply)
     waiting?.reply({ envelope, reply: copyOfReply(reply) })
   }

@@ -8,7 +8,7 @@ export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<Membersh
   return { revisitMs: 3_000, apartMsMax: tombstoneGraceMs / 2 }
 }
 
-export function copiesSettings({ tombstoneGraceMs, seed }: Plan): Partial<CopiesSettings> {
+export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partial<CopiesSettings> {
   return {
     compareIntervalMs: 2_000,
     tombstoneGraceMs,
@@ -18,5 +18,6 @@ export function copiesSettings({ tombstoneGraceMs, seed }: Plan): Partial<Copies
     claimTokensMax: seed % 4 === 0 ? 256 : 4_096,
     hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
     waitingMax: seed % 7 === 0 ? 20 : 4_096,
+    ...limits?.settings,
   }
 }

@@ -1,28 +1,30 @@
 /** A ByteStore that tells of everything that happens to the keys of the traffic in it. */
-import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
+import { ByteStore, type ByteStoreOptions, bytesMaxMin } from '#node/store/byte-store.js'
 import type { KeyRange } from '#node/store/key-range.js'
 import type { Applied, Change, Entry, Place, Written } from '#node/store/store.js'
 
 /** Cause is why an entry is not there any more, or another one. */
-export type Cause = 'written' | 'removed' | 'evicted' | 'told' | 'dropped'
+export type Cause = 'written' | 'removed' | 'evicted' | 'told' | 'dropped' | 'floored'
 
 export interface StoreEvents {
   /** A key has another entry or tombstone than before; undefined: none. */
   readonly changed: (key: string, change: Change | undefined, cause: Cause) => void
   /** The keys that should be there. */
-  readonly held: () => Iterable<{ readonly name: string; readonly place: Place; readonly version: number }>
+  readonly held: () => Iterable<{ readonly name: string; readonly place: Place } & Pick<Change, 'type' | 'version'>>
   /** Whether entries may be evicted for want of room. */
   readonly isSmall: boolean
+  /** Whether tombstones may be dropped early. */
+  readonly isForgetful: boolean
 }
 
 export class WatchedStore extends ByteStore {
   readonly #events: StoreEvents
   #now: number
 
-  constructor(events: StoreEvents, { secret, now }: { secret: readonly [number, number]; now: number }) {
-    super({ bytesMax: bytesMaxMin, secret, now })
+  constructor(events: StoreEvents, options: Omit<ByteStoreOptions, 'bytesMax'>) {
+    super({ bytesMax: bytesMaxMin, ...options })
     this.#events = events
-    this.#now = now
+    this.#now = options.now
   }
 
   override write(place: Place, entry: Entry, now: number): Written {
@@ -79,6 +81,7 @@ export class WatchedStore extends ByteStore {
   #note(place: Place, change: Change, now: number): void {
     this.#now = now
     this.#events.changed(nameOf(place.key), change, 'written')
+    if (change.type === 'tombstone' && this.#events.isForgetful) this.#look('floored', now)
     if (this.#events.isSmall) this.#look('evicted', now)
   }
 
@@ -88,7 +91,8 @@ export class WatchedStore extends ByteStore {
 
   /** Finds out what is not there any more. */
   #look(cause: Cause, now: number): void {
-    for (const { name, place, version } of this.#events.held()) {
+    for (const { name, place, type, version } of this.#events.held()) {
+      if (cause === 'floored' && type !== 'tombstone') continue
       if (super.version(place, now) !== version) this.#events.changed(name, undefined, cause)
     }
   }

@@ -12,8 +12,10 @@ import { Schedule } from '../schedule.ts'
 import { Chaos, nameOf } from './chaos.ts'
 import { Clearing } from './commands/clearing.ts'
 import { Counting } from './commands/counting.ts'
+import { Deleting } from './commands/deleting.ts'
 import { Tickets } from './commands/tickets.ts'
 import { Coordination } from './coordination.ts'
+import type { Held } from './history.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
 import { Network } from './network.ts'
@@ -55,6 +57,7 @@ export class World {
   readonly counting: Counting
   readonly clearing: Clearing
   readonly tickets: Tickets
+  readonly deleting: Deleting
   readonly clients: readonly SimClient[]
   readonly keys: readonly SimKey[]
   readonly seedNames: readonly string[]
@@ -84,6 +87,7 @@ export class World {
       now,
       copies: plan.copies,
       note: (text) => this.say(text),
+      highestFloor: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.floor(token))),
       coordinatorBeside: (node, token) => this.coordination.otherThan(node, token),
     })
     this.oracle.transferMs = this.transferMs
@@ -102,6 +106,7 @@ export class World {
     this.counting = new Counting(this)
     this.clearing = new Clearing(this)
     this.tickets = new Tickets(this)
+    this.deleting = new Deleting(this)
     this.clients = Array.from({ length: plan.clients }, (_, index) => new SimClient(this, `client-${index + 1}`))
   }
 
@@ -173,11 +178,11 @@ export class World {
     return clock
   }
 
-  *heldBy(node: SimNode, keys: ReadonlyMap<string, SimKey>): Iterable<{ name: string; place: Place; version: number }> {
+  *heldBy(node: SimNode, keys: ReadonlyMap<string, SimKey>): Iterable<{ name: string; place: Place } & Held> {
     for (const { holders, key } of this.oracle.histories) {
       const held = holders.get(node)
       if (held === undefined || !keys.has(key.name)) continue
-      yield { name: key.name, place: { token: key.token, cache: cacheName, key: key.bytes }, version: held.version }
+      yield { name: key.name, place: { token: key.token, cache: cacheName, key: key.bytes }, ...held }
     }
   }
 
@@ -196,6 +201,7 @@ export class World {
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
+    this.deleting.ended(node)
     this.coordination.gone(node)
     // Where the last one of a fleet left, it comes back.
     if (!this.isChaos && this.running.length === 0) this.schedule.after(100, () => this.start(node.name))

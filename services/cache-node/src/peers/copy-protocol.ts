@@ -46,6 +46,7 @@ export function copyProtocol({ self, limits, pool }: CopyProtocolOptions): CopyP
       bitsOf: ({ request }) => {
         if (request.type === 'command') return capabilityOf(request.command)
         if (request.type === 'cut') return capabilities.cuts | (request.needs ?? 0)
+        if (request.type === 'missed-cuts') return capabilities.floors
         return request.type === 'scan' ? capabilities.scans : 0
       },
       unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),

@@ -108,6 +108,11 @@ export class PeerLink<Request, Reply> {
     return this.#connection !== undefined || this.#asked.size > 0
   }
 
+  /** The capabilities that the peer announced on the last connection; all of them before the first one. */
+  get knows(): number {
+    return this.#known
+  }
+
   get url(): string {
     return this.#options.url
   }

@@ -7,8 +7,8 @@
  *      node  ─ viewChanged, …►└────────┘── suspect-ring ─► gossip                     │
  *                                 ▲──────────────────────────────────────────────────┘
  */
-import type { View } from '@ringhold/sdk/membership'
-import type { Limits } from '@ringhold/sdk/protocol'
+import { isGone, type View } from '@ringhold/sdk/membership'
+import { capabilities, type Limits } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import type { Effect } from '../replication/base/effect.ts'
@@ -96,6 +96,7 @@ export class Replicator {
     })
     this.#stopLooks = timer.every(lookIntervalMs, () => {
       for (const link of this.#links.values()) link.look()
+      this.#options.copies.setHasPeersWithoutFloors(this.#hasPeersWithoutFloors())
     })
   }
 
@@ -139,6 +140,14 @@ export class Replicator {
     this.#stopLooks()
     for (const [name, link] of this.#links) this.#cut(name, link)
     this.server.destroy()
+  }
+
+  #hasPeersWithoutFloors(): boolean {
+    const view = this.#options.view()
+    for (const [name, { knows }] of this.#links) {
+      if ((knows & capabilities.floors) === 0 && !isGone(view.get(name)?.status ?? 'left')) return true
+    }
+    return false
   }
 
   #moment(): Moment {

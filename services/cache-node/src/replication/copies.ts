@@ -236,6 +236,7 @@ export class Copies {
   /** tick is to be called every tickIntervalMs, at rest every restIntervalMs. */
   tick(moment: Moment): Effect[] {
     this.#begin(moment)
+    this.#core.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions } = this.#data
     for (const part of [this.#core.asks, this.#claims, this.#reclaims, this.#hints, this.#cuts]) part.tick()
     this.#replicas.flush()
@@ -253,10 +254,13 @@ export class Copies {
     const before = core.ring
     const isOtherRing = ring.checksum !== before.checksum
     const isRefuted = core.incarnation > 0 && incarnation > core.incarnation
+    const viewBefore = core.view
     core.view = view
     core.ring = ring
     core.incarnation = incarnation
     this.#isOtherView = true
+    core.floors.viewChanged({ view: viewBefore, ring: before }, core.absences.viewChanged())
+    this.#cuts.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
     if (isRefuted && mayHaveBeenDead) this.#loseAll()
@@ -285,13 +289,18 @@ export class Copies {
   dropEverything(moment: Moment): Effect[] {
     this.#begin(moment)
     this.#ownership.epoch++
-    this.#core.store.clear()
     this.#hints.clear()
     this.#data.sync.dropped()
     this.#data.repair.dropped()
     this.#loseAll()
+    this.#core.store.clear()
     this.#claims.restart()
     return this.#end()
+  }
+
+  /** Says whether a member runs a version without version floors. The store keeps more tombstones while one does. */
+  setHasPeersWithoutFloors(hasAny: boolean): void {
+    this.#core.store.keepMoreTombstones(hasAny)
   }
 
   /** Whether there are effects to take. */
@@ -384,10 +393,8 @@ export class Copies {
     const reply = (what: PeerReply) => this.#core.answer(requestId, what)
     if (request.type === 'command') this.#command(request, clock, reply)
     else if (request.type === 'claim') this.#handoff.claimed(request, from, reply)
-    else if (request.type === 'cut') {
-      this.#cuts.take(request.cuts)
-      reply({ type: 'noted' })
-    } else if (request.type === 'scan') reply(this.#scan.serve(request))
+    else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#cuts.serve(request))
+    else if (request.type === 'scan') reply(this.#scan.serve(request))
     else if (request.type === 'apply') reply({ type: 'applied', results: this.#apply(request.copies, from) })
     else if (request.type === 'reclaim') {
       this.#failovers.told(request.tokens, from)
@@ -428,6 +435,8 @@ export class Copies {
       const place = { token: core.ring.tokenOfBytes(key), cache, key }
       const { token } = place
       core.hear(version)
+      // Repair brings it later if it still exists.
+      if (core.floors.isTooLate(place, copy)) return 'full'
       const change = changeOf(copy, core.now)
       let type: OutcomeType = 'replaced'
       let applied: Applied | Written

@@ -115,7 +115,7 @@ export class Scans {
     checkCacheName(what.cache)
     checkWaiting(caller)
     return new Promise((resolve, reject) => {
-      copies.cut(what, moment(), (error) => (error === undefined ? resolve() : reject(error)))
+      copies.cut({ ...what, caller }, moment(), (error) => (error === undefined ? resolve() : reject(error)))
       onEffects()
     })
   }

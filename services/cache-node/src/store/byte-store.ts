@@ -11,8 +11,10 @@
  * expiry goes second by second. Values are copied once in, once out.
  */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
+import { tokenCount } from '@ringhold/sdk/ring'
 import { noCut } from './cache-names.ts'
 import { settle } from './deferred-cleanup.ts'
+import { type DeletionBudgets, legacyTombstonesShareMax } from './deletion-budgets.ts'
 import { Engine } from './engine.ts'
 import { type KeyRange, rangeOf } from './key-range.ts'
 import { keysOfToken } from './keys-of-token.ts'
@@ -30,6 +32,7 @@ import type {
   Evictions,
   KeysRequest,
   List,
+  MissedInvalidations,
   Page,
   PageRequest,
   Place,
@@ -39,6 +42,7 @@ import type {
   StoreStats,
   Written,
 } from './store.ts'
+import type { VersionFloors } from './version-floors.ts'
 import { Writer } from './writer.ts'
 
 /** bytesMaxMin is the smallest memory that a ByteStore works with. */
@@ -70,6 +74,8 @@ export interface ByteStoreOptions {
    * that a short run reaches the limits of the store. Default: 256 KiB, or 1 MiB from a `bytesMax` of 1 GiB.
    */
   readonly segmentBytes?: number | undefined
+  /** For tests: other budgets for deletion records than those that follow from `bytesMax`. */
+  readonly budgets?: Partial<DeletionBudgets> | undefined
 }
 
 /** ByteStoreStats is what a ByteStore tells beyond the common. */
@@ -91,15 +97,17 @@ export interface ByteStoreStats extends StoreStats {
 }
 
 export class ByteStore implements ReplicatedStore {
+  readonly floors: VersionFloors
   readonly #engine: Engine
   readonly #reader: Reader
   readonly #writer: Writer
 
-  constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes }: ByteStoreOptions) {
+  constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes, budgets }: ByteStoreOptions) {
     const least = segmentBytes === undefined ? bytesMaxMin : testBytesMaxMin
     if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
     const reserves = new Map([...shares].map(([cache, share]) => [cache, share * bytesMax]))
-    this.#engine = new Engine({ bytesMax, secret, now, reserves, segmentBytes })
+    this.#engine = new Engine({ bytesMax, secret, now, reserves, segmentBytes, budgets })
+    this.floors = this.#engine.floors
     this.#reader = new Reader(this.#engine)
     this.#writer = new Writer(this.#engine)
   }
@@ -173,6 +181,14 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.holdings.digests.of(token)
   }
 
+  entriesDigest(token: number): Digest {
+    const { digests, tombstoneDigests } = this.#engine.holdings
+    const [all, deleted] = [digests.of(token), tombstoneDigests.of(token)]
+    if (deleted.entries === 0) return all
+    const [low, high] = [(all.low - deleted.low) >>> 0, (all.high - deleted.high) >>> 0]
+    return { entries: all.entries - deleted.entries, low, high }
+  }
+
   tombstones(token: number): number {
     return this.#engine.holdings.tombstones(token)
   }
@@ -191,26 +207,42 @@ export class ByteStore implements ReplicatedStore {
     this.#engine.observe(now)
     const { fields } = this.#engine.holdings
     const { items, cursor } = pageOf(this.#engine, request, {
-      itemAt: (address) => ({ place: this.#engine.placeAt(address), version: fields.version(address) }),
+      itemAt: (address) => ({
+        place: this.#engine.placeAt(address),
+        version: fields.version(address),
+        isTombstone: fields.isTombstone(address),
+      }),
       bytesAt: (address) => fields.headerLength(address) + fields.keyLength(address),
     })
     return { keyVersions: items, cursor }
   }
 
-  cut({ cache, tag, version }: StoreCut, now: number): void {
+  cut(cut: StoreCut, now: number): boolean {
     this.#engine.observe(now)
-    const { cutSweep, holdings } = this.#engine
-    const tally = holdings.names.claim(cache)
-    if (tally === undefined || version <= Math.max(tally.cut, tally.tagCuts.get(tag ?? -1) ?? noCut)) return
-    tally.lastCut = Math.max(tally.lastCut, version)
-    if (tag !== undefined) tally.tagCuts.set(tag, version)
-    else {
-      tally.cut = version
-      for (const [known, older] of tally.tagCuts) if (older <= version) tally.tagCuts.delete(known)
-    }
-    if (tally.entries + tally.tombstones === 0) return
-    if (tag === undefined) cutSweep.begin(now)
-    else cutSweep.beginLater()
+    return this.#engine.invalidations.add(cut, this.#engine.now)
+  }
+
+  tagCutOf(cache: string, tag: number): Pick<Required<StoreCut>, 'version' | 'isComing'> | undefined {
+    return this.#engine.invalidations.recordOf(cache, tag)
+  }
+
+  isInvalidated(cache: string, { version, tags }: Pick<Entry, 'version' | 'tags'>): boolean {
+    const tally = this.#engine.holdings.names.find(cache)
+    if (tally === undefined) return false
+    return version <= tally.cut || (tags !== undefined && this.#engine.invalidations.coversTags(tally, tags, version))
+  }
+
+  get missedInvalidationsEnd(): number {
+    return this.#engine.invalidations.missedEnd
+  }
+
+  missedInvalidations(from: number, max: number): MissedInvalidations {
+    return this.#engine.invalidations.missed(from, max)
+  }
+
+  keepMoreTombstones(isNeeded: boolean): void {
+    const engine = this.#engine
+    engine.tombstoneBytesMax = isNeeded ? engine.bytesMax * legacyTombstonesShareMax : engine.budgets.tombstoneBytesMax
   }
 
   cutOf(cache: string): Version {
@@ -221,14 +253,8 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.holdings.names.find(cache)?.lastCut ?? noCut
   }
 
-  forgetCut({ cache, tag }: Omit<StoreCut, 'version'>, since: number): boolean {
-    const tally = this.#engine.holdings.names.find(cache)
-    if (tally === undefined) return true
-    if (tally.entries + tally.tombstones > 0 && !this.#engine.cutSweep.isGone(since)) return false
-    if (tag === undefined) tally.cut = noCut
-    else tally.tagCuts.delete(tag)
-    if (tally.tagCuts.size === 0) tally.lastCut = tally.cut
-    return true
+  forgetClear(cache: string, since: number): boolean {
+    return this.#engine.invalidations.forgetClear(cache, since)
   }
 
   keys(request: KeysRequest, now: number): Uint8Array[] {
@@ -259,12 +285,16 @@ export class ByteStore implements ReplicatedStore {
   }
 
   clear(): number {
+    for (let token = 0; token < tokenCount; token++) this.floors.reset(token)
     return this.#engine.holdings.clear()
   }
 
   drop(tokens: Iterable<number>): number {
     let dropped = 0
-    for (const token of tokens) dropped += this.#engine.holdings.dropToken(token)
+    for (const token of tokens) {
+      dropped += this.#engine.holdings.dropToken(token)
+      this.floors.reset(token)
+    }
     // A few are gone at once, with their memory.
     settle(this.#engine)
     return dropped
@@ -275,7 +305,10 @@ export class ByteStore implements ReplicatedStore {
     const slice = { frees: budget, steps: Math.max(stepsMin, budget * stepsPerFree) }
     const { logs, wheel, names } = this.#engine.holdings
     wheel.expire(this.#engine.now, slice, (address) => this.#engine.drop(address, 'expired'))
-    // Nobody evicts tombstones: their log gives back its oldest segments here.
+    slice.frees -= this.#engine.trimTombstones(0, slice.frees)
+    this.#engine.invalidations.expire(this.#engine.now)
+    this.floors.expire(this.#engine.now)
+    // Eviction never visits the log of tombstones, so its empty segments are given back here.
     logs[tombstones]?.oldest()
     names.prune()
     return budget - slice.frees

@@ -19,8 +19,8 @@ export interface CacheTally {
   tombstones: number
   /** Entries and tombstones up to this version count as deleted. */
   cut: Version
-  /** The same for entries with a tag, by the hash of that. */
-  readonly tagCuts: Map<number, Version>
+  /** How many of its tags have a record in the tag log. */
+  tagRecords: number
   /** No cut of the cache or of a tag is higher. */
   lastCut: Version
 }
@@ -56,7 +56,7 @@ export class CacheNames {
     if (id > cachesMax) return undefined
     const reservedBytes = this.#reserves.get(name) ?? 0
     const counts = { entries: 0, replicas: 0, bytes: 0, tombstones: 0 }
-    const cuts = { cut: noCut, tagCuts: new Map<number, Version>(), lastCut: noCut }
+    const cuts = { cut: noCut, tagRecords: 0, lastCut: noCut }
     const tally = { id, name, mark: cacheMarkOf(name), reservedBytes, ...counts, ...cuts }
     this.#byId[id] = tally
     this.#byName.set(name, tally)

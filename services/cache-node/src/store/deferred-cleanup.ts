@@ -1,5 +1,5 @@
 /**
- * Settling is what is left to do, in slices, after tokens were dropped (dropped-tokens.ts), caches were cleared (index-sweep.ts)
+ * Settling is what is left to do, in slices, after tokens were dropped (dropped-tokens.ts), caches were cleared (invalidations.ts)
  * and roles have changed (roles.ts).
  */
 import type { Engine } from './engine.ts'
@@ -7,6 +7,8 @@ import { main, replicas } from './memory/entry.ts'
 
 /** What one slice does: half a millisecond, or two where the memory moved to is touched for the first time. */
 const slice = { bytes: 250_000, steps: 64, handoff: 1_500, releaseSteps: 128 }
+/** Entries that one slice checks against the invalidations. It ends with the table that reaches this number. */
+const sweptEntriesPerSlice = 3_000
 /** The same where memory is short: compaction wins the room for it, which moves a dozen times as much. */
 const shortBytes = 40_000
 /** What finding and moving one entry costs beside its bytes, in bytes that could be moved in that time. */
@@ -19,8 +21,8 @@ export function settle(engine: Engine): boolean {
     holdings.releaseLeaving(slice.releaseSteps, slice.handoff)
     return true
   }
-  if (engine.cutSweep.hasWork(engine.now)) {
-    freeCut(engine)
+  if (engine.invalidations.hasWork(engine.now)) {
+    sweepInvalidated(engine)
     return true
   }
   const bytes = holdings.hasRoomFor(slice.bytes) ? slice.bytes : shortBytes
@@ -34,10 +36,9 @@ export function settle(engine: Engine): boolean {
   return true
 }
 
-function freeCut(engine: Engine): void {
-  const { cutSweep, now } = engine
-  for (let step = 0, freed = 0; step < slice.releaseSteps && freed < slice.handoff && cutSweep.hasWork(now); step++)
-    freed += engine.free(cutSweep, 'deleted')
+function sweepInvalidated({ invalidations, now }: Engine): void {
+  for (let entries = 0; entries < sweptEntriesPerSlice && invalidations.hasWork(now); )
+    entries += invalidations.step(now)
 }
 
 /** Moves entries to the log of their role as far as there is room for it, about `bytes` of them; returns what that cost, in bytes. */

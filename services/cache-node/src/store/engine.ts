@@ -3,9 +3,10 @@
  * find what is alive, and let go of what is not to stay.
  */
 
-import { missingType, type Version } from '@ringhold/sdk/protocol'
-import { type CacheTally, noCut } from './cache-names.ts'
+import { missingType } from '@ringhold/sdk/protocol'
+import type { CacheTally } from './cache-names.ts'
 import { ContentTypes, inlineType, marked, tagged, tagsHeadBytes } from './content-types.ts'
+import { type DeletionBudgets, deletionBudgetsOf } from './deletion-budgets.ts'
 import { EvictionHistory } from './eviction/eviction-history.ts'
 import { EvictionList } from './eviction/eviction-list.ts'
 import { isWithinShare } from './eviction/reservations.ts'
@@ -14,18 +15,18 @@ import { ExpiredVersions, type KeySign } from './expired-versions.ts'
 import { freshOf } from './fresh-entry.ts'
 import { Holdings, type HoldingsOptions, markOf } from './holdings.ts'
 import { IndexSweep } from './index-sweep.ts'
+import { Invalidations } from './invalidations.ts'
 import type { KeyRange } from './key-range.ts'
 import { LookAhead } from './look-ahead.ts'
-import { type Draft, replicas } from './memory/entry.ts'
+import { type Draft, replicas, tombstones } from './memory/entry.ts'
 import type { EntryHead } from './memory/entry-head.ts'
 import { Roles } from './roles.ts'
 import type { Place } from './store.ts'
-import { tagHashes } from './tag-hash.ts'
+import { VersionFloors } from './version-floors.ts'
 
 /** Memory for the fingerprints of entries that left, as a share of the budget; it is beside the budget. */
 const departuresShare = 1 / 50
-/** The same for the versions of what expired, and of what was evicted. */
-const bygonesShare = 1 / 64
+/** The same for the versions of evicted entries. */
 const evictedVersionsShare = 1 / 128
 
 /** Front is what some entries have before their value: tags, and a content type that has no number. */
@@ -33,6 +34,10 @@ interface Front {
   readonly tags: Uint8Array | undefined
   readonly contentType: string
   readonly length: number
+}
+
+export interface EngineOptions extends HoldingsOptions {
+  readonly budgets?: Partial<DeletionBudgets> | undefined
 }
 
 export class Engine {
@@ -46,20 +51,35 @@ export class Engine {
   readonly welcomeFrom: ExpiredVersions
   readonly tuner = new Tuner()
   readonly roles = new Roles()
-  readonly cutSweep = new IndexSweep()
+  readonly floors = new VersionFloors()
+  readonly invalidations: Invalidations
+  readonly budgets: DeletionBudgets
+  tombstoneBytesMax: number
   readonly staleSweep = new IndexSweep()
   readonly evicted = new EvictionList()
   /** The latest time that it was told: time does not go back. */
   now: number
 
-  constructor(options: HoldingsOptions) {
+  constructor(options: EngineOptions) {
     const { bytesMax, now } = options
     this.bytesMax = bytesMax
     this.now = now
     this.holdings = new Holdings(options)
     this.ahead = new LookAhead(this.holdings)
     this.evictionHistory = new EvictionHistory(bytesMax * departuresShare)
-    this.expiredVersions = new ExpiredVersions(bytesMax * bygonesShare)
+    this.budgets = { ...deletionBudgetsOf(bytesMax), ...options.budgets }
+    const { tombstoneBytesMax, tagRecordsMax, expiredVersionBytesMax, graceMs } = this.budgets
+    this.tombstoneBytesMax = tombstoneBytesMax
+    this.expiredVersions = new ExpiredVersions(expiredVersionBytesMax, (token, version, notedAt) => {
+      if (notedAt + graceMs > this.now) this.floors.dropRecord(token, version, notedAt + graceMs)
+    })
+    this.invalidations = new Invalidations({
+      holdings: this.holdings,
+      floors: this.floors,
+      tagRecordsMax,
+      secret: options.secret[0] ^ options.secret[1],
+      sweepTable: (table) => this.#freeInvalidated(table),
+    })
     this.welcomeFrom = new ExpiredVersions(bytesMax * evictedVersionsShare)
   }
 
@@ -112,18 +132,32 @@ export class Engine {
     ledger.evictions++
     this.evictionHistory.note(hash, 'retired', ledger.entries)
     if (!this.roles.areKnown) return
-    this.welcomeFrom.note({ hash, mark: markOf(cache, key) }, version + 1)
+    this.welcomeFrom.note({ hash, mark: markOf(cache, key) }, version + 1, token, this.now)
     const place = { token, cache: cache.name, key: new Uint8Array(key.bytes.subarray(key.from, key.to)) }
     if (this.evicted.isFull) this.evicted.skip()
     else this.evicted.add({ place, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
   }
 
-  /** free does one step of a sweep, and returns how many entries that let go. */
-  free(sweep: IndexSweep, departure: 'evicted' | 'deleted'): number {
-    const isToGo = (address: number) => (departure === 'deleted' ? this.isCut(address) : this.isLeftover(address))
-    const addresses = sweep.next(this.holdings.index, this.now, isToGo)
-    for (const address of addresses) this.drop(address, departure)
-    return addresses.length
+  /** Evicts the stale values that the next step of their sweep finds. */
+  evictStale(): void {
+    const addresses = this.staleSweep.next(this.holdings.index, this.now, (address) => this.isLeftover(address))
+    for (const address of addresses) this.drop(address, 'evicted')
+  }
+
+  /** Drops up to `max` of the oldest tombstones until `bytes` more fit into their budget; returns how many it dropped. */
+  trimTombstones(bytes: number, max: number): number {
+    const { fields, logs } = this.holdings
+    const log = logs[tombstones]
+    let dropped = 0
+    for (; dropped < max && log !== undefined && log.entries > 0; dropped++) {
+      if (log.bytes + bytes <= this.tombstoneBytesMax) break
+      const address = log.oldest()
+      if (fields.isCurrent(address) && fields.deadline(address) > this.now) {
+        this.floors.dropRecord(fields.token(address), fields.version(address), fields.deadline(address))
+      }
+      this.holdings.release(address, this.holdings.hashAt(address))
+    }
+    return dropped
   }
 
   /** isCut tells whether an entry or tombstone counts as deleted, since its cache was cleared or a tag that it has. */
@@ -133,7 +167,7 @@ export class Engine {
     const version = fields.version(address)
     if (version > cache.lastCut) return false
     if (version <= cache.cut) return true
-    return fields.contentType(address) >= tagged && hasCutTag(cache, this.frontAt(address).tags as Uint8Array, version)
+    return fields.contentType(address) >= tagged && this.invalidations.coversTags(cache, this.#tagsAt(address), version)
   }
 
   /** isStale tells whether an entry is kept for those alone who load it anew. */
@@ -185,6 +219,27 @@ export class Engine {
     return { hash, mark: markOf(cache, key) }
   }
 
+  /** Returns the packed tags of an entry that has some. They are valid until the store changes. */
+  #tagsAt(address: number): Uint8Array {
+    const { fields, segments } = this.holdings
+    const skip = fields.headerLength(address) + fields.keyLength(address) + tagsHeadBytes
+    const room = segments.bytes - segments.offsetOf(address) - skip
+    const bytes = segments.bytesOf(address)
+    const at = segments.byteIn(address) + skip
+    const length = room < 0 ? 0 : (bytes[at - 2] as number) | ((bytes[at - 1] as number) << 8)
+    // Tags that continue in the next segment have to be copied.
+    return length <= room ? bytes.subarray(at, at + length) : (this.frontAt(address).tags as Uint8Array)
+  }
+
+  #freeInvalidated(table: number): number {
+    const found: number[] = []
+    this.holdings.index.each(table, (_tag, address) => {
+      if (this.isCut(address)) found.push(address)
+    })
+    for (const address of found) this.drop(address, 'deleted')
+    return found.length
+  }
+
   #countExpiry(address: number, hash: number): void {
     this.holdings.ledger.expirations++
     if (this.tuner.isSampled(hash)) this.tuner.remove(hash)
@@ -192,14 +247,21 @@ export class Engine {
   }
 
   #noteVersion(address: number, hash: number): void {
-    this.expiredVersions.note({ hash, mark: this.holdings.markAt(address) }, this.holdings.fields.version(address))
+    const { fields } = this.holdings
+    const sign = { hash, mark: this.holdings.markAt(address) }
+    this.expiredVersions.note(sign, fields.version(address), fields.token(address), this.now)
   }
 
   #countEviction(address: number, hash: number): void {
     this.holdings.ledger.evictions++
     if (!this.roles.areKnown) return
     const version = this.holdings.fields.version(address)
-    this.welcomeFrom.note({ hash, mark: this.holdings.markAt(address) }, version + 1)
+    this.welcomeFrom.note(
+      { hash, mark: this.holdings.markAt(address) },
+      version + 1,
+      this.holdings.fields.token(address),
+      this.now,
+    )
     if (this.evicted.isFull) {
       this.evicted.skip()
       return
@@ -208,9 +270,4 @@ export class Engine {
     const role = this.roles.coordinates(place.token) ? 'coordinator' : 'replica'
     this.evicted.add({ place, version, role })
   }
-}
-
-/** hasCutTag tells whether one of these tags was invalidated after a version. */
-export function hasCutTag({ tagCuts }: CacheTally, tags: Uint8Array, version: Version): boolean {
-  return tagCuts.size > 0 && tagHashes(tags).some((hash) => version <= (tagCuts.get(hash) ?? noCut))
 }

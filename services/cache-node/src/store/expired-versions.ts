@@ -1,53 +1,63 @@
 /**
- * ExpiredVersions: the versions of what has expired here. An older version of such a key that turns up elsewhere (a copy that
- * was not dropped yet, a replica that missed a write) was overwritten, and must not come back now that nothing is in
- * its way. So unlike the fingerprints of departures these must not be mistaken: 64 bits stand for a key. The same table
- * tells, of keys that were evicted, from which version on they may come back.
+ * A fixed-size table of the last versions of keys that have left the store without a tombstone, for example by expiry.
+ * An older version of such a key may still exist on another node, and must not return now that nothing replaces it.
  *
- *      set of 8, picked by the hash:   | hash 32 | mark of the key 32 | version |      the next in turn makes way
+ * The table is set-associative with eight slots per set, and identifies a key by a 64-bit fingerprint. When a set is
+ * full, its oldest record makes way, and the owner of the table is told so that it can raise a version floor.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 
 const ways = 8
-const bytesPerWay = 16
-const setsMin = 64
+const bytesPerWay = 22
 const per32Bits = 2 ** -32
+const secondMs = 1_000
 
-/** KeySign stands for a key: two hashes that have nothing to do with each other. */
+/** KeySign is the fingerprint of a key: two independent 32-bit hashes. */
 export interface KeySign {
   readonly hash: number
   readonly mark: number
 }
 
+/** Called with a record that makes way: its ring token, its version, and about when it was noted. */
+export type OnDisplaced = (token: number, version: Version, notedAt: number) => void
+
 export class ExpiredVersions {
   readonly #sets: number
-  /** Two for each: hash and mark. */
+  /** Two numbers per slot: hash and mark. */
   readonly #signs: Uint32Array
   readonly #versions: Float64Array
-  #turn = 0
+  readonly #tokens: Uint16Array
+  /** When each was noted, in whole seconds on the monotonic clock. */
+  readonly #seconds: Int32Array
+  readonly #onDisplaced: OnDisplaced | undefined
   #isEmpty = true
 
-  constructor(bytes: number) {
-    this.#sets = Math.max(setsMin, Math.floor(bytes / (ways * bytesPerWay)))
+  constructor(bytes: number, onDisplaced?: OnDisplaced) {
+    this.#sets = Math.max(1, Math.floor(bytes / (ways * bytesPerWay)))
     this.#signs = new Uint32Array(2 * this.#sets * ways)
     this.#versions = new Float64Array(this.#sets * ways)
+    this.#tokens = new Uint16Array(this.#sets * ways)
+    this.#seconds = new Int32Array(this.#sets * ways)
+    this.#onDisplaced = onDisplaced
   }
 
-  /** Whether nothing has ever expired. */
+  /** Whether nothing has ever been noted. */
   get isEmpty(): boolean {
     return this.#isEmpty
   }
 
-  note(sign: KeySign, version: Version): void {
+  note(sign: KeySign, version: Version, token: number, now: number): void {
     this.#isEmpty = false
     const known = this.#find(sign)
-    const slot = known < 0 ? this.#room(sign) : known
+    const slot = known < 0 ? this.#freeSlot(sign) : known
     this.#signs[2 * slot] = sign.hash
     this.#signs[2 * slot + 1] = sign.mark
     this.#versions[slot] = known < 0 ? version : Math.max(version, this.#versions[slot] as number)
+    this.#tokens[slot] = token
+    this.#seconds[slot] = Math.floor(now / secondMs)
   }
 
-  /** The highest version of a key that has expired; undefined: none, or it is forgotten. */
+  /** Returns the highest version noted for a key; undefined if there is none, or it has made way. */
   versionOf(sign: KeySign): Version | undefined {
     const slot = this.#find(sign)
     return slot < 0 ? undefined : this.#versions[slot]
@@ -63,10 +73,19 @@ export class ExpiredVersions {
     return -1
   }
 
-  #room(sign: KeySign): number {
+  #freeSlot(sign: KeySign): number {
     const from = this.#setOf(sign)
-    for (let slot = from; slot < from + ways; slot++) if (this.#versions[slot] === 0) return slot
-    return from + (this.#turn++ & (ways - 1))
+    const seconds = this.#seconds
+    let oldest = from
+    for (let slot = from; slot < from + ways; slot++) {
+      if (this.#versions[slot] === 0) return slot
+      const ageSeconds = (seconds[oldest] as number) - (seconds[slot] as number)
+      const isLower = (this.#versions[slot] as number) < (this.#versions[oldest] as number)
+      if (ageSeconds > 0 || (ageSeconds === 0 && isLower)) oldest = slot
+    }
+    const notedAt = (seconds[oldest] as number) * secondMs
+    this.#onDisplaced?.(this.#tokens[oldest] as number, this.#versions[oldest] as number, notedAt)
+    return oldest
   }
 
   #setOf({ hash }: KeySign): number {

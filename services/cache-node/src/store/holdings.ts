@@ -8,7 +8,7 @@
  *                move ─┼─ digests                    what the other owners compare
  *                      └─ names, ledger              what people are told
  */
-import { type ByteRange, tokenCount } from '@ringhold/sdk/ring'
+import type { ByteRange } from '@ringhold/sdk/ring'
 import { CacheNames, type CacheTally } from './cache-names.ts'
 import { Digests, keyMark } from './digests.ts'
 import { DroppedTokens } from './dropped-tokens.ts'
@@ -50,8 +50,9 @@ export class Holdings {
   readonly index: HashIndex
   readonly wheel: Wheel
   readonly digests = new Digests()
+  /** The part of the digests that tombstones contribute. */
+  readonly tombstoneDigests = new Digests()
   readonly leaving = new DroppedTokens()
-  readonly #tombstonesOf = new Uint32Array(tokenCount)
   readonly names: CacheNames
   readonly reservations: Reservations
   readonly ledger = new Ledger()
@@ -156,7 +157,9 @@ export class Holdings {
     this.index.add(draft.token, tagOf(draft.token, draft.hash), address)
     if (draft.expiresAt !== undefined) this.wheel.add(address)
     const cache = this.names.of(draft.cache)
-    this.digests.add(draft.token, markOf(cache, draft.key), draft.version)
+    const mark = markOf(cache, draft.key)
+    this.digests.add(draft.token, mark, draft.version)
+    if (draft.log === tombstones) this.tombstoneDigests.add(draft.token, mark, draft.version)
     this.#tally(address, cache, 1)
     this.#noteGroup(address, cache)
     return address
@@ -188,15 +191,17 @@ export class Holdings {
     const mark = this.markAt(address)
     if (fields.expires(address)) this.wheel.remove(address)
     this.index.remove(token, tagOf(token, hash), address)
-    if (fields.isCurrent(address)) this.digests.remove(token, mark, fields.version(address))
-    else this.#countAgain(address, token)
+    if (fields.isCurrent(address)) {
+      this.digests.remove(token, mark, fields.version(address))
+      if (fields.isTombstone(address)) this.tombstoneDigests.remove(token, mark, fields.version(address))
+    } else this.#countAgain(address, token)
     this.#tally(address, cache, -1)
     this.#logOf(address).bury(address)
   }
 
   /** tombstones is how many of the entries of a token are deleted ones. */
   tombstones(token: number): number {
-    return this.#tombstonesOf[token] as number
+    return this.tombstoneDigests.of(token).entries
   }
 
   /** dropToken makes everything of a token leave; returns how much that is. The memory comes back by releaseLeaving. */
@@ -204,8 +209,8 @@ export class Holdings {
     const { entries } = this.digests.of(token)
     if (entries === 0) return 0
     while (!this.leaving.raise(token, entries)) this.#releaseAll(this.leaving.of(token, this.index, this.fields))
-    const tombstones = this.#tombstonesOf[token] as number
-    this.#tombstonesOf[token] = 0
+    const tombstones = this.tombstones(token)
+    this.tombstoneDigests.forget(token)
     this.ledger.leave({ entries: entries - tombstones, tombstones })
     this.digests.forget(token)
     return entries
@@ -230,7 +235,6 @@ export class Holdings {
   #countAgain(address: number, token: number): void {
     const isTombstone = this.fields.isTombstone(address)
     this.ledger.leave(isTombstone ? { entries: 0, tombstones: -1 } : { entries: -1, tombstones: 0 })
-    if (isTombstone) this.#tombstonesOf[token] = (this.#tombstonesOf[token] as number) + 1
     this.leaving.released(token)
   }
 
@@ -239,7 +243,7 @@ export class Holdings {
     const dropped = this.index.entries - this.leaving.count
     for (const log of this.logs) log.clear()
     for (const book of [this.index, this.wheel, this.digests, this.names, this.ledger, this.leaving]) book.clear()
-    this.#tombstonesOf.fill(0)
+    this.tombstoneDigests.clear()
     return dropped
   }
 
@@ -296,8 +300,6 @@ export class Holdings {
     if (fields.isTombstone(address)) {
       cache.tombstones += sign
       ledger.tombstone(sign, size)
-      const token = fields.token(address)
-      this.#tombstonesOf[token] = (this.#tombstonesOf[token] as number) + sign
     } else {
       cache.entries += sign
       if (fields.log(address) === replicas) cache.replicas += sign

@@ -1,8 +1,7 @@
 /**
- * IndexSweep finds entries that nobody gets to see any more, in slices: it goes round the index until a round finds nothing, for
- * entries move in a table that grows or shrinks. There is one for what cuts cover, and one for what is only kept for its loaders.
- *
- * Tags may be invalidated all the time, and values go stale all the time. What that makes of them is looked for together, after a rest.
+ * IndexSweep finds stale values that only getOrSet still serves, so that they are evicted first. It works in slices and
+ * repeats until a round finds nothing, because entries move when a table of the index is resized. Values go stale all
+ * the time, so it rests between rounds.
  */
 import { type HashIndex, tableCount } from './hash-index.ts'
 
@@ -19,17 +18,15 @@ export class IndexSweep {
   #isPutOff = false
   #begunAt = 0
   #restsUntil = Number.NEGATIVE_INFINITY
-  /** What was cut before is gone. */
-  #cleanSince = Number.NEGATIVE_INFINITY
 
   /** hasWork tells whether there is anything to do now. */
   hasWork(now: number): boolean {
-    if (this.#isPutOff && this.#isOver && now >= this.#restsUntil) this.begin(now)
+    if (this.#isPutOff && this.#isOver && now >= this.#restsUntil) this.#begin(now)
     return !this.#isOver
   }
 
   /** begin has it go round once more. */
-  begin(now: number): void {
+  #begin(now: number): void {
     this.#hasFound = true
     this.#isPutOff = false
     this.#begunAt = now
@@ -39,13 +36,6 @@ export class IndexSweep {
   /** beginLater has it go round once more when it has rested. */
   beginLater(): void {
     this.#isPutOff = true
-  }
-
-  /** isGone tells whether all that was cut at that time is gone. If not, that will be. */
-  isGone(cutAt: number): boolean {
-    if (this.#cleanSince >= cutAt) return true
-    if (this.#isOver) this.#isPutOff = true
-    return false
   }
 
   /** next returns the addresses of some entries that are to go, perhaps none. */
@@ -63,7 +53,6 @@ export class IndexSweep {
       this.#table = 0
       this.#hasFound = false
     } else {
-      this.#cleanSince = this.#begunAt
       this.#restsUntil = now + Math.min(restMs.max, Math.max(restMs.min, restsPerSweep * (now - this.#begunAt)))
     }
     return found

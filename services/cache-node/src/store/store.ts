@@ -12,6 +12,7 @@
  */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
 import type { KeyRange } from './key-range.ts'
+import type { VersionFloors } from './version-floors.ts'
 
 /** Place is where an entry lies. */
 export interface Place {
@@ -36,7 +37,7 @@ export interface Entry {
 /** Tombstone is a deleted entry that is kept until the grace is over, so that no older copy of it comes back. */
 export interface Tombstone {
   readonly version: Version
-  /** On the monotonic clock, in milliseconds. Until then it is neither evicted nor forgotten. */
+  /** On the monotonic clock, in milliseconds. If it has to be dropped earlier, a version floor replaces it. */
   readonly keptUntil: number
 }
 
@@ -98,7 +99,7 @@ export interface Page {
 
 /** List is a page of keys and their versions, of entries and tombstones alike. */
 export interface List {
-  readonly keyVersions: readonly { readonly place: Place; readonly version: Version }[]
+  readonly keyVersions: readonly { readonly place: Place; readonly version: Version; readonly isTombstone: boolean }[]
   /** Where to go on; undefined: that was the last one. */
   readonly cursor: number | undefined
 }
@@ -121,6 +122,19 @@ export interface StoreCut {
   /** See tag-hash.ts; undefined: everything. */
   readonly tag?: number | undefined
   readonly version: Version
+  /** Of a tag: the end of the grace period, on the monotonic clock. Default: never. */
+  readonly keptUntil?: number
+  /** Whether it is the first phase of an invalidation, so that a higher version is to follow. Default: false. */
+  readonly isComing?: boolean
+  /** Of a tag: whether some member may not have received it. Default: false. */
+  readonly isMissed?: boolean
+}
+
+/** MissedInvalidations is a page of the tag invalidations that some member has missed. */
+export interface MissedInvalidations {
+  readonly cuts: readonly Required<StoreCut>[]
+  /** The position in the store's log at which the next page begins. */
+  readonly position: number
 }
 
 /** CacheStats is the size of one cache. `bytes` includes headers, and replicas like all else. */
@@ -193,6 +207,8 @@ export interface Store {
 
 /** ReplicatedStore is a store whose entries have copies on other nodes. */
 export interface ReplicatedStore extends Store {
+  /** What replaces the deletion records that the store has dropped early. */
+  readonly floors: VersionFloors
   /** The version that a key has, of its entry or its tombstone. It does not count as use. */
   version(place: Place, now: number): Version | undefined
   /**
@@ -212,6 +228,8 @@ export interface ReplicatedStore extends Store {
   /** Takes over a change if its version is higher than what is there: order and duplicates do not matter. */
   apply(place: Place, change: Change, now: number): Applied
   digest(token: number): Digest
+  /** Returns the digest of a token without its tombstones. */
+  entriesDigest(token: number): Digest
   /** How many of the entries that the digest counts are tombstones. */
   tombstones(token: number): number
   /**
@@ -242,15 +260,25 @@ export interface ReplicatedStore extends Store {
   list(request: PageRequest, now: number): List
   /**
    * cut makes every entry and tombstone of a cache up to a version count as deleted, or every entry with a tag, at once and also
-   * when one of them comes again. Their memory, and the figures of the cache, follow in slices by settle.
+   * when one of them comes again. Their memory, and the figures of the cache, follow in slices by settle. Returns false if it was known.
    */
-  cut(cut: StoreCut, now: number): void
+  cut(cut: StoreCut, now: number): boolean
+  /** Returns the last invalidation of a tag, if the store still has its record. */
+  tagCutOf(cache: string, tag: number): Pick<Required<StoreCut>, 'version' | 'isComing'> | undefined
+  /** Returns whether an entry that is not in the store is covered by an invalidation. */
+  isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
+  /** The position in the store's log after the last tag invalidation that some member has missed; 0 if there is none. */
+  readonly missedInvalidationsEnd: number
+  /** Returns up to `max` of those invalidations, from a position on. */
+  missedInvalidations(from: number, max: number): MissedInvalidations
+  /** Raises the budget for tombstones while a peer does not support version floors, or lowers it again. */
+  keepMoreTombstones(isNeeded: boolean): void
   /** cutOf is the version of the last cut of a whole cache; below every version where there is none. */
   cutOf(cache: string): Version
   /** lastCutOf is that of the last cut of the cache or of any tag in it. */
   lastCutOf(cache: string): Version
-  /** forgetCut ends a cut that was made at `since`, unless what it covers may still take memory: then it returns false. */
-  forgetCut(cut: Omit<StoreCut, 'version'>, since: number): boolean
+  /** Ends the clear of a cache that was applied at `since`. Returns false if its entries may still take memory. */
+  forgetClear(cache: string, since: number): boolean
   /** keys returns the keys of entries, without tombstones, in the order of their bytes. */
   keys(request: KeysRequest, now: number): Uint8Array[]
   /** Drops the entry or tombstone of a key if it has exactly this version. It counts as nothing: others hold it. */

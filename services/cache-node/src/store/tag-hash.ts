@@ -1,18 +1,30 @@
 /**
- * Nodes know the tags that were invalidated by 32 bits of a hash: of two that share them each invalidates the other, too, which
- * costs a miss.
+ * Nodes identify an invalidated tag by a 32-bit hash. Two tags of one cache that share a hash invalidate each other's
+ * entries, which costs a miss.
  */
 import { tagsIn } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 
 /** Any seed but that of the ring; all nodes have the same. */
 const seed = 0x7a65
+/** Each packed tag begins with its length. */
+const lengthBytes = 2
 
 export function tagHash(tag: Uint8Array): number {
   return hash32Bytes(tag, seed) >>> 0
 }
 
-/** tagHashes are those of tags that lie one behind the other. */
+/** Returns the hashes of packed tags. */
 export function tagHashes(packed: Uint8Array): number[] {
   return tagsIn(packed).map(tagHash)
+}
+
+/** Returns whether the hash of any of the packed tags passes a test. The tags must have been validated. */
+export function someTagHash(packed: Uint8Array, test: (hash: number) => boolean): boolean {
+  for (let to = 0; to < packed.length; ) {
+    const from = to + lengthBytes
+    to = Math.min(packed.length, from + ((packed[to] as number) | ((packed[to + 1] as number) << 8)))
+    if (test(tagHash(packed.subarray(from, to)))) return true
+  }
+  return false
 }

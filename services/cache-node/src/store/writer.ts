@@ -7,7 +7,7 @@
 import type { Version } from '@ringhold/sdk/protocol'
 import type { CacheTally } from './cache-names.ts'
 import { inlineType, inlineTypeCharsMax, tagged, withInlineType, withTags } from './content-types.ts'
-import { type Engine, hasCutTag } from './engine.ts'
+import type { Engine } from './engine.ts'
 import { Eviction } from './eviction/eviction.ts'
 import { fullUntilShare, maySkipProbation } from './eviction/shares.ts'
 import { type KeyRange, rangeOf } from './key-range.ts'
@@ -21,8 +21,11 @@ const keyBytesMax = 1_023
 const expiryOfWrite = { frees: 16, steps: 64 }
 /** Looks of a write for what else nobody sees any more, of 512 entries each. */
 const looksOfWrite = 8
+const entriesPerLook = 512
 /** The same for entries of dropped tokens. */
 const releasesOfWrite = { frees: 16, steps: 4 }
+/** Old tombstones that a delete may drop: enough of the smallest to make room for the largest. */
+const tombstonesDroppedPerDelete = 32
 /** The tuner is woken when so much of the budget is used: its sample is complete enough by the time that it is full. */
 const wakeShare = 0.25
 const nothing = new Uint8Array(0)
@@ -87,8 +90,10 @@ export class Writer {
     return this.#put(key, draft, when)
   }
 
-  /** bury puts a tombstone, if its version is higher than what is there. */
+  /** Writes a tombstone if its version is higher than what is there. It is never refused for lack of room. */
   bury(place: Place, { version, keptUntil }: Tombstone): Written | 'stale' {
+    const { holdings, evictionHistory, floors } = this.#engine
+    floors.noteDelete(place.token, version)
     const draft = this.#draft
     const key = rangeOf(place)
     draft.log = tombstones
@@ -98,7 +103,12 @@ export class Writer {
     draft.version = version
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft, 'above')
-    const { holdings, evictionHistory } = this.#engine
+    if (written === 'caches' || written === 'full') {
+      // The floor takes the place of a tombstone that cannot be stored.
+      this.remove(place)
+      floors.dropRecord(place.token, version, keptUntil)
+      return 'created'
+    }
     const cache = holdings.names.find(place.cache)
     if (cache !== undefined && (written === 'created' || written === 'replaced')) {
       evictionHistory.note(holdings.hashOf(cache, key), 'deleted', holdings.ledger.entries)
@@ -132,7 +142,7 @@ export class Writer {
     holdings.release(address, hash)
     evictionHistory.note(hash, 'evicted', ledger.entries)
     // There is room for it: should whoever wanted it gone have it again, it may come back.
-    welcomeFrom.note(this.#engine.signOf(cache, key, hash), version)
+    welcomeFrom.note(this.#engine.signOf(cache, key, hash), version, place.token, this.#engine.now)
     ledger.evictions++
     return true
   }
@@ -173,9 +183,11 @@ export class Writer {
     else if (replaces && isEntry) this.#inherit(draft)
     if (expiresAt !== undefined && expiresAt <= this.#engine.now) {
       if (present !== 0) this.#engine.drop(present, 'expired')
-      if (isEntry) this.#engine.expiredVersions.note(this.#engine.signOf(cache, key, hash), draft.version)
-    } else if (present === 0 || !holdings.overwrite(present, this.#head, draft)) {
+      if (isEntry)
+        this.#engine.expiredVersions.note(this.#engine.signOf(cache, key, hash), draft.version, token, this.#engine.now)
+    } else if (present === 0 || !isEntry || !holdings.overwrite(present, this.#head, draft)) {
       if (present !== 0) holdings.release(present, hash)
+      if (!isEntry) this.#engine.trimTombstones(size, tombstonesDroppedPerDelete)
       const isNew = !replaces && isEntry && isOwn
       const isRecent = present === 0 && this.#engine.evictionHistory.claim(hash)
       if (!this.#append(draft, size, { isNew, isRecent })) {
@@ -189,7 +201,7 @@ export class Writer {
 
   #isCut(cache: string, tags: Uint8Array, version: Version): boolean {
     const tally = this.#engine.holdings.names.find(cache)
-    return tally !== undefined && hasCutTag(tally, tags, version)
+    return tally !== undefined && this.#engine.invalidations.coversTags(tally, tags, version)
   }
 
   #isStale(key: KeyRange, { token, version }: Draft): boolean {
@@ -279,16 +291,16 @@ export class Writer {
 
   /** Frees some of what nobody gets to see any more; false where a short look found nothing. */
   #freeUnseen(): boolean {
-    const { holdings, now, cutSweep, staleSweep, types } = this.#engine
+    const { holdings, now, invalidations, staleSweep, types } = this.#engine
     const { bytes } = holdings
     if (holdings.leaving.count > 0) holdings.releaseLeaving(releasesOfWrite.steps, releasesOfWrite.frees)
     if (holdings.wheel.isBehind(now)) {
       holdings.wheel.expire(now, { ...expiryOfWrite }, (address) => this.#engine.drop(address, 'expired'))
     }
     if (types.areMarked) staleSweep.beginLater()
-    for (let look = 0; look < looksOfWrite && holdings.bytes === bytes; look++) {
-      if (cutSweep.hasWork(now)) this.#engine.free(cutSweep, 'deleted')
-      else if (staleSweep.hasWork(now)) this.#engine.free(staleSweep, 'evicted')
+    for (let looks = 0; looks < looksOfWrite && holdings.bytes === bytes; looks++) {
+      if (invalidations.hasWork(now)) looks += Math.floor(invalidations.step(now) / entriesPerLook)
+      else if (staleSweep.hasWork(now)) this.#engine.evictStale()
       else break
     }
     return holdings.bytes < bytes

@@ -8,7 +8,7 @@ import { OpenRequests } from './open-requests.ts'
 import type { AskSettled, PeerRequest } from './peer-request.ts'
 
 /** Requests for what a peer holds. They can be made again. */
-const looks: ReadonlySet<PeerRequest['type']> = new Set(['fetch', 'list', 'pull'])
+const looks: ReadonlySet<PeerRequest['type']> = new Set(['fetch', 'list', 'pull', 'missed-cuts'])
 
 interface Ask {
   readonly to: string
@@ -47,7 +47,14 @@ export class Asks {
     const { ask } = open
     const known = this.#core.view.get(ask.to)?.incarnation
     const isOther = incarnation !== undefined && known !== undefined && incarnation !== known
-    ask.settled(isOther && looks.has(ask.request.type) ? failed : outcome)
+    const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'copies' && this.#hasDroppedSince(open)
+    ask.settled((isOther || isOutdated) && looks.has(ask.request.type) ? failed : outcome)
+  }
+
+  /** Returns whether the store has dropped a deletion record that is younger than a request, and so than its reply. */
+  #hasDroppedSince({ ask, dueAt }: { readonly ask: Ask; readonly dueAt: number }): boolean {
+    const { store, settings } = this.#core
+    return store.floors.droppedUntil - settings.tombstoneGraceMs > dueAt - ask.timeoutMs
   }
 
   /** sent says that the requests so far have been handed over. */

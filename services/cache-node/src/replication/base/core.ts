@@ -10,8 +10,10 @@ import type { HybridClock } from '../../store/hybrid-clock.ts'
 import { rangeOf } from '../../store/key-range.ts'
 import type { Place, Reading, ReplicatedStore } from '../../store/store.ts'
 import { Watches } from '../../watches/watches.ts'
+import { Absences } from './absences.ts'
 import { Asks } from './asks.ts'
 import type { Effect } from './effect.ts'
+import { FloorExchange } from './floor-exchange.ts'
 import { Outcomes } from './outcomes.ts'
 import type { AskSettled, Envelope, PeerReply, PeerRequest } from './peer-request.ts'
 import type { CopiesSettings } from './settings.ts'
@@ -45,6 +47,8 @@ export class Core {
   readonly random: () => number
   readonly effects: Effect[] = []
   readonly asks: Asks
+  readonly absences = new Absences(this)
+  readonly floors = new FloorExchange(this)
   readonly leases = new Leases()
   readonly watches: Watches
   readonly outcomes: Outcomes
@@ -59,7 +63,6 @@ export class Core {
   /** Of the input at hand: the monotonic clock, and the wall clock in milliseconds since 1970. */
   now = 0
   wallMs = 0
-  #mayBeOutrun = false
   #identity: { readonly client: number; sequence: number } | undefined
 
   constructor({ self, seed, store, clock, settings, random }: CoreOptions) {
@@ -117,12 +120,7 @@ export class Core {
 
   /** hear takes note of a version, or of a clock, that came from elsewhere. */
   hear(version: Version): void {
-    if (!this.clock.accept(version, this.wallMs)) this.#mayBeOutrun = true
-  }
-
-  /** Whether the store may hold versions that the clock did not accept: then its next one is not enough, see nextVersion. */
-  get mayBeOutrun(): boolean {
-    return this.#mayBeOutrun
+    this.clock.accept(version)
   }
 
   /** identity is what this node gives to writes of its own clients that another node is to execute. No other has its number. */
@@ -148,16 +146,12 @@ export class Core {
   lastVersion(place: Place): Version {
     const { store, now } = this
     const gone = Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 1) - 1)
-    return Math.max(store.version(place, now) ?? 0, gone, store.lastCutOf(place.cache))
-  }
-
-  /** nextVersion is higher than the version that the place has, and than all that this node heard of. */
-  nextVersion(place: Place): Version {
-    const next = this.clock.next(this.wallMs)
-    if (!this.#mayBeOutrun) return next
-    // A clock far ahead of ours is not followed, but its writes are not lost either.
-    const here = Math.max(this.store.version(place, this.now) ?? 0, this.store.lastCutOf(place.cache))
-    return Math.max(next, this.clock.after(here))
+    return Math.max(
+      store.version(place, now) ?? 0,
+      gone,
+      store.lastCutOf(place.cache),
+      store.floors.dropped(place.token),
+    )
   }
 
   /** ask sends a request; `settled` is called exactly once, at the deadline ('failed') at the latest. */

@@ -28,8 +28,9 @@ export interface Sync {
   /**
    * claimed says that this node coordinates the tokens from now on, and what each peer that answered holds of them (by
    * name; only of these tokens). It may be called again for a token: the sources are added to those there are.
+   * `holder` is the peer that had all entries of these tokens and coordinated them until now, if there was one.
    */
-  claimed(tokens: TokenSet, digests: ReadonlyMap<string, readonly TokenDigest[]>): void
+  claimed(tokens: TokenSet, digests: ReadonlyMap<string, readonly TokenDigest[]>, holder?: string): void
   /**
    * alsoHeld says what one more peer holds of tokens, some of which were claimed already since another had been their only
    * holder: should that one go, this one has the same or nearly so.

@@ -32,10 +32,25 @@ export type Copy = KeyReference & {
   )
 
 /** KeyVersion is a key and the version that it has, of an entry or a tombstone. */
-export type KeyVersion = KeyReference & { readonly version: Version }
+export type KeyVersion = KeyReference & {
+  readonly version: Version
+  /** Set in lists only, and only for peers that know version floors. */
+  readonly isTombstone?: boolean
+}
 
-/** TokenDigest is the digest of a token as one node holds it. */
-export type TokenDigest = Digest & { readonly token: number }
+/** TokenFloor says that a node has dropped deletion records of a token. See floor-exchange.ts. */
+export interface TokenFloor {
+  readonly token: number
+  /** An entry below this version that the node does not hold has been deleted. 0 if its copy was never complete. */
+  readonly version: Version
+  /** Deletion records below this version may be missing. It is at least `version`. */
+  readonly dropped: Version
+  /** How long the floor lasts. */
+  readonly ttlMs: number
+}
+
+/** TokenDigest is the digest of a token as one node holds it. With a floor, it leaves out the tombstones. */
+export type TokenDigest = Digest & { readonly token: number; readonly floor?: TokenFloor }
 
 /** BucketSum stands for what one node holds of a block of tokens: the sums of their digests, modulo 2³². */
 export interface BucketSum {
@@ -45,11 +60,13 @@ export interface BucketSum {
 }
 
 /** Cut says that all entries of a cache up to a version are deleted, or those with a tag. */
-export interface Cut extends StoreCut {
+export interface Cut extends Pick<StoreCut, 'cache' | 'tag' | 'version'> {
   /** How long it is to be remembered. */
   readonly ttlMs: number
   /** Whether a higher one is to follow in a moment: whoever takes this one deletes all that it has now. */
   readonly isComing?: boolean
+  /** Whether every member has confirmed its first phase, so that none will need it later. */
+  readonly isDelivered?: boolean
 }
 
 /** KeyPlace is a place among all keys, in the order of their tokens and then of their bytes. */
@@ -75,7 +92,13 @@ export type PeerRequest =
   /** Take over these copies where their version is higher than yours. */
   | { readonly type: 'apply'; readonly copies: readonly Copy[] }
   /** I am about to coordinate these tokens, by the ring with this checksum: finish and release what you hold of them. */
-  | { readonly type: 'claim'; readonly ring: string; readonly tokens: TokenSet }
+  | {
+      readonly type: 'claim'
+      readonly ring: string
+      readonly tokens: TokenSet
+      /** Whether the sender fetches missed tag invalidations itself, so that the answer need not contain them. */
+      readonly fetchesMissedCuts?: boolean
+    }
   /**
    * These I coordinate. If they are yours I do it in your stead, since I could not reach you: claim them anew. If they are
    * mine you may do it in my stead, should I go.
@@ -108,7 +131,15 @@ export type PeerRequest =
    */
   | { readonly type: 'evict'; readonly keyVersions: readonly KeyVersion[] }
   /** Take over these cuts. The reply, 'noted', brings your clock as every reply does. `needs`: what else you must know to be asked, see capabilities.ts. */
-  | { readonly type: 'cut'; readonly cuts: readonly Cut[]; readonly needs?: number }
+  | {
+      readonly type: 'cut'
+      readonly cuts: readonly Cut[]
+      readonly needs?: number
+      /** The sender's ring. Under another one, the invalidations are applied, but the reply is 'other-ring'. */
+      readonly ring?: string
+    }
+  /** Requests a page of the tag invalidations that some member has missed, from a position of the receiver's log on. */
+  | { readonly type: 'missed-cuts'; readonly from: number }
   /** The next keys of a cache after this place, of the tokens that you coordinate by the ring with this checksum. */
   | {
       readonly type: 'scan'
@@ -119,13 +150,19 @@ export type PeerRequest =
       readonly keysMax: number
     }
 
+/** PageEnd says where the next page begins. The last page has no cursor, and has the floors of the requested tokens. */
+export interface PageEnd {
+  readonly cursor: number | undefined
+  readonly floors?: readonly TokenFloor[]
+}
+
 export type PeerReply =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
   /** One for each copy, in order: 'held' when the receiver now has that version or a higher one. */
   | { readonly type: 'applied'; readonly results: readonly ('held' | 'too-large' | 'full')[] }
   /**
    * The answer to a claim under the same ring. `held`: the tokens that the answering node coordinated until now and has
-   * released. `digests`: what it holds of the claimed tokens, where that is anything. `cuts`: all that it knows of.
+   * released. `digests`: what it holds of the claimed tokens, where that is anything. `cuts`: the clears that it knows of.
    */
   | {
       readonly type: 'released'
@@ -134,7 +171,11 @@ export type PeerReply =
       /** Writes on these tokens that were executed a moment ago, and may come again. */
       readonly outcomes?: readonly Noted[]
       readonly cuts?: readonly Cut[]
+      /** The position up to which the claimant must read the log of missed tag invalidations. */
+      readonly missedCutsEnd?: number
     }
+  /** The reply to 'missed-cuts', with the position at which the next page begins. */
+  | { readonly type: 'cuts'; readonly cuts: readonly Cut[]; readonly position: number }
   /** The answer to a claim under another ring: views are exchanged, then it is claimed again. */
   | { readonly type: 'other-ring'; readonly ring: string }
   /**
@@ -144,9 +185,9 @@ export type PeerReply =
   | { readonly type: 'compared'; readonly differing: readonly TokenDigest[]; readonly known: readonly TokenDigest[] }
   /** `differing`: the numbers of the blocks that differ. The answer under another ring is 'other-ring'. */
   | { readonly type: 'compared-buckets'; readonly differing: readonly number[] }
-  | { readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[]; readonly cursor: number | undefined }
-  /** The reply to 'pull' and 'fetch'; with 'fetch' there is no cursor, and keys that are not there are left out. */
-  | { readonly type: 'copies'; readonly copies: readonly Copy[]; readonly cursor: number | undefined }
+  | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
+  /** The reply to 'pull' and 'fetch'; with 'fetch' there is no cursor, and a key that is not there is left out, unless a floor covers it. */
+  | ({ readonly type: 'copies'; readonly copies: readonly Copy[] } & PageEnd)
   /** In order. There are no others below token `to`; of that one there may be more after the last. The answer under another ring is 'other-ring'. */
   | { readonly type: 'scanned'; readonly keys: readonly Uint8Array[]; readonly to: number }
   /** Taken note of; nothing to say. */

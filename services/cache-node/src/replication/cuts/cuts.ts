@@ -1,135 +1,117 @@
 /**
- * Cuts: clearing a whole cache, or all entries with a tag, in a moment. A cut says that all of these up to a version are deleted;
- * stores check it wherever they look an entry up or put one in, and free the memory later.
+ * Invalidates a whole cache, or all entries with a tag, on every node. An invalidation (a `Cut`) says that these entries
+ * count as deleted up to a version. Stores check it on every lookup and free the memory later.
  *
- *      clear ─► all know cuts ─► to everybody: it is coming ─► the next version above all clocks ─► to everybody ─► done
+ *     phase 1   every node deletes what it holds now, and replies with its clock
+ *     phase 2   every node gets the final version, which is above all of those clocks
  *
- * It guarantees: what was acknowledged before the clear began is gone on every node when it is done, and does not come
- * back. What is written afterwards stays, for whoever has the cut gives higher versions. Who was away learns of it by the
- * answers to its claims, before it coordinates anything again. Of two cuts of one cache or tag the higher one counts.
+ * What was acknowledged before the call began is gone on every node when it returns, and does not come back. What is
+ * written afterwards stays, because a node that has the invalidation issues higher versions.
  *
- * A cut is remembered as long as deletes are: who was away for longer rejoins empty. Where there are too many of tags, the older
- * half become one cut of their cache.
+ * If every member confirmed, nothing needs the invalidation once each store has swept its entries. Otherwise it is marked
+ * as missed. A node that was away then fetches it before it coordinates anything (catch-up.ts), and a version floor
+ * replaces it if it has to be dropped before its grace period ends.
  */
-import { type CommandView, capabilities, defaultLimits, RingholdError } from '@ringhold/sdk/protocol'
+import { type CommandView, capabilities, defaultLimits, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { marksMax } from '../../store/hybrid-clock.ts'
 import type { Core } from '../base/core.ts'
-import type { AskSettled, Cut } from '../base/peer-request.ts'
+import type { Cut, PeerReply, PeerRequest } from '../base/peer-request.ts'
+import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
+import { CatchUp, missedCuts } from './catch-up.ts'
 import { Keepers } from './keepers.ts'
 
-/** Known is a cut that this node has heard of, and until when it is to be remembered. */
-interface Known extends Omit<Cut, 'ttlMs'> {
-  readonly keptUntil: number
-  readonly heardAt: number
-}
-
-/** What is to be deleted: with tags, the entries that have one of them. */
+/** Cutting is a request to delete everything in a cache, or the entries that have one of some tags. */
 export interface Cutting {
   readonly cache: string
   /** See tag-hash.ts. */
   readonly tags?: readonly number[]
-}
-
-/** Spread is a message to some members. */
-interface Spread {
-  readonly cuts: readonly Cut[]
-  readonly needs: number
-  /** Those that have not answered yet, and when to ask them again. */
-  readonly silent: Map<string, number>
-  readonly dueAt: number
-  readonly done: Done
+  /** The caller's connection. A request that has not begun when it closes is not executed. */
+  readonly caller?: CommandView['caller']
 }
 
 type Done = (error?: RingholdError) => void
 
-/** As long as it may take until a member that does not answer is declared dead. */
-const spreadMsMax = 10_000
-/** Clears at a time. */
-const spreadsMax = 1_000
-/** Cuts of tags that are kept: all of them go with the answer to a claim. */
-export const tagCutsMax = 32_768
-/** For how long each is passed on after it was heard of. */
-const passedOnMs = 60_000
+interface Queued extends Cutting {
+  readonly dueAt: number
+  readonly done: Done
+}
+
+/** Clear is an invalidation of a whole cache that this node remembers. */
+interface Clear {
+  readonly version: Version
+  readonly keptUntil: number
+  readonly receivedAt: number
+}
+
+/** Rounds of the two phases in flight. Further requests wait, and then share a round. */
+export const invalidationRoundsMax = 8
+/** A round takes no further requests once it has this many invalidations. */
+const cutsPerRound = 4_096
+/** Invalidations in the answer to a claim: what a node of version 0.1.0 can hold of tags, and what the frame can count. */
+const legacyTagCuts = 32_768
+const cutsPerAnswer = 65_535
+/** For how long a clear is gossiped after it was received. */
+const gossipedMs = 60_000
 
 export class Cuts {
   readonly #core: Core
-  /** In the order in which they were heard of. */
-  readonly #known = new Map<string, Known>()
-  readonly #open = new Set<Spread>()
-  #tagCuts = 0
-  #nextTellAt = 0
+  readonly #clears = new Map<string, Clear>()
+  readonly #broadcasts: Broadcasts
+  readonly #catchUp: CatchUp
   readonly #cutKeepers: Keepers
   readonly #largeKeepers: Keepers
+  #queue: Queued[] = []
+  #rounds = 0
+  #nextGossipAt = 0
 
   constructor(core: Core) {
     this.#core = core
+    this.#broadcasts = new Broadcasts(core)
+    this.#catchUp = new CatchUp(core, (cuts) => this.#learn(cuts))
     const keepersOf = (what: string, needs: number) =>
-      new Keepers(core, what, (names, done) => this.#tell(names, [], done, needs))
+      new Keepers(core, what, (names, done) => this.#broadcasts.checkCapabilities(names, needs, done))
     this.#cutKeepers = keepersOf('tags', capabilities.cuts)
     this.#largeKeepers = keepersOf(`values of more than ${defaultLimits.valueBytesMax} bytes`, capabilities.largeValues)
   }
 
-  /** Whether nothing is under way. */
+  /** Whether nothing is in flight. */
   get isQuiet(): boolean {
-    return this.#open.size === 0
+    return this.#broadcasts.size === 0
   }
 
-  /** all are the cuts that this node knows of. */
-  all(): Cut[] {
-    return this.#heardSince(Number.NEGATIVE_INFINITY)
+  /** Deletes everything in a cache, or all entries with a tag, on all nodes; `done` is called once. */
+  cut(what: Cutting, done: Done): void {
+    this.#queue.push({ ...what, dueAt: this.#core.now + broadcastMsMax, done })
+    this.#beginRounds()
   }
 
-  /** take takes over what others know of. */
-  take(cuts: readonly Cut[]): void {
-    const { store, leases, watches, clock, now } = this.#core
-    for (const { cache, tag, version: from, ttlMs, isComing } of cuts) {
-      const id = idOf({ cache, tag })
-      const before = this.#known.get(id)
-      const highest = Math.max(before?.version ?? 0, this.#known.get(cache)?.version ?? 0)
-      if (ttlMs <= 0 || from <= highest) continue
-      // An entry that is touched between the two would be above the second one.
-      const version = isComing ? Math.max(from, clock.last) : from
-      // Anew, so that it is the last.
-      this.#known.delete(id)
-      this.#known.set(id, { cache, tag, version, keptUntil: now + ttlMs, heardAt: now })
-      if (tag === undefined) this.#forgetTags(cache, version)
-      else if (before === undefined) this.#tagCuts++
-      this.#core.hear(version)
-      store.cut({ cache, tag, version }, now)
-      // What is being loaded may be of before.
-      leases.cut(cache, tag)
-      watches.cleared(cache)
-      if (!isComing) this.#core.effects.push({ type: 'cut', cache, isOfTag: tag !== undefined })
-    }
-    if (this.#tagCuts > tagCutsMax) this.#fold()
+  /** Answers a peer that sends invalidations, or asks for those that it missed. */
+  serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
+    if (request.type === 'missed-cuts') return this.#catchUp.serve(request.from)
+    this.#take(request.cuts)
+    const { checksum } = this.#core.ring
+    return (request.ring ?? checksum) === checksum ? { type: 'noted' } : { type: 'other-ring', ring: checksum }
   }
 
-  /** cut deletes everything in a cache, or all entries with a tag; `done` is called once. */
-  cut({ cache, tags }: Cutting, done: Done): void {
-    if (this.#open.size >= spreadsMax)
-      return void done(new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 }))
-    const { clock, settings } = this.#core
-    const newCuts = (isComing: boolean): Cut[] => {
-      const cut = { cache, version: clock.next(this.#core.wallMs), ttlMs: settings.tombstoneGraceMs, isComing }
-      return tags === undefined ? [cut] : tags.map((tag) => ({ ...cut, tag }))
-    }
-    const unlessFailed =
-      (next: () => void): Done =>
-      (error) =>
-        error === undefined ? next() : done(error)
-    const finish = () => this.#takeAndTell(newCuts(false), done)
-    const announce = () => this.#takeAndTell(newCuts(true), unlessFailed(finish))
-    // A cut that one member refuses must not have deleted anything at the others.
-    this.#cutKeepers.ensure(unlessFailed(announce))
+  /** Returns what the answer to a claim says about invalidations. */
+  forClaim({ fetchesMissedCuts }: PeerRequest & { type: 'claim' }): { cuts: Cut[]; missedCutsEnd?: number } {
+    const clears = this.#clearsSince(Number.NEGATIVE_INFINITY)
+    const end = this.#core.store.missedInvalidationsEnd
+    if (end === 0) return { cuts: clears }
+    if (fetchesMissedCuts) return { cuts: clears, missedCutsEnd: end }
+    const { cuts } = missedCuts(this.#core, end - 2 * legacyTagCuts, 2 * legacyTagCuts)
+    return { cuts: clears.concat(cuts.slice(-legacyTagCuts)).slice(0, cutsPerAnswer) }
   }
 
-  #takeAndTell(cuts: readonly Cut[], done: Done): void {
-    this.take(cuts)
-    this.#tell(this.#core.peers, cuts, done)
+  /** Applies the invalidations that a peer's answer to a claim names, and then calls `done`, perhaps at once. */
+  fromClaim(peer: string, { cuts = [], missedCutsEnd = 0 }: PeerReply & { type: 'released' }, done: () => void): void {
+    this.#learn(cuts)
+    this.#catchUp.until(peer, missedCutsEnd, done)
   }
 
   /**
-   * isKept tells whether all members can keep what a command writes; false: that is being asked. Throws RINGHOLD_UNSUPPORTED where
-   * one cannot.
+   * Returns whether all members can store what a command writes; false while they are being asked. Throws
+   * RINGHOLD_UNSUPPORTED if one cannot.
    */
   isKept({ type, tags, value }: CommandView): boolean {
     if (type !== 'set') return true
@@ -137,94 +119,127 @@ export class Cuts {
     return areTagsKept && (value.length <= defaultLimits.valueBytesMax || this.#largeKeepers.areAll())
   }
 
+  viewChanged(): void {
+    this.#catchUp.viewChanged()
+  }
+
   tick(): void {
-    const { now, settings, random } = this.#core
-    const isToTell = this.#known.size > 0 && now >= this.#nextTellAt
-    if (this.isQuiet && !isToTell) return
-    const peers = new Set(this.#core.peers)
-    for (const spread of this.#open) {
-      for (const [name, retryAt] of spread.silent) {
-        if (!peers.has(name)) spread.silent.delete(name)
-        else if (retryAt <= now) this.#ask(spread, name)
-      }
-      const detail = `no answer from ${[...spread.silent.keys()].join(', ')}`
-      if (spread.silent.size === 0) this.#end(spread)
-      else if (spread.dueAt <= now) this.#end(spread, new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
+    const { now, settings, store, absences } = this.#core
+    this.#broadcasts.tick()
+    this.#catchUp.tick()
+    if (this.#queue.length > 0) this.#dropAbandoned()
+    if (!absences.isAnyAbsent) store.floors.noteAllPresent()
+    if (this.#clears.size === 0 || now < this.#nextGossipAt) return
+    this.#nextGossipAt = now + settings.compareIntervalMs
+    for (const [cache, { keptUntil, receivedAt }] of this.#clears) {
+      if (keptUntil <= now && store.forgetClear(cache, receivedAt)) this.#clears.delete(cache)
     }
-    if (!isToTell) return
-    this.#nextTellAt = now + settings.compareIntervalMs
-    for (const [id, cut] of this.#known) {
-      if (cut.keptUntil <= now && this.#core.store.forgetCut(cut, cut.heardAt)) this.#forget(id, cut)
-    }
-    // Whoever missed one hears of it from somebody.
-    const cuts = this.#heardSince(now - passedOnMs)
-    const peer = [...peers][Math.floor(random() * peers.size)]
+    const { peers, random } = this.#core
+    const cuts = this.#clearsSince(now - gossipedMs)
+    const peer = peers[Math.floor(random() * peers.length)]
     if (peer !== undefined && cuts.length > 0) this.#core.ask(peer, { type: 'cut', cuts }, () => {})
   }
 
-  #heardSince(since: number): Cut[] {
-    const { now } = this.#core
-    const cuts: Cut[] = []
-    for (const { cache, tag, version, keptUntil, heardAt } of this.#known.values())
-      if (heardAt >= since) cuts.push({ cache, tag, version, ttlMs: keptUntil - now })
-    return cuts
-  }
-
-  #forget(id: string, { tag }: Known): void {
-    this.#known.delete(id)
-    if (tag !== undefined) this.#tagCuts--
-  }
-
-  /** A cut of the whole cache covers those of its tags that are not higher. */
-  #forgetTags(cache: string, version: number): void {
-    if (this.#tagCuts === 0) return
-    for (const [id, cut] of this.#known) {
-      if (cut.cache === cache && cut.tag !== undefined && cut.version <= version) this.#forget(id, cut)
+  #beginRounds(): void {
+    while (this.#rounds < invalidationRoundsMax && this.#queue.length > 0) {
+      this.#dropAbandoned()
+      let count = 0
+      for (let cuts = 0; count < this.#queue.length && cuts < cutsPerRound; count++) {
+        cuts += this.#queue[count]?.tags?.length ?? 1
+      }
+      if (count > 0) this.#runRound(this.#queue.splice(0, count))
     }
   }
 
-  #fold(): void {
-    const highest = new Map<string, Cut>()
-    let left = tagCutsMax / 2
-    for (const { cache, tag, version, keptUntil } of this.#known.values()) {
-      if (tag === undefined) continue
-      if (left-- === 0) break
-      if (version <= (highest.get(cache)?.version ?? 0)) continue
-      highest.set(cache, { cache, version, ttlMs: keptUntil - this.#core.now })
+  /** Fails the requests that have waited for too long, or whose callers have disconnected. */
+  #dropAbandoned(): void {
+    const isAbandoned = ({ dueAt, caller }: Queued) => dueAt <= this.#core.now || caller?.destroyed === true
+    const abandoned = this.#queue.filter(isAbandoned)
+    if (abandoned.length === 0) return
+    this.#queue = this.#queue.filter((request) => !isAbandoned(request))
+    const detail = 'the invalidation was not begun, because earlier ones are still waiting for a node'
+    for (const { done } of abandoned) done(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, executed: 'no' }))
+  }
+
+  #runRound(requests: readonly Queued[]): void {
+    this.#rounds++
+    const end: Done = (error) => {
+      this.#rounds--
+      for (const { done } of requests) done(error)
+      this.#beginRounds()
     }
-    this.#core.log('info', 'there are too many cuts of tags: older entries of their caches count as deleted')
-    this.take([...highest.values()])
-  }
-
-  /** `needs`: what each of them has to know besides. */
-  #tell(names: readonly string[], cuts: readonly Cut[], done: Done, needs = 0): void {
-    const { now } = this.#core
-    const spread = { cuts, needs, silent: new Map(names.map((name) => [name, now])), dueAt: now + spreadMsMax, done }
-    this.#open.add(spread)
-    for (const name of names) this.#ask(spread, name)
-    if (names.length === 0) this.#end(spread)
-  }
-
-  #ask(spread: Spread, name: string): void {
-    const { settings, now } = this.#core
-    const { cuts, needs } = spread
-    spread.silent.set(name, now + settings.askTimeoutMs)
-    this.#core.ask(name, { type: 'cut', cuts, needs }, (outcome: AskSettled) => {
-      const reply = outcome.type === 'reply' ? outcome.reply : undefined
-      if (!this.#open.has(spread)) return
-      if (reply?.type === 'refused') return this.#end(spread, reply.error)
-      if (reply?.type !== 'noted') return void spread.silent.set(name, this.#core.now + settings.claimRetryMs)
-      spread.silent.delete(name)
-      if (spread.silent.size === 0) this.#end(spread)
+    // An invalidation that one member refuses must not have deleted anything on the others.
+    this.#cutKeepers.ensure((unsupported) => {
+      if (unsupported !== undefined) return end(unsupported)
+      this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
+        if (error !== undefined) return end(error)
+        this.#runPhase(requests, { isDelivered: isComplete && !this.#core.absences.isAnyAbsent }, end)
+      })
     })
   }
 
-  #end(spread: Spread, error?: RingholdError): void {
-    if (this.#open.delete(spread)) spread.done(error)
+  #runPhase(
+    requests: readonly Cutting[],
+    phase: Pick<Cut, 'isComing' | 'isDelivered'>,
+    done: (error: RingholdError | undefined, isComplete: boolean) => void,
+  ): void {
+    const { clock, wallMs, settings } = this.#core
+    const version = clock.next(wallMs)
+    const ttlMs = settings.tombstoneGraceMs
+    const { isComing = false, isDelivered = false } = phase
+    const cuts = requests.flatMap(({ cache, tags = [undefined] }) =>
+      tags.map((tag): Cut => ({ cache, tag, version, ttlMs, isComing, isDelivered })),
+    )
+    this.#take(cuts)
+    this.#broadcasts.toAll(cuts, done)
   }
-}
 
-/** No cache name has a slash. */
-function idOf({ cache, tag }: Pick<Cut, 'cache' | 'tag'>): string {
-  return tag === undefined ? cache : `${cache}/${tag}`
+  /**
+   * Applies invalidations that were made without this node. After a partition, the side that made them answers for
+   * them. They must not raise floors on this side, which does not have the other side's writes yet.
+   */
+  #learn(cuts: readonly Cut[]): void {
+    this.#take(this.#core.absences.isMerging ? cuts.map((cut) => ({ ...cut, isDelivered: true })) : cuts)
+  }
+
+  #take(cuts: readonly Cut[]): void {
+    const { store, leases, watches, clock, now, effects } = this.#core
+    const changedCaches = new Set<string>()
+    for (const cut of cuts) {
+      const { cache, tag, ttlMs, isComing = false } = cut
+      if (ttlMs <= 0 || (isComing && this.#isFinished(cut))) continue
+      // Otherwise an entry that is touched between the two phases would get a version above the final one.
+      const version = isComing ? Math.max(cut.version, clock.last) : cut.version
+      if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
+      this.#core.hear(version)
+      const keptUntil = now + ttlMs
+      if (!store.cut({ cache, tag, version, keptUntil, isComing, isMissed: !isComing && !cut.isDelivered }, now))
+        continue
+      if (store.cutOf(cache) === version && tag === undefined) {
+        this.#clears.set(cache, { version, keptUntil, receivedAt: now })
+      }
+      // A value that is being loaded may have been read from its source before the invalidation.
+      leases.cut(cache, tag)
+      changedCaches.add(cache)
+      if (!isComing) effects.push({ type: 'cut', cache, isOfTag: tag !== undefined })
+    }
+    for (const cache of changedCaches) watches.cleared(cache)
+  }
+
+  /** Returns whether the first phase of an invalidation arrives after its second one, as a delayed duplicate does. */
+  #isFinished({ cache, tag, version }: Cut): boolean {
+    const { store } = this.#core
+    const known = tag === undefined ? { version: store.cutOf(cache), isComing: false } : store.tagCutOf(cache, tag)
+    if (known === undefined || known.isComing || known.version < version) return false
+    // The lowest bits of a version name the node that issued it.
+    return known.version % marksMax === version % marksMax
+  }
+
+  #clearsSince(since: number): Cut[] {
+    const cuts: Cut[] = []
+    for (const [cache, { version, keptUntil, receivedAt }] of this.#clears) {
+      if (receivedAt >= since) cuts.push({ cache, version, ttlMs: keptUntil - this.#core.now })
+    }
+    return cuts
+  }
 }

@@ -75,14 +75,14 @@ export interface ClaimsOptions {
   readonly core: Core
   readonly ownership: Ownership
   readonly sync: Pick<Sync, 'claimed' | 'alsoHeld' | 'syncingTokens'>
-  readonly cuts: Pick<Cuts, 'take'>
+  readonly cuts: Pick<Cuts, 'fromClaim'>
 }
 
 export class Claims {
   readonly #core: Core
   readonly #ownership: Ownership
   readonly #sync: ClaimsOptions['sync']
-  readonly #cuts: Pick<Cuts, 'take'>
+  readonly #cuts: Pick<Cuts, 'fromClaim'>
   readonly #open = new Set<Claim>()
   /** Those that nobody was asked for yet, and when the last portion of them was begun. */
   readonly #queued = new TokenSet()
@@ -233,20 +233,29 @@ export class Claims {
     asked.retryAt = now + settings.askTimeoutMs
     // A copy: the claim's own set shrinks while the request is under way.
     const tokens = new TokenSet(claim.tokens.bits.slice())
-    const settled = (outcome: AskSettled) => {
-      if (claim.asked.get(name) !== asked || asked.hasAnswered) return
-      const reply = outcome.type === 'reply' ? outcome.reply : undefined
-      if (reply?.type === 'released') this.#core.outcomes.learn(reply.outcomes ?? [])
+    const isOpen = () => claim.asked.get(name) === asked && !asked.hasAnswered
+    const released = (reply: PeerReply & { type: 'released' }) => {
+      if (!isOpen()) return
       const isStill = ringChanges === this.#core.ringChanges && asked.incarnation === this.#incarnation(name)
-      // Before any of the tokens is coordinated here.
-      if (reply?.type === 'released') this.#cuts.take(reply.cuts ?? [])
-      if (reply?.type === 'released' && isStill) this.#sync.alsoHeld(name, reply.digests)
-      if (!this.#open.has(claim)) return
-      if (reply?.type === 'released') this.#released(claim, name, reply)
-      else if (request === asked.requests) this.#refused(asked, name, outcome)
+      if (isStill) this.#sync.alsoHeld(name, reply.digests)
+      if (this.#open.has(claim)) this.#released(claim, name, reply)
+    }
+    const settled = (outcome: AskSettled) => {
+      if (!isOpen()) return
+      const reply = outcome.type === 'reply' ? outcome.reply : undefined
+      if (reply?.type === 'released') {
+        this.#core.outcomes.learn(reply.outcomes ?? [])
+        // The peer's invalidations must apply here before any of the tokens is coordinated.
+        this.#cuts.fromClaim(name, reply, () => released(reply))
+      } else if (this.#open.has(claim) && request === asked.requests) this.#refused(asked, name, outcome)
     }
     // Of two answers the first says what the peer held, so it is worth waiting for, however late it comes.
-    this.#core.ask(name, { type: 'claim', ring: ring.checksum, tokens }, settled, settings.askTimeoutMs * latestAnswer)
+    this.#core.ask(
+      name,
+      { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
+      settled,
+      settings.askTimeoutMs * latestAnswer,
+    )
   }
 
   #refused(asked: Asked, name: string, outcome: AskSettled): void {
@@ -264,7 +273,7 @@ export class Claims {
     asked.digests = reply.digests
     const held = intersection(claim.tokens, reply.held)
     if (held.size > 0) {
-      this.#hold(claim, held, new Map([[name, asked]]))
+      this.#hold(claim, held, name)
       // Should the only holder go before all of it is here, whoever answered earlier has its writes too.
       for (const [other, { digests }] of claim.asked) if (other !== name) this.#sync.alsoHeld(other, digests)
     }
@@ -283,22 +292,23 @@ export class Claims {
     for (const token of claim.tokens) {
       if (silent.size === 0 || !ring.owners(token).some((owner) => silent.has(owner))) answered.add(token)
     }
-    if (answered.size > 0) this.#hold(claim, answered, claim.asked)
+    if (answered.size > 0) this.#hold(claim, answered)
     if (claim.tokens.size === 0) this.#open.delete(claim)
   }
 
-  #hold(claim: Claim, tokens: TokenSet, sources: ReadonlyMap<string, Asked>): void {
+  #hold(claim: Claim, tokens: TokenSet, holder?: string): void {
     for (const token of tokens) {
       claim.tokens.delete(token)
       this.#ownership.set(token, 'held')
     }
     const digests = new Map<string, readonly TokenDigest[]>()
-    for (const [name, asked] of sources) {
+    for (const [name, asked] of claim.asked) {
+      if (holder !== undefined && name !== holder) continue
       const known = asked.digests.filter(({ token }) => tokens.has(token))
       if (known.length > 0) digests.set(name, known)
     }
     this.#announce(tokens)
-    this.#sync.claimed(tokens, digests)
+    this.#sync.claimed(tokens, digests, holder)
     this.#core.log('debug', 'tokens are claimed', { tokens: tokens.size, left: claim.tokens.size })
   }
 

@@ -14,7 +14,7 @@ export interface HandoffOptions {
   readonly ownership: Ownership
   readonly claims: Claims
   readonly sync: Pick<Sync, 'isSettled' | 'released'>
-  readonly cuts: Pick<Cuts, 'all'>
+  readonly cuts: Pick<Cuts, 'forClaim'>
   readonly answers: (now: number) => Answers
 }
 
@@ -37,8 +37,10 @@ export class Handoff {
     const held = this.#soleHoldings(claim.tokens)
     sync.released(claim.tokens)
     ownership.release(claim.tokens, () => {
+      // Deletes that were in flight have been applied since the tokens were released.
+      for (const token of held) if (!ownership.holds(token)) core.store.floors.seal(token)
       const outcomes = core.outcomes.of(claim.tokens)
-      reply({ type: 'released', held, digests: this.#digests(claim.tokens), outcomes, cuts: cuts.all() })
+      reply({ type: 'released', held, digests: this.#digests(claim.tokens), outcomes, ...cuts.forClaim(claim) })
     })
   }
 
@@ -54,8 +56,8 @@ export class Handoff {
   #digests(tokens: TokenSet): TokenDigest[] {
     const digests: TokenDigest[] = []
     for (const token of tokens) {
-      const { entries, low, high } = this.#options.core.store.digest(token)
-      if (entries > 0) digests.push({ token, entries, low, high })
+      const digest = this.#options.core.floors.digest(token, true)
+      if (digest.entries > 0 || digest.floor !== undefined) digests.push(digest)
     }
     return digests
   }

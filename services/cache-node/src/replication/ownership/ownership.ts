@@ -82,11 +82,21 @@ export class Ownership implements Holdings {
     this.#states[token] = code
     if (code >= heldCode) this.#holding.add(token)
     else this.#holding.delete(token)
+    this.#setCeiling(token, state)
     if (state === 'held') this.#heldSince[token] = this.#core.now
     this.#counts[before] = (this.#counts[before] as number) - 1
     this.#counts[code] = (this.#counts[code] as number) + 1
     this.changed.add(token)
     this.changes++
+  }
+
+  /** A held token loses its ceiling only when its entries have arrived, see transfer/sync.ts. */
+  #setCeiling(token: number, state: TokenState): void {
+    const { floors } = this.#core.store
+    if (state === 'provisional') {
+      if (!floors.wasComplete(token)) floors.startEmpty(token)
+      floors.open(token)
+    } else if (floors.isOpen(token)) floors.seal(token)
   }
 
   /** tokens lists those in one of these states. */

@@ -6,9 +6,11 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
 import { copyOf } from '../base/copy.ts'
 import type { Core } from '../base/core.ts'
+import { isWorthPulling } from '../base/floor-exchange.ts'
 import { copyBytes, keyReferenceBytes } from '../base/key-reference.ts'
 import type { DataRequest, Holdings, PeerRequestHandler as ShelfPart, Sync } from '../base/parts.ts'
-import type { Copy, KeyReference, KeyVersion, PeerReply, TokenDigest } from '../base/peer-request.ts'
+import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, TokenDigest } from '../base/peer-request.ts'
+import type { TokenSet } from '../base/token-set.ts'
 import type { Standing } from '../ownership/standing.ts'
 import { expiryMarginMs } from '../transfer/copy-applier.ts'
 import type { Differences } from '../transfer/differences.ts'
@@ -72,18 +74,28 @@ export class PeerRequestHandler implements ShelfPart {
     for (const theirs of digests) {
       const { token } = theirs
       const verdict = differences.judge(from, theirs)
-      if (verdict === 'equal') continue
-      const mine = this.#core.store.digest(token)
-      // Known is what they have and is not to come here; what is here they may not know yet.
-      if (verdict === 'known') {
-        known.push({ token, ...mine })
+      const isFromCoordinator = this.#core.ring.coordinator(token) === from
+      if (verdict === 'equal') {
+        if (isFromCoordinator) this.#confirmComplete(token)
         continue
       }
-      differing.push({ token, ...mine })
+      const mine = this.#core.floors.digest(token)
+      // Known is what they have and is not to come here; what is here they may not know yet.
+      if (verdict === 'known') {
+        known.push(mine)
+        continue
+      }
+      differing.push(mine)
       const isPulled = mine.entries === 0 || verdict === 'again'
       // Of what strays have, the coordinator decides; the other owners hear of it from it.
-      const isAuthority = holdings.holds(token) || this.#core.ring.coordinator(token) === from
-      if (!isPulled || !isAuthority || theirs.entries === 0 || !sync.isSettled(token)) continue
+      const isAuthority = holdings.holds(token) || isFromCoordinator
+      if (
+        !isPulled ||
+        !isAuthority ||
+        !(holdings.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
+        !sync.isSettled(token)
+      )
+        continue
       pulls.want({ source: from, digest: theirs, purpose: 'repair', by: pullFilter.by(token) })
     }
     pulls.pump()
@@ -99,10 +111,23 @@ export class PeerRequestHandler implements ShelfPart {
     for (const { block, low, high } of sums) {
       const sum = buckets.sum(store, block)
       if (sum.low !== low || sum.high !== high) differing.push(block)
-      else this.#options.differences.equal(from, buckets.tokens(block))
+      else {
+        this.#options.differences.equal(from, buckets.tokens(block))
+        for (const token of buckets.tokens(block)) this.#confirmComplete(token)
+      }
     }
     this.#options.repair.bytesSent += replyBytes + differing.length * bucketBytes
     return { type: 'compared-buckets', differing }
+  }
+
+  /** Records that this replica holds the same as its coordinator. */
+  #confirmComplete(token: number): void {
+    if (this.#options.holdings.state(token) === 'none') this.#core.store.floors.seal(token)
+  }
+
+  #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
+    const floors = cursor === undefined ? this.#core.floors.floorsOf(tokens) : []
+    return floors.length === 0 ? { cursor } : { cursor, floors }
   }
 
   #unsettled(): RingholdError {
@@ -116,13 +141,13 @@ export class PeerRequestHandler implements ShelfPart {
     const selected = (token: number): boolean => tokens.has(token)
     const page = store.list({ tokens: selected, cursor, changesMax, bytesMax, aliveAt: now + expiryMarginMs }, now)
     const keyVersions: KeyVersion[] = []
-    for (const { place, version } of page.keyVersions) {
-      const keyVersion = { cache: place.cache, key: place.key, version }
+    for (const { place, version, isTombstone } of page.keyVersions) {
+      const keyVersion = { cache: place.cache, key: place.key, version, isTombstone }
       this.#options.repair.bytesSent += keyReferenceBytes(keyVersion)
       keyVersions.push(keyVersion)
     }
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
-    return { type: 'keyVersions', keyVersions, cursor: page.cursor }
+    return { type: 'keyVersions', keyVersions, ...this.#pageEnd(tokens, page.cursor) }
   }
 
   #pull({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
@@ -131,7 +156,7 @@ export class PeerRequestHandler implements ShelfPart {
     const copies: Copy[] = []
     for (const { place, change } of page.changes) this.#add(copies, copyOf(place, change, now))
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
-    return { type: 'copies', copies, cursor: page.cursor }
+    return { type: 'copies', copies, ...this.#pageEnd(tokens, page.cursor) }
   }
 
   /** The cursor of a fetch is how many of its keys were looked at, when the page was full before all were. */
@@ -143,7 +168,10 @@ export class PeerRequestHandler implements ShelfPart {
       if (bytes >= settings.pageBytesMax) return { type: 'copies', copies, cursor: at }
       const place = this.#placeOf(reference)
       const change = store.change(place, now)
-      if (change !== undefined) bytes += this.#add(copies, copyOf(place, change, now))
+      bytes += this.#add(
+        copies,
+        change === undefined ? this.#core.floors.tombstoneFor(place) : copyOf(place, change, now),
+      )
     }
     return { type: 'copies', copies, cursor: undefined }
   }

@@ -17,6 +17,7 @@
 import type { View } from '@ringhold/sdk/membership'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../base/core.ts'
+import { isWorthPulling } from '../base/floor-exchange.ts'
 import type { Holdings, Repair as RepairPart, Sync } from '../base/parts.ts'
 import type { AskSettled, TokenDigest } from '../base/peer-request.ts'
 import { TokenSet } from '../base/token-set.ts'
@@ -206,7 +207,7 @@ export class Repair implements RepairPart, PullListener {
   }
 
   #begin(peer: string, comparison: Comparison): void {
-    const { now, settings, random, ring, store } = this.#core
+    const { now, settings, random, ring, store, floors } = this.#core
     const { standing, sync } = this.#options
     const isWhole = comparison.wholeAt <= now
     if (isWhole) comparison.beginWhole(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
@@ -221,7 +222,7 @@ export class Repair implements RepairPart, PullListener {
       const isDue = this.#confirmations.isDue(token, peer)
       if (isDue) due++
       const isAsked = isDue || comparison.doubtful.has(token)
-      const isChanged = isWhole && !comparison.hasAgreed(token, store.digest(token).low)
+      const isChanged = isWhole && (floors.isInUse(token) || !comparison.hasAgreed(token, store.digest(token).low))
       if (isAsked) tokens.push(token)
       else if (isChanged) changed.push(token)
     }
@@ -241,6 +242,7 @@ export class Repair implements RepairPart, PullListener {
     const isWorthIt = (token: number): boolean =>
       this.#isMine(token) &&
       this.#options.sync.isSettled(token) &&
+      !this.#core.floors.isInUse(token) &&
       !comparison.doubtful.has(token) &&
       !this.#confirmations.isDue(token, peer)
     const pair = { coordinator: this.#core.self, owner: peer }
@@ -293,7 +295,7 @@ export class Repair implements RepairPart, PullListener {
       this.#end(round)
       return
     }
-    const digests = portion.map((token): TokenDigest => ({ token, ...this.#core.store.digest(token) }))
+    const digests = portion.map((token) => this.#core.floors.digest(token, this.#confirmations.isDue(token, peer)))
     this.bytesSent += requestBytes + digestBytes * digests.length
     this.#core.ask(peer, { type: 'compare', digests }, (outcome) => {
       comparison.isUnderWay = false
@@ -337,7 +339,7 @@ export class Repair implements RepairPart, PullListener {
     }
     comparison.doubtful.add(token)
     if (verdict === 'new') return
-    if (verdict === 'again' && theirs.entries > 0) {
+    if (verdict === 'again' && isWorthPulling(theirs)) {
       this.#options.pulls.want({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
     if (comparison.takeServed(token)) {
@@ -352,7 +354,7 @@ export class Repair implements RepairPart, PullListener {
    * looked at.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
-    if (theirs.entries === 0) return true
+    if (!isWorthPulling(theirs)) return true
     const verdict = this.#options.differences.judge(peer, theirs)
     if (verdict === 'again') {
       this.#options.pulls.want({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })

@@ -9,13 +9,15 @@
  * To be compared with twice makes an owner pull what it lacks; the next round finds it there. It also makes whoever
  * coordinates the token look at what is here, and have it let go of what is out of date: so owners are compared with
  * though another one does not answer, and nothing can be dropped.
+ *
+ * Of a token with a version floor, owners need not hold the tombstones. Instead, no owner may list an entry that is
+ * deleted here, and the owners adopt the floor when the last entry has gone.
  */
 import type { Core } from '../base/core.ts'
 import { keyReferenceText } from '../base/key-reference.ts'
 import type { AskSettled, KeyVersion, PeerReply, TokenDigest } from '../base/peer-request.ts'
 import { TokenSet } from '../base/token-set.ts'
 import type { CopyApplier } from '../transfer/copy-applier.ts'
-import { isEqual } from '../transfer/sources.ts'
 
 /** Entries that one round looks at. */
 const candidatesMax = 16_384
@@ -42,6 +44,8 @@ export class StrayRound {
   readonly #core: Core
   readonly #digests: TokenDigest[]
   readonly #differing = new TokenSet()
+  /** Tokens of which an owner still holds an entry that is deleted here. Nothing of these is dropped. */
+  readonly #outdated = new TokenSet()
   readonly #candidates = new Map<string, Candidate>()
   /** When it began, in changes of the ring: what owners say is worth nothing after the next. */
   readonly #ringChanges: number
@@ -52,7 +56,7 @@ export class StrayRound {
     this.#options = options
     this.#core = options.core
     this.#ringChanges = options.core.ringChanges
-    this.#digests = options.tokens.map((token) => ({ token, ...this.#core.store.digest(token) }))
+    this.#digests = options.tokens.map((token) => this.#core.floors.digest(token, true))
   }
 
   begin(): void {
@@ -74,18 +78,21 @@ export class StrayRound {
       const reply = outcome.type === 'reply' && outcome.reply.type === 'compared' ? outcome.reply : undefined
       if (reply === undefined) this.#isUnanswered = true
       // Known is also what an owner could not take over: it does not have that.
-      else for (const { token } of [...reply.differing, ...reply.known]) this.#differing.add(token)
+      for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
+        this.#differing.add(theirs.token)
+        this.#core.floors.follow(theirs)
+      }
       this.#compare(rank + 1)
     })
   }
 
   /** Drops tokens that are the same everywhere, if nothing has come to them since. */
   #dropEqual(): void {
-    const { store } = this.#core
+    const { store, floors } = this.#core
     const equal: number[] = []
     let dropped = 0
     for (const digest of this.#digests) {
-      if (this.#differing.has(digest.token) || !isEqual(digest, store.digest(digest.token))) continue
+      if (this.#differing.has(digest.token) || !floors.matches(digest)) continue
       equal.push(digest.token)
       dropped += digest.entries
     }
@@ -105,7 +112,8 @@ export class StrayRound {
     do {
       const tokens = (token: number): boolean => this.#differing.has(token)
       const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax }, now)
-      for (const { place, version } of page.keyVersions) {
+      for (const { place, version, isTombstone } of page.keyVersions) {
+        if (isTombstone && this.#core.floors.isInUse(place.token)) continue
         const keyVersion = { cache: place.cache, key: place.key, version }
         this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, covers: 0 })
       }
@@ -126,6 +134,11 @@ export class StrayRound {
       for (const keyVersion of reply.keyVersions) {
         const candidate = this.#candidates.get(keyReferenceText(keyVersion))
         if (candidate?.covers === rank && keyVersion.version >= candidate.keyVersion.version) candidate.covers++
+        // Replicas may have dropped the tombstone that the coordinator lists. They adopt the floor instead.
+        if (candidate?.covers === 1 && rank === 0 && keyVersion.isTombstone && this.#hasFloor(keyVersion)) {
+          candidate.covers = this.#options.owners.length
+        }
+        if (candidate === undefined && !keyVersion.isTombstone) this.#checkDeleted(keyVersion)
       }
       if (reply.cursor === undefined) this.#list(rank + 1, undefined, dropped)
       else this.#list(rank, reply.cursor, dropped)
@@ -134,12 +147,50 @@ export class StrayRound {
 
   #dropCovered(droppedBefore: number): void {
     const { applier, owners } = this.#options
-    const { store, now } = this.#core
+    const { store, floors, now } = this.#core
     let dropped = droppedBefore
     for (const { keyVersion, covers } of this.#candidates.values()) {
-      if (covers === owners.length && store.discard(applier.placeOf(keyVersion), keyVersion.version, now)) dropped++
+      const place = applier.placeOf(keyVersion)
+      if (covers < owners.length || this.#outdated.has(place.token)) continue
+      if (!store.discard(place, keyVersion.version, now)) continue
+      store.floors.markIncomplete(place.token)
+      dropped++
     }
-    this.#options.ended(dropped)
+    const emptied = [...this.#differing].filter(
+      (token) => floors.isInUse(token) && !this.#outdated.has(token) && store.entriesDigest(token).entries === 0,
+    )
+    for (const token of emptied) store.floors.markIncomplete(token)
+    const digests = emptied.map((token) => floors.digest(token, true))
+    this.#handOverFloors(digests, 0, dropped)
+  }
+
+  #hasFloor(keyVersion: KeyVersion): boolean {
+    return this.#core.floors.isInUse(this.#options.applier.placeOf(keyVersion).token)
+  }
+
+  /** Notes an entry of an owner that a tombstone or the floor here covers. The coordinator learns that by pulling. */
+  #checkDeleted(keyVersion: KeyVersion): void {
+    const { store, floors, now } = this.#core
+    if (!store.floors.isActive) return
+    const place = this.#options.applier.placeOf(keyVersion)
+    if (!floors.isInUse(place.token)) return
+    const isOlder = keyVersion.version < (store.version(place, now) ?? 0)
+    if (isOlder || floors.isBelowFloor(place, keyVersion.version)) this.#outdated.add(place.token)
+  }
+
+  /** Has each owner adopt the floors of tokens without entries, and then drops what is left of these tokens. */
+  #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
+    const { store, floors } = this.#core
+    const owner = this.#options.owners[rank]
+    if (owner !== undefined && digests.length > 0) {
+      this.#core.ask(owner, { type: 'compare', digests }, (outcome) => {
+        if (this.#replyOf(outcome, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
+      })
+      return
+    }
+    const unchanged = digests.filter((digest) => floors.matches(digest)).map(({ token }) => token)
+    if (unchanged.length > 0) store.drop(unchanged)
+    this.#options.ended(dropped + unchanged.length)
   }
 
   /** The reply if it is of that type; otherwise the round is over. */

@@ -63,7 +63,7 @@ export class Strays implements StraysPart {
 
   get tokens(): number {
     let tokens = 0
-    for (let token = 0; token < tokenCount; token++) if (this.#entriesOf(token) > 0) tokens++
+    for (let token = 0; token < tokenCount; token++) if (this.#isLeft(token)) tokens++
     return tokens
   }
 
@@ -95,7 +95,7 @@ export class Strays implements StraysPart {
     if (portion === undefined) return void this.#endPass()
     const { owners } = portion
     // Some may have gone, or have become this node's, since the pass began.
-    const tokens = portion.tokens.filter((token) => this.#entriesOf(token) > 0)
+    const tokens = portion.tokens.filter((token) => this.#isLeft(token))
     if (tokens.length === 0) return void this.#go()
     const ended = (dropped: number): void => {
       if (this.#underWay !== round) return
@@ -109,8 +109,17 @@ export class Strays implements StraysPart {
   }
 
   #entriesOf(token: number): number {
-    if (this.#standing.isOwner(token) || this.#holdings.state(token) !== 'none') return 0
-    return this.#core.store.digest(token).entries
+    return this.#isForeign(token) ? this.#core.store.digest(token).entries : 0
+  }
+
+  /** Returns whether this node has entries or a version floor of a token, which its owners have yet to take over. */
+  #isLeft(token: number): boolean {
+    const { store } = this.#core
+    return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
+  }
+
+  #isForeign(token: number): boolean {
+    return !this.#standing.isOwner(token) && this.#holdings.state(token) === 'none'
   }
 
   /** All strays whose owners are there, those with the same owners together. */
@@ -119,8 +128,8 @@ export class Strays implements StraysPart {
     const portions: Portion[] = []
     const open = new Map<string, Portion>()
     for (let token = 0; token < tokenCount; token++) {
+      if (!this.#isLeft(token)) continue
       const entries = this.#entriesOf(token)
-      if (entries === 0) continue
       const owners = ring.owners(token)
       if (owners.length === 0 || owners.some((name) => this.#core.isAway(name))) continue
       let portion = open.get(owners.join())

@@ -4,13 +4,17 @@
  *      by pages   pull ─► copies ─► pull … ─► done
  *      by keys    list ─► stamps ─► fetch what is lacking ─► copies ─► list … ─► done
  *
+ * The last page brings the source's version floors. A coordinator then also fetches its own entries below these that the
+ * source did not list, and gets a tombstone for each one that has been deleted.
+ *
  * A request that fails is sent again after a pause: a page is all that is ever repeated. A source with a new
  * incarnation may have lost its entries and the meaning of cursors: it is asked from the beginning.
  */
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../base/core.ts'
-import { keyReferenceBytes } from '../base/key-reference.ts'
-import type { AskSettled, Copy, KeyVersion, PeerReply, PeerRequest } from '../base/peer-request.ts'
+import { keyReferenceBytes, keyReferenceText } from '../base/key-reference.ts'
+import type { Holdings } from '../base/parts.ts'
+import type { AskSettled, Copy, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenFloor } from '../base/peer-request.ts'
 import { TokenSet } from '../base/token-set.ts'
 import type { CopyApplier } from './copy-applier.ts'
 import type { Pull, Want } from './pull-queue.ts'
@@ -31,6 +35,7 @@ const listShare = 1 / 4
 
 export interface BatchHost {
   readonly core: Core
+  readonly holdings: Pick<Holdings, 'holds'>
   readonly applier: CopyApplier
   readonly throttle: Throttle
   /** Whether this version of a key is to be fetched from the source. */
@@ -52,6 +57,11 @@ export class Batch implements Pull {
   #cursor: number | undefined
   /** What the present page of a list lacks. */
   #references: KeyVersion[] = []
+  /** The listed keys of tokens that this node coordinates, and the floors that came with the last page. */
+  readonly #listed = new Set<string>()
+  #floors: readonly TokenFloor[] = []
+  /** The clock when the pull began. Local entries above it were written since. */
+  readonly #startClock: number
   #isLast = false
   #isUnderWay = false
   #hasEnded = false
@@ -73,6 +83,7 @@ export class Batch implements Pull {
     for (const { digest } of wants) this.entriesLeft += digest.entries
     this.#host = host
     this.startedAt = host.core.now
+    this.#startClock = host.core.clock.last + 1
     this.#incarnation = this.#incarnationNow()
     this.#bytesMax = Math.min(pageBytesMin, host.core.settings.pageBytesMax)
   }
@@ -114,6 +125,8 @@ export class Batch implements Pull {
     this.startedAt = this.#host.core.now
     this.#cursor = undefined
     this.#references = []
+    this.#listed.clear()
+    this.#floors = []
     this.#isLast = false
   }
 
@@ -138,8 +151,17 @@ export class Batch implements Pull {
     this.#failingSince = undefined
     this.#pauseMs = 0
     this.#pace()
-    if (this.#isLast && this.#references.length === 0) this.#end('pulled')
-    else this.step()
+    if (!this.#isLast || this.#references.length > 0) {
+      this.step()
+      return
+    }
+    const { core, holdings } = this.#host
+    for (const floor of this.#floors) {
+      if (!this.#tokens.has(floor.token)) continue
+      if (holdings.holds(floor.token)) core.floors.merge(floor)
+      else core.floors.adopt(floor)
+    }
+    this.#end('pulled')
   }
 
   #pace(): void {
@@ -154,12 +176,15 @@ export class Batch implements Pull {
   /** accept takes in what the source says; false when that is no answer to what it was asked. */
   #accept(reply: PeerReply, references: number): boolean {
     if (reply.type === 'keyVersions' && references === 0 && this.by === 'keys') {
-      this.#references = reply.keyVersions.filter((keyVersion) =>
-        this.#host.lacks(this.#host.applier.placeOf(keyVersion), keyVersion, this),
-      )
+      this.#references = reply.keyVersions.filter((keyVersion) => {
+        const place = this.#host.applier.placeOf(keyVersion)
+        if (this.#host.holdings.holds(place.token)) this.#listed.add(keyReferenceText(keyVersion))
+        return this.#host.lacks(place, keyVersion, this)
+      })
       this.#host.throttle.spend(reply.keyVersions.reduce((sum, keyVersion) => sum + keyReferenceBytes(keyVersion), 0))
       this.entriesLeft = Math.max(0, this.entriesLeft - reply.keyVersions.length + this.#references.length)
-      this.#turn(reply.cursor)
+      this.#turn(reply)
+      if (this.#isLast) this.#addUnlisted()
       return true
     }
     if (reply.type !== 'copies') return false
@@ -167,7 +192,7 @@ export class Batch implements Pull {
       const looked = reply.cursor ?? references
       if (!(looked > 0)) return false
       this.#references = this.#references.slice(looked)
-    } else if (this.by === 'pages') this.#turn(reply.cursor)
+    } else if (this.by === 'pages') this.#turn(reply)
     else return false
     this.entriesLeft = Math.max(0, this.entriesLeft - reply.copies.length)
     const { throttle, applier, accepts } = this.#host
@@ -175,9 +200,32 @@ export class Batch implements Pull {
     return true
   }
 
-  #turn(cursor: number | undefined): void {
+  #turn({ cursor, floors = [] }: PageEnd): void {
     this.#cursor = cursor
+    this.#floors = floors
     this.#isLast = cursor === undefined
+  }
+
+  /** Adds the local entries that the source may have deleted to the keys that are fetched. */
+  #addUnlisted(): void {
+    const { core, holdings } = this.#host
+    const floorOf = new Map<number, number>()
+    for (const { token, version } of this.#floors) {
+      if (version > 1 && this.#tokens.has(token) && holdings.holds(token)) floorOf.set(token, version)
+    }
+    // This node may also have missed a write that has since expired or been evicted at the source.
+    if (this.purpose === 'sync' || core.absences.isMerging) {
+      for (const token of this.#tokens)
+        if (holdings.holds(token)) floorOf.set(token, Math.max(this.#startClock, floorOf.get(token) ?? 0))
+    }
+    if (floorOf.size === 0) return
+    const all = { changesMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }
+    const { keyVersions } = core.store.list({ tokens: (token) => floorOf.has(token), ...all }, core.now)
+    for (const { place, version, isTombstone } of keyVersions) {
+      if (isTombstone || version >= (floorOf.get(place.token) as number)) continue
+      if (!this.#listed.has(keyReferenceText(place)))
+        this.#references.push({ cache: place.cache, key: place.key, version })
+    }
   }
 
   #failed(): void {

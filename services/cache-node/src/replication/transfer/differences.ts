@@ -37,13 +37,18 @@ export class Differences {
 
   judge(peer: string, theirs: TokenDigest): Verdict {
     const { token } = theirs
-    const mine = this.#core.store.digest(token)
+    const { floors } = this.#core
+    const mine = floors.counterpart(theirs)
     const entries = mine.entries - theirs.entries
     const low = (mine.low - theirs.low) | 0
     const high = (mine.high - theirs.high) | 0
     const known = this.#ofPeers.get(peer)
     const before = known?.get(token)
-    if (entries === 0 && low === 0 && high === 0) {
+    const isEqual = entries === 0 && low === 0 && high === 0
+    // A peer without entries has nothing that its floor could keep from arriving here.
+    if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) floors.adopt(theirs.floor)
+    else floors.follow(theirs)
+    if (isEqual) {
       known?.delete(token)
       return 'equal'
     }

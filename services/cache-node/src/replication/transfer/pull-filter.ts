@@ -41,6 +41,10 @@ export class PullFilter {
     if (keyVersion.version <= this.#core.store.cutOf(place.cache)) return false
     const here = this.#core.store.version(place, this.#core.now)
     if (here !== undefined) return here < keyVersion.version
+    const isTombstone = keyVersion.isTombstone === true
+    // A tombstone that was dropped here is not fetched again.
+    if (isTombstone && keyVersion.version <= this.#core.store.floors.floor(place.token, place.cache)) return false
+    if (!isTombstone && this.#isDeleted(source, place, keyVersion)) return false
     if (purpose === 'sync') return true
     if (!this.#holdings.holds(place.token)) return !this.#evictions.hasLetGo(place, keyVersion.version)
     const isGone = this.#evictions.hasOutlived(place, keyVersion.version)
@@ -53,6 +57,15 @@ export class PullFilter {
    * expires soon may be the one that has expired here, by a clock that is ahead of the other.
    */
   accepts(place: Place, copy: Copy, { source, purpose }: Pull): boolean {
+    if (copy.type === 'entry' && this.#isDeleted(source, place, copy)) return false
+    // The source has missed an invalidation. The store takes the entry only to remove its older versions.
+    if (
+      copy.type === 'entry' &&
+      this.#holdings.holds(place.token) &&
+      this.#core.store.isInvalidated(place.cache, copy)
+    ) {
+      this.#tell(source, place, copy)
+    }
     if (purpose === 'sync') {
       if (this.acceptsFetched(place, copy)) return true
       if (this.#holdings.holds(place.token) && this.#isOverwritten(place, copy)) this.#tell(source, place, copy)
@@ -74,10 +87,18 @@ export class PullFilter {
 
   /** acceptsFetched says the same of a copy that a source of a sync handed out. */
   acceptsFetched(place: Place, copy: Copy): boolean {
+    if (copy.type === 'entry' && this.#core.floors.isBelowFloor(place, copy.version)) return false
     if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
     if (copy.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(place)) return true
     // The filter can be wrong, so it never keeps a newer copy from replacing what the store holds.
     return this.#core.store.version(place, this.#core.now) !== undefined
+  }
+
+  /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
+  #isDeleted(source: string, place: Place, keyVersion: KeyVersion): boolean {
+    if (!this.#core.floors.isBelowFloor(place, keyVersion.version)) return false
+    if (this.#holdings.holds(place.token)) this.#tell(source, place, keyVersion)
+    return true
   }
 
   /** Has a source let go of what is gone here. */

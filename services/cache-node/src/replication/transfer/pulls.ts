@@ -26,7 +26,7 @@ export interface PullListener {
 }
 
 export interface PullsOptions extends Pick<BatchHost, 'core' | 'applier' | 'lacks' | 'accepts'> {
-  readonly holdings: Pick<Holdings, 'isClaiming'>
+  readonly holdings: Pick<Holdings, 'isClaiming' | 'holds'>
 }
 
 export class Pulls {
@@ -45,7 +45,7 @@ export class Pulls {
     this.#core = core
     this.#holdings = holdings
     const throttle = new Throttle(core.settings.pullBytesPerSecond)
-    this.#host = { core, applier, lacks, accepts, throttle, ended: (batch, how) => this.#ended(batch, how) }
+    this.#host = { core, holdings, applier, lacks, accepts, throttle, ended: (batch, how) => this.#ended(batch, how) }
   }
 
   /** About how many entries are still to come. */

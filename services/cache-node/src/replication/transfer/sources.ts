@@ -13,12 +13,11 @@ export interface Source {
   readonly peers: string[]
 }
 
-/** sourcesOf groups what peers hold of each token; the fullest first. Tokens of which nobody holds anything are left out. */
+/** sourcesOf groups what peers hold of each token; the fullest first. */
 export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, Source[]> {
   const byToken = new Map<number, Source[]>()
   for (const [peer, held] of digests) {
     for (const digest of held) {
-      if (digest.entries === 0) continue
       const sources = byToken.get(digest.token)
       const alike = sources?.find((source) => isEqual(source.digest, digest))
       if (alike !== undefined) alike.peers.push(peer)
@@ -34,7 +33,7 @@ export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>):
   return byToken
 }
 
-/** isEqual tells whether two digests stand for the same entries. */
+/** isEqual tells whether two digests stand for the same entries and the same floor. */
 export function isEqual(a: Omit<TokenDigest, 'token'>, b: Omit<TokenDigest, 'token'>): boolean {
-  return a.entries === b.entries && a.low === b.low && a.high === b.high
+  return a.floor?.version === b.floor?.version && a.entries === b.entries && a.low === b.low && a.high === b.high
 }

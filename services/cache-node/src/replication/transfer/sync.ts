@@ -10,6 +10,7 @@
  * dies is replaced by one that held the same, or by all others, also those that the claim did not wait for; when they
  * have been looked at it counts as pulled, for nobody can tell any more.
  */
+import type { Version } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../base/core.ts'
 import type { Holdings, Sync as SyncPart } from '../base/parts.ts'
@@ -33,6 +34,8 @@ interface Syncing {
   readonly spares: Source[]
   /** Nothing of it was here when it was claimed: whatever the first source has comes in whole pages. */
   wasEmpty: boolean
+  /** The clock at the claim. Higher versions are of writes that this node executed during the sync. */
+  readonly claimedAt: Version
 }
 
 /** KeyWanted is a key that a command waits for. */
@@ -110,25 +113,48 @@ export class Sync implements SyncPart, PullListener {
   }
 
   /** claimed begins with tokens that this node now coordinates. `digests`: what peers hold of them, by name. */
-  claimed(tokens: TokenSet, digests: ReadonlyMap<string, readonly TokenDigest[]>): void {
+  claimed(tokens: TokenSet, digests: ReadonlyMap<string, readonly TokenDigest[]>, holder?: string): void {
     const claimed = [...tokens]
     // What is under way for them began before their sources said what they hold now.
     if (claimed.some((token) => this.#syncing.has(token))) {
       this.#pulls.forget((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
     const held = sourcesOf(digests)
+    const { floors } = this.#core.store
     for (const token of claimed) {
       const mine = this.#core.store.digest(token)
       const before = this.#syncing.get(token)?.sources ?? []
+      this.#abandon(token)
       const older = before.filter(({ peers }) => !peers.some((peer) => digests.has(peer)))
       const sources = [...(held.get(token) ?? []), ...older]
-      this.#syncing.set(token, { sources, spares: [], wasEmpty: mine.entries === 0 })
-      this.#fetched.forget(token)
+      if (sources.length === 0 && !floors.wasComplete(token)) floors.startEmpty(token)
+      if (holder === undefined && mine.entries === 0) this.#putOwnersLast(token, sources)
+      // The holder may know that the entries here are obsolete, although it has none itself.
+      else if (holder !== undefined && mine.entries > 0 && !held.has(token)) {
+        sources.unshift({ digest: { token, entries: 0, low: 0, high: 0 }, peers: [holder] })
+      }
+      this.#syncing.set(token, { sources, spares: [], wasEmpty: mine.entries === 0, claimedAt: this.#core.clock.last })
       this.#unsettled.add(token)
       this.#pull(token)
     }
     this.#pulls.pump()
     this.onClaimed(tokens)
+  }
+
+  /**
+   * A former owner may hold values that were overwritten later. The owners know that even if the new values have expired
+   * or been evicted, so they are pulled afterwards, which checks the entries that have arrived by then against them.
+   */
+  #putOwnersLast(token: number, sources: Source[]): void {
+    if (sources.length === 0) return
+    const owners = this.#core.ring.owners(token).filter((owner) => owner !== this.#core.self)
+    const hasOwner = ({ peers }: Source) => peers.some((peer) => owners.includes(peer))
+    if (sources.every(hasOwner)) return
+    sources.sort((a, b) => Number(hasOwner(a)) - Number(hasOwner(b)))
+    for (const owner of owners) {
+      if (sources.some(({ peers }) => peers.includes(owner)) || this.#core.isAway(owner)) continue
+      sources.push({ digest: { token, ...unknown }, peers: [owner] })
+    }
   }
 
   alsoHeld(peer: string, digests: readonly TokenDigest[]): void {
@@ -142,7 +168,7 @@ export class Sync implements SyncPart, PullListener {
   }
 
   released(tokens: TokenSet): void {
-    for (const token of tokens) this.#settle(token)
+    for (const token of tokens) this.#abandon(token)
   }
 
   /**
@@ -165,7 +191,7 @@ export class Sync implements SyncPart, PullListener {
   /** ringChanged stops what was to come in for tokens that are not this node's any more. */
   ringChanged(): void {
     this.#distrust(this.#replaced())
-    for (const token of this.#syncing.keys()) if (!this.#holdings.holds(token)) this.#settle(token)
+    for (const token of this.#syncing.keys()) if (!this.#holdings.holds(token)) this.#abandon(token)
     this.#pulls.forget((token) => this.#standing.isOwner(token) || this.#holdings.holds(token))
   }
 
@@ -233,14 +259,16 @@ export class Sync implements SyncPart, PullListener {
       while (source.peers[0] !== undefined && this.#core.isAway(source.peers[0])) source.peers.shift()
       const [peer] = source.peers
       if (peer === undefined) this.#makeUp(token, syncing)
-      if (peer !== undefined && !isEqual(source.digest, this.#core.store.digest(token))) {
+      if (peer !== undefined && !this.#core.floors.matches(source.digest)) {
         const by = syncing.wasEmpty ? 'pages' : 'keys'
         this.#pulls.want({ source: peer, digest: source.digest, purpose: 'sync', by })
         return
       }
+      if (peer !== undefined && source.digest.floor !== undefined) this.#core.floors.merge(source.digest.floor)
       syncing.sources.shift()
     }
     this.#settle(token)
+    if (this.#holdings.holds(token)) this.#core.store.floors.open(token)
   }
 
   /** Where a key is asked for that a command needs: everywhere, where a source is lost already. */
@@ -255,6 +283,18 @@ export class Sync implements SyncPart, PullListener {
     const named = new Set([...sources, ...spares].flatMap(({ peers }) => peers))
     const others = this.#core.peers.filter((peer) => !named.has(peer) && !this.#core.isAway(peer))
     return others.map((peer) => ({ digest: { token, ...unknown }, peers: [peer] }))
+  }
+
+  /**
+   * Ends a sync that has not finished. If a delete executed during it has lost its tombstone, only the list of fetched
+   * keys still kept the sources' copies out, so the floor has to take over, although that hides entries not yet pulled.
+   */
+  #abandon(token: number): void {
+    const { floors } = this.#core.store
+    const syncing = this.#syncing.get(token)
+    if (syncing === undefined) return
+    if (floors.dropped(token) > syncing.claimedAt) floors.seal(token)
+    this.#settle(token)
   }
 
   #settle(token: number): void {

@@ -179,7 +179,8 @@ export class Hints {
   #copy({ place, version, identity }: Hint): Copy | undefined {
     const { store, now } = this.#core
     const change = store.change(place, now)
-    if (change === undefined) return undefined
+    // The owner may hold an older version of a key that has been deleted, expired or evicted here since.
+    if (change === undefined) return this.#core.floors.tombstoneFor(place)
     return copyOf(place, change, now, identityIn(change, { version, identity }))
   }
 

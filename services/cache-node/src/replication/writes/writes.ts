@@ -94,6 +94,9 @@ export class Writes {
     const last = this.#increments.last(command, slot, this.#inFlight[slot] as number)
     // What waits for no replica is applied before those that do.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
+    // The number may have been deleted, cleared or invalidated since that increment began.
+    if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
+    if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
     return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
   }
 
@@ -225,7 +228,7 @@ export class Writes {
   /** What a command makes of its place, with `value` for that of a set. */
   #change(command: CommandView, value: Uint8Array, derived: Derived | undefined): Change {
     const { now, settings } = this.#core
-    const version = command.reserved || this.#core.nextVersion(command)
+    const version = command.reserved || this.#core.clock.next(this.#core.wallMs)
     if (derived?.entry !== undefined) return { type: 'entry', version, ...derived.entry }
     if (command.type !== 'set') return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }
     const { contentType, ttlMs, tags } = command
@@ -321,7 +324,7 @@ export class Writes {
     const { change } = write
     try {
       if (change.type === 'tombstone') write.outcome = this.#bury(write.place, change)
-      else if (this.#isOvertaken(write)) write.outcome = this.#stored('stale', change)
+      else if (this.#isOvertaken(write) || this.#isInvalidated(write)) write.outcome = this.#stored('stale', change)
       else write.outcome = this.#put(write.place.token, rangeOf(write.place), change)
     } finally {
       this.#core.outcomes.settle(write.number, write.outcome?.type)
@@ -359,6 +362,13 @@ export class Writes {
   /** Whether a higher version of the key was here when this write was in flight already, and is evicted since. */
   #isOvertaken(write: Write): boolean {
     return write.slot >= 0 && this.#applied.size > 0 && this.#isFollowed(write.slot, write)
+  }
+
+  /** Returns whether a write carries on a value that was invalidated while the write was in flight. */
+  #isInvalidated({ derived, place, change }: Write): boolean {
+    const { store } = this.#core
+    if (derived === undefined || change.type !== 'entry' || change.tags === undefined) return false
+    return store.floors.mayBeInvalidated(place.cache, change.version)
   }
 
   #put(token: number, key: KeyRange, entry: Entry): WriteOutcome {
@@ -424,7 +434,7 @@ function refusal(why: Refused): RingholdError {
   switch (why) {
     case 'full':
       return new RingholdError('RINGHOLD_OVERLOADED', {
-        detail: 'deletes that must be kept for a while fill the memory',
+        detail: 'the node has no memory left that this write may use',
       })
     case 'too-large':
       return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {

@@ -18,17 +18,19 @@ import {
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type Identity, type Noted, outcomeTypes } from '../outcomes.ts'
-import type { Copy, Cut, Envelope, KeyReference, KeyVersion, TokenDigest } from '../peer-request.ts'
+import type { Copy, Cut, Envelope, KeyReference, KeyVersion, TokenDigest, TokenFloor } from '../peer-request.ts'
 import { TokenSet } from '../token-set.ts'
 import {
   copyFlags,
   copyHeadBytes,
   cutBytes,
+  cutFlags,
   digestBytes,
   envelopeHeadBytes,
   identityBytes,
   keyVersionHeadBytes,
   messageBytesMax,
+  tombstoneBit,
   u53Bytes,
 } from './layout.ts'
 
@@ -126,9 +128,14 @@ export function keyVersionBytes({ cache, key }: KeyReference): number {
   return keyVersionHeadBytes + cache.length + key.length
 }
 
-export function writeKeyVersion(writer: FrameWriter, { cache, key }: KeyReference, version: Version): void {
+export function writeKeyVersion(
+  writer: FrameWriter,
+  { cache, key }: KeyReference,
+  version: Version,
+  isTombstone = false,
+): void {
   writer.u8(cache.length)
-  writer.u16(key.length)
+  writer.u16(key.length | (isTombstone ? tombstoneBit : 0))
   writer.u53(version)
   writer.latin1(cache)
   writer.raw(key)
@@ -139,10 +146,14 @@ export function cutsBytes(cuts: readonly Cut[]): number {
 }
 
 export function writeCuts(writer: FrameWriter, cuts: readonly Cut[]): void {
-  for (const { cache, tag, version, ttlMs, isComing } of cuts) {
+  for (const { cache, tag, version, ttlMs, isComing, isDelivered } of cuts) {
     writer.u8(cache.length)
     writer.latin1(cache)
-    writer.u8((tag === undefined ? 0 : 1) | (isComing ? 2 : 0))
+    writer.u8(
+      (tag === undefined ? 0 : cutFlags.tag) |
+        (isComing ? cutFlags.coming : 0) |
+        (isDelivered ? cutFlags.delivered : 0),
+    )
     writer.u32(tag ?? 0)
     writer.u53(version)
     writer.u53(Math.max(0, Math.ceil(ttlMs)))
@@ -155,6 +166,16 @@ export function writeDigests(writer: FrameWriter, digests: readonly TokenDigest[
     writer.u32(entries)
     writer.u32(low)
     writer.u32(high)
+  }
+}
+
+export function writeFloors(writer: FrameWriter, floors: readonly TokenFloor[]): void {
+  writer.u16(floors.length)
+  for (const { token, version, dropped, ttlMs } of floors) {
+    writer.u16(token)
+    writer.u53(version)
+    writer.u53(dropped)
+    writer.u32(Math.min(ttlMs, 0xffff_ffff))
   }
 }
 
@@ -260,23 +281,38 @@ export class Fields {
     const cacheChars = this.#reader.u8()
     const keyBytes = this.#reader.u16()
     const version = this.number()
-    return { cache: this.cache(cacheChars), key: this.key(keyBytes), version }
+    const keyVersion = { cache: this.cache(cacheChars), key: this.key(keyBytes & ~tombstoneBit), version }
+    return (keyBytes & tombstoneBit) === 0 ? keyVersion : { ...keyVersion, isTombstone: true }
   }
 
   cut(): Cut {
     const cache = this.cache()
     const [flags, tag] = [this.#reader.u8(), this.#reader.u32()]
-    const cut = { cache, tag: flags & 1 ? tag : undefined, version: this.number(), ttlMs: this.number() }
-    return flags & 2 ? { ...cut, isComing: true } : cut
+    const cut = { cache, tag: flags & cutFlags.tag ? tag : undefined, version: this.number(), ttlMs: this.number() }
+    if (flags & cutFlags.coming) return { ...cut, isComing: true }
+    return flags & cutFlags.delivered ? { ...cut, isDelivered: true } : cut
   }
 
-  digests(): TokenDigest[] {
+  floors(): TokenFloor[] {
+    const reader = this.#reader
+    return Array.from({ length: reader.u16() }, () => {
+      const token = reader.u16()
+      if (token >= tokenCount) throw reader.bad(`there is no token ${token}`)
+      return { token, version: this.number(), dropped: this.number(), ttlMs: reader.u32() }
+    })
+  }
+
+  /** Reads digests up to the end of the frame, and gives each its floor. */
+  digests(floors: readonly TokenFloor[] = []): TokenDigest[] {
+    const floorOf = new Map(floors.map((floor) => [floor.token, floor]))
     const digests: TokenDigest[] = []
     const reader = this.#reader
     while (this.more) {
       const token = reader.u16()
       if (token >= tokenCount) throw reader.bad(`there is no token ${token}`)
-      digests.push({ token, entries: reader.u32(), low: reader.u32(), high: reader.u32() })
+      const digest = { token, entries: reader.u32(), low: reader.u32(), high: reader.u32() }
+      const floor = floorOf.get(token)
+      digests.push(floor === undefined ? digest : { ...digest, floor })
     }
     return digests
   }

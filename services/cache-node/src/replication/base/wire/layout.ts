@@ -15,7 +15,7 @@
  *      compared             differing u16 · digest … · digest …     so many that differ, then those that are known
  *      compare-blocks       checksum chars u8 · checksum · width u16 · (block u16 · low u32 · high u32) …
  *      compared-blocks      block u16 …
- *      released             [cuts u16 · cut …] · token set · [outcomes u32 · outcome …] · digest …
+ *      released             [position u53] · [cuts u16 · cut …] · token set · [outcomes u32 · outcome …] · digest …
  *      applied              result u8 …
  *      other-ring           checksum chars u8 · checksum
  *      noted                nothing
@@ -25,7 +25,7 @@
  *
  *      cut                  cut …
  *
- *      cut        cache chars u8 · cache · flags u8 (1: it has a tag, 2: it is coming) · tag u32 · version u53 · ttl u53
+ *      cut        cache chars u8 · cache · flags u8 (see cutFlags) · tag u32 · version u53 · ttl u53
  *      copy       flags u8 · cache chars u8 · content type chars u8 · key bytes u16 · value bytes u32 · version u53 ·
  *                 [ttl u53] · [client u53 · sequence u32] · [answer] · [tags bytes u16 · tags] · cache · key · content type · value
  *      outcome    client u53 · sequence u32 · version u53 · token u16 · type u8 · [answer]        there is one where the type is above 127
@@ -33,6 +33,9 @@
  *      stamp      cache chars u8 · key bytes u16 · version u53 · cache · key
  *      digest     token u16 · entries u32 · low u32 · high u32
  *      token set  bitmap of 2,048 bytes
+ *
+ * With the flag `floors`, a frame that has digests or is the last page of a list or pull begins with floors u16 · floor …,
+ * after its cursor. A floor is token u16 · version u53 · dropped u53 · ttl u32, and belongs to its token's digest.
  *
  * What is in brackets is there when its flag is set. Lists end with their frame. The id is the asker's and comes back with
  * the reply; replies come in any order.
@@ -55,6 +58,7 @@ export const peerFrames = {
   'compare-buckets': 73,
   scan: 74,
   cut: 75,
+  'missed-cuts': 76,
   answer: 96,
   applied: 97,
   released: 98,
@@ -65,13 +69,28 @@ export const peerFrames = {
   noted: 103,
   'compared-buckets': 104,
   scanned: 105,
+  cuts: 106,
 } as const
 
 /** Of frames: the flags of what is in brackets, or of what is asked. */
-export const frameFlags = { cursor: 1, failover: 2, identity: 4, cuts: 8 } as const
+export const frameFlags = {
+  cursor: 1,
+  failover: 2,
+  identity: 4,
+  cuts: 8,
+  floors: 16,
+  missedCuts: 32,
+  ring: 64,
+} as const
 
 /** Of copies. */
 export const copyFlags = { tombstone: 1, ttl: 2, identity: 4, answer: 8, tags: 16 } as const
+
+/** Of invalidations. */
+export const cutFlags = { tag: 1, coming: 2, delivered: 4 } as const
+
+/** The bit in the key length of a listed key that marks a tombstone. */
+export const tombstoneBit = 0x8000
 
 /** results are the numbers of what became of a copy. */
 export const results = ['held', 'too-large', 'full'] as const
@@ -82,6 +101,7 @@ export const envelopeHeadBytes = 17
 export const copyHeadBytes = 17
 export const keyVersionHeadBytes = 11
 export const digestBytes = 14
+export const floorBytes = 22
 export const bucketBytes = 2
 export const bucketSumBytes = 10
 export const u53Bytes = 8

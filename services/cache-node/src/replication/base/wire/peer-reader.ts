@@ -19,7 +19,17 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { BucketSum, Copy, Cut, Envelope, KeyVersion, PeerReply, PeerRequest } from '../peer-request.ts'
+import type {
+  BucketSum,
+  Copy,
+  Cut,
+  Envelope,
+  KeyVersion,
+  PageEnd,
+  PeerReply,
+  PeerRequest,
+  TokenFloor,
+} from '../peer-request.ts'
 import { Fields } from './fields.ts'
 import { frameFlags, messageBytesMax, peerFrames, results } from './layout.ts'
 
@@ -86,11 +96,16 @@ export class PeerReader extends FrameReader {
           ...(this.#has(frameFlags.failover) && { failover: true }),
         }
       case peerFrames.claim:
-        return { type: 'claim', ring: fields.text(), tokens: fields.tokenSet() }
+        return {
+          type: 'claim',
+          ring: fields.text(),
+          tokens: fields.tokenSet(),
+          ...(this.#has(frameFlags.missedCuts) && { fetchesMissedCuts: true }),
+        }
       case peerFrames.reclaim:
         return { type: 'reclaim', tokens: fields.tokenSet() }
       case peerFrames.compare:
-        return { type: 'compare', digests: fields.digests() }
+        return { type: 'compare', digests: fields.digests(this.#floors()) }
       case peerFrames['compare-buckets']:
         return this.#compareBlocks()
       case peerFrames.list:
@@ -102,10 +117,11 @@ export class PeerReader extends FrameReader {
       case peerFrames.evict:
         return { type: 'evict', keyVersions: this.#keyVersions() }
       case peerFrames.cut: {
-        const cuts: Cut[] = []
-        while (fields.more) cuts.push(fields.cut())
-        return { type: 'cut', cuts }
+        const ring = this.#has(frameFlags.ring) && { ring: fields.text() }
+        return { type: 'cut', cuts: this.#cuts(), ...ring }
       }
+      case peerFrames['missed-cuts']:
+        return { type: 'missed-cuts', from: fields.number() }
       case peerFrames.scan:
         return this.#scan()
       default:
@@ -129,13 +145,15 @@ export class PeerReader extends FrameReader {
       case peerFrames['compared-buckets']:
         return this.#comparedBlocks()
       case peerFrames.keyVersions: {
-        const cursor = this.#cursor()
-        return { type: 'keyVersions', keyVersions: this.#keyVersions(), cursor }
+        const end = this.#pageEnd()
+        return { type: 'keyVersions', keyVersions: this.#keyVersions(), ...end }
       }
       case peerFrames.copies: {
-        const cursor = this.#cursor()
-        return { type: 'copies', copies: this.#copies(), cursor }
+        const end = this.#pageEnd()
+        return { type: 'copies', copies: this.#copies(), ...end }
       }
+      case peerFrames.cuts:
+        return { type: 'cuts', position: fields.number(), cuts: this.#cuts() }
       case peerFrames.scanned:
         return this.#scanned()
       case peerFrames.noted:
@@ -158,10 +176,12 @@ export class PeerReader extends FrameReader {
 
   #released(): PeerReply {
     const fields = this.#fields
+    const floors = this.#floors()
+    const missed = this.#has(frameFlags.missedCuts) && { missedCutsEnd: fields.number() }
     const cuts = this.#has(frameFlags.cuts) && { cuts: Array.from({ length: this.u16() }, () => fields.cut()) }
     const held = fields.tokenSet()
     const learnt = this.#has(frameFlags.identity) && { outcomes: fields.outcomes() }
-    return { type: 'released', held, digests: fields.digests(), ...learnt, ...cuts }
+    return { type: 'released', held, digests: fields.digests(floors), ...learnt, ...cuts, ...missed }
   }
 
   #answer(): PeerReply {
@@ -204,8 +224,9 @@ export class PeerReader extends FrameReader {
   }
 
   #compared(): PeerReply {
+    const floors = this.#floors()
     const count = this.u16()
-    const digests = this.#fields.digests()
+    const digests = this.#fields.digests(floors)
     if (count > digests.length) throw this.bad('digests are missing')
     return { type: 'compared', differing: digests.slice(0, count), known: digests.slice(count) }
   }
@@ -245,6 +266,22 @@ export class PeerReader extends FrameReader {
     const keyVersions: KeyVersion[] = []
     while (this.#fields.more) keyVersions.push(this.#fields.keyVersion())
     return keyVersions
+  }
+
+  #cuts(): Cut[] {
+    const cuts: Cut[] = []
+    while (this.#fields.more) cuts.push(this.#fields.cut())
+    return cuts
+  }
+
+  #floors(): TokenFloor[] | undefined {
+    return this.#has(frameFlags.floors) ? this.#fields.floors() : undefined
+  }
+
+  #pageEnd(): PageEnd {
+    const cursor = this.#cursor()
+    const floors = this.#floors()
+    return floors === undefined ? { cursor } : { cursor, floors }
   }
 
   #cursor(): number | undefined {

@@ -10,7 +10,7 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import { halved, readableBy } from '../outcomes.ts'
-import type { Copy, Cut, Envelope, KeyReference, PeerReply, PeerRequest, TokenDigest } from '../peer-request.ts'
+import type { Copy, Envelope, KeyReference, PeerReply, PeerRequest, TokenDigest, TokenFloor } from '../peer-request.ts'
 import type { TokenSet } from '../token-set.ts'
 import {
   answerBytes,
@@ -24,12 +24,14 @@ import {
   writeCuts,
   writeDigests,
   writeEnvelope,
+  writeFloors,
   writeKeyVersion,
   writeOutcomes,
 } from './fields.ts'
 import {
   bucketBytes,
   bucketSumBytes,
+  floorBytes,
   frameFlags,
   messageBytesMax,
   outcomeBytes,
@@ -42,12 +44,13 @@ import {
 const countBytes = 2
 
 type Kind = keyof typeof peerFrames
-type Versioned = KeyReference & { readonly version?: number }
+type Versioned = KeyReference & { readonly version?: number; readonly isTombstone?: boolean }
 
 /** Extras is what only some frames have. */
 interface Extras {
   readonly cursor?: number | undefined
   readonly flags?: number
+  readonly floors?: readonly TokenFloor[] | undefined
 }
 
 const none: Extras = {}
@@ -80,7 +83,7 @@ export class PeerWriter extends FrameWriter {
       case 'command':
         return this.#command(request.command, request.failover ? frameFlags.failover : 0)
       case 'claim':
-        return this.#claim(request.ring, request.tokens)
+        return this.#claim(request)
       case 'reclaim':
         return this.#reclaim(request.tokens)
       case 'compare':
@@ -95,7 +98,9 @@ export class PeerWriter extends FrameWriter {
       case 'evict':
         return this.#keyVersions('evict', request.keyVersions)
       case 'cut':
-        return this.#cut(request.cuts)
+        return this.#cut(request)
+      case 'missed-cuts':
+        return this.#missedCuts(request.from)
       case 'scan':
         return this.#scan(request)
     }
@@ -123,9 +128,11 @@ export class PeerWriter extends FrameWriter {
       case 'compared-buckets':
         return this.#comparedBlocks(reply.differing)
       case 'keyVersions':
-        return this.#keyVersions('keyVersions', reply.keyVersions, reply.cursor)
+        return this.#keyVersions('keyVersions', reply.keyVersions, reply)
       case 'copies':
-        return this.#copies('copies', reply.copies, reply.cursor)
+        return this.#copies('copies', reply.copies, reply)
+      case 'cuts':
+        return this.#cuts(reply)
       case 'scanned':
         return this.#scanned(reply)
       case 'noted':
@@ -135,6 +142,10 @@ export class PeerWriter extends FrameWriter {
 
   get #mayIdentify(): boolean {
     return (this.knows & capabilities.identity) !== 0
+  }
+
+  get #knowsFloors(): boolean {
+    return (this.knows & capabilities.floors) !== 0
   }
 
   #command(command: ByteCommand, flags: number): boolean {
@@ -165,19 +176,22 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #copies(kind: Kind, copies: readonly Copy[], cursor?: number): boolean {
+  #copies(kind: Kind, copies: readonly Copy[], extras = none): boolean {
     let bytes = 0
     for (const copy of copies) bytes += copyBytes(copy)
-    if (!this.#begin(kind, bytes, { cursor })) return false
+    if (!this.#begin(kind, bytes, extras)) return false
     for (const copy of copies) writeCopy(this, copy, this.knows)
     return this.#end()
   }
 
-  #keyVersions(kind: Kind, keyVersions: readonly Versioned[], cursor?: number): boolean {
+  #keyVersions(kind: Kind, keyVersions: readonly Versioned[], extras = none): boolean {
     let bytes = 0
     for (const keyVersion of keyVersions) bytes += keyVersionBytes(keyVersion)
-    if (!this.#begin(kind, bytes, { cursor })) return false
-    for (const keyVersion of keyVersions) writeKeyVersion(this, keyVersion, keyVersion.version ?? 0)
+    if (!this.#begin(kind, bytes, extras)) return false
+    const marksTombstones = kind === 'keyVersions' && this.#knowsFloors
+    for (const keyVersion of keyVersions) {
+      writeKeyVersion(this, keyVersion, keyVersion.version ?? 0, marksTombstones && keyVersion.isTombstone)
+    }
     return this.#end()
   }
 
@@ -188,16 +202,19 @@ export class PeerWriter extends FrameWriter {
   }
 
   /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
-  #released({ held, digests, outcomes = [], cuts = [] }: Extract<PeerReply, { type: 'released' }>): boolean {
+  #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
+    const { held, digests, outcomes = [], cuts = [], missedCutsEnd } = reply
     const told = this.#mayIdentify ? readableBy(this.knows, outcomes) : []
     const known = (this.knows & capabilities.cuts) === 0 ? [] : cuts
     const outcomesBytes = told.reduce((sum, noted) => sum + outcomeBytes + answerBytes(noted), told.length > 0 ? 4 : 0)
-    const bytes = tokenSetBytes + digestsBytes(digests) + outcomesBytes + countBytes + cutsBytes(known)
+    const bytes = tokenSetBytes + digestsBytes(digests) + outcomesBytes + countBytes + cutsBytes(known) + u53Bytes
     const flags = (told.length > 0 ? frameFlags.identity : 0) | (known.length > 0 ? frameFlags.cuts : 0)
-    if (!this.#begin('released', bytes, { flags })) {
+    const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedCuts
+    if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
       const newer = halved(told)
-      return told.length > 0 && this.#released({ type: 'released', held, digests, outcomes: newer, cuts })
+      return told.length > 0 && this.#released({ ...reply, outcomes: newer })
     }
+    if (missedCutsEnd !== undefined) this.u53(missedCutsEnd)
     if (known.length > 0) {
       this.u16(known.length)
       writeCuts(this, known)
@@ -208,20 +225,41 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #cut(cuts: readonly Cut[]): boolean {
-    if (!this.#begin('cut', cutsBytes(cuts))) return false
+  #cut({ cuts, ring }: Extract<PeerRequest, { type: 'cut' }>): boolean {
+    const hasRing = ring !== undefined && this.#knowsFloors
+    const bytes = cutsBytes(cuts) + (hasRing ? 1 + ring.length : 0)
+    if (!this.#begin('cut', bytes, { flags: hasRing ? frameFlags.ring : 0 })) return false
+    if (hasRing) this.#text(ring)
+    writeCuts(this, cuts)
+    return this.#end()
+  }
+
+  #missedCuts(from: number): boolean {
+    if (!this.#begin('missed-cuts', u53Bytes)) return false
+    this.u53(from)
+    return this.#end()
+  }
+
+  #cuts({ cuts, position }: Extract<PeerReply, { type: 'cuts' }>): boolean {
+    if (!this.#begin('cuts', u53Bytes + cutsBytes(cuts))) return false
+    this.u53(position)
     writeCuts(this, cuts)
     return this.#end()
   }
 
   #digests(kind: Kind, digests: readonly TokenDigest[]): boolean {
-    if (!this.#begin(kind, digestsBytes(digests))) return false
+    if (!this.#begin(kind, digestsBytes(digests), { floors: floorsIn(digests) })) return false
     writeDigests(this, digests)
     return this.#end()
   }
 
   #compared(differing: readonly TokenDigest[], known: readonly TokenDigest[]): boolean {
-    if (!this.#begin('compared', countBytes + digestsBytes(differing) + digestsBytes(known))) return false
+    if (
+      !this.#begin('compared', countBytes + digestsBytes(differing) + digestsBytes(known), {
+        floors: floorsIn([...differing, ...known]),
+      })
+    )
+      return false
     this.u16(differing.length)
     writeDigests(this, differing)
     writeDigests(this, known)
@@ -246,8 +284,9 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #claim(ring: string, tokens: TokenSet): boolean {
-    if (!this.#begin('claim', 1 + ring.length + tokenSetBytes)) return false
+  #claim({ ring, tokens, fetchesMissedCuts }: Extract<PeerRequest, { type: 'claim' }>): boolean {
+    const flags = fetchesMissedCuts && this.#knowsFloors ? frameFlags.missedCuts : 0
+    if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
     this.#text(ring)
     this.raw(tokens.bits)
     return this.#end()
@@ -301,13 +340,16 @@ export class PeerWriter extends FrameWriter {
     this.latin1(text)
   }
 
-  #begin(kind: Kind, bytes: number, { cursor, flags = 0 }: Extras = none): boolean {
+  #begin(kind: Kind, bytes: number, { cursor, flags = 0, floors }: Extras = none): boolean {
+    const hasFloors = floors !== undefined && floors.length > 0 && this.#knowsFloors
     const envelope = this.#envelope
-    const whole = envelopeBytes(envelope) + u53Bytes + bytes
+    const whole = envelopeBytes(envelope) + u53Bytes + bytes + (hasFloors ? countBytes + floors.length * floorBytes : 0)
     if (whole > messageBytesMax) return false
-    this.begin(peerFrames[kind], this.#id, flags | (cursor === undefined ? 0 : frameFlags.cursor), whole)
+    const optional = (cursor === undefined ? 0 : frameFlags.cursor) | (hasFloors ? frameFlags.floors : 0)
+    this.begin(peerFrames[kind], this.#id, flags | optional, whole)
     writeEnvelope(this, envelope)
     if (cursor !== undefined) this.u53(cursor)
+    if (hasFloors) writeFloors(this, floors)
     return true
   }
 
@@ -315,4 +357,8 @@ export class PeerWriter extends FrameWriter {
     this.end()
     return true
   }
+}
+
+function floorsIn(digests: readonly TokenDigest[]): TokenFloor[] {
+  return digests.flatMap(({ floor }) => floor ?? [])
 }

@@ -1,0 +1,192 @@
+/**
+ * Invalidations make all entries of a cache, or all entries with a tag, count as deleted up to a version. They take
+ * effect at once, because every lookup checks them. A sweep then frees the entries in the background.
+ *
+ * The sweep visits each table of the index once per round, so a round always ends, whatever is invalidated meanwhile.
+ * After a full round that began after an invalidation, no entry that it covers is left. Only then may its record be
+ * dropped: at the end of its grace period, or earlier if the tag log is full (see version-floors.ts). If invalidations
+ * arrive faster than the background sweep runs, each one does a share of the round itself, so none is ever refused.
+ */
+import type { Version } from '@ringhold/sdk/protocol'
+import { type CacheTally, noCut } from './cache-names.ts'
+import { tableCount } from './hash-index.ts'
+import type { Holdings } from './holdings.ts'
+import type { MissedInvalidations, StoreCut } from './store.ts'
+import { someTagHash } from './tag-hash.ts'
+import { TagLog, type TagRecord } from './tag-log.ts'
+import type { VersionFloors } from './version-floors.ts'
+
+/** The pause between two rounds for tags: a multiple of the last round's duration, within these bounds. */
+const restsPerRound = 20
+const restMs = { min: 1_000, max: 60_000 }
+/** Expired records that one call of `expire` drops. */
+const expiriesPerCall = 4_096
+
+export interface InvalidationsOptions {
+  readonly holdings: Holdings
+  readonly floors: VersionFloors
+  /** The capacity of the tag log. */
+  readonly tagRecordsMax: number
+  readonly secret: number
+  /** Frees the invalidated entries in one table of the index, and returns their number. */
+  readonly sweepTable: (table: number) => number
+}
+
+/** Round is one pass of the sweep. It covers the tag log up to `position`, and the clears before `begunAt`. */
+interface Round {
+  readonly position: number
+  readonly begunAt: number
+}
+
+export class Invalidations {
+  readonly #options: InvalidationsOptions
+  readonly #log: TagLog
+  #round: Round | undefined
+  #completed: Round = { position: 0, begunAt: Number.NEGATIVE_INFINITY }
+  #table = 0
+  /** When the next round begins; undefined if none is needed. */
+  #dueAt: number | undefined
+  #restsUntil = Number.NEGATIVE_INFINITY
+  /** Tables that the invalidations so far still have to sweep themselves. */
+  #owedTables = 0
+
+  constructor(options: InvalidationsOptions) {
+    this.#options = options
+    this.#log = new TagLog(options.tagRecordsMax, options.secret)
+  }
+
+  /** The position after the last tag invalidation that some member has missed; 0 if none is left. */
+  get missedEnd(): number {
+    return this.#log.missedEnd > this.#log.start ? this.#log.missedEnd : 0
+  }
+
+  /** Applies an invalidation, and returns whether it covers more than those known already. */
+  add(cut: StoreCut, now: number): boolean {
+    const { holdings, floors } = this.#options
+    const { cache, tag, version, keptUntil = Number.POSITIVE_INFINITY, isMissed = false } = cut
+    const tally = holdings.names.claim(cache)
+    if (tally !== undefined && version <= tally.cut) return false
+    if (tally !== undefined && tag !== undefined) return this.#addTag(tally, { ...cut, tag }, now)
+    if (tally === undefined) {
+      // The store has no room for another cache, so it holds none of its entries and needs only the floor.
+      floors.noteMissedInvalidation(version)
+      floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
+      return true
+    }
+    tally.cut = version
+    tally.lastCut = Math.max(tally.lastCut, version)
+    if (tally.entries + tally.tombstones > 0) this.#dueAt = now
+    return true
+  }
+
+  /** Returns whether a tag among these was invalidated at or after a version. */
+  coversTags({ id, tagRecords, lastCut }: CacheTally, tags: Uint8Array, version: Version): boolean {
+    return tagRecords > 0 && version <= lastCut && someTagHash(tags, (tag) => version <= this.#log.versionOf(id, tag))
+  }
+
+  /** Returns the current record of a tag. */
+  recordOf(cache: string, tag: number): TagRecord | undefined {
+    const tally = this.#options.holdings.names.find(cache)
+    return tally && this.#log.get(tally.id, tag)
+  }
+
+  /** Returns up to `max` tag invalidations that some member has missed, from a position of the log on. */
+  missed(from: number, max: number): MissedInvalidations {
+    const { names } = this.#options.holdings
+    const log = this.#log
+    const cuts: Required<StoreCut>[] = []
+    let position = Math.max(from, log.start)
+    for (; position < log.missedEnd && cuts.length < max; position++) {
+      const record = log.at(position)
+      if (record?.isMissed) cuts.push({ ...record, cache: names.of(record.cache).name })
+    }
+    return { cuts, position }
+  }
+
+  /** Ends the clear of a cache that was applied at `since`. Returns false if the sweep has yet to free its entries. */
+  forgetClear(cache: string, since: number): boolean {
+    const tally = this.#options.holdings.names.find(cache)
+    if (tally === undefined) return true
+    if (tally.entries + tally.tombstones > 0 && this.#completed.begunAt <= since) {
+      this.#dueAt ??= this.#restsUntil
+      return false
+    }
+    tally.cut = noCut
+    if (tally.tagRecords === 0) tally.lastCut = noCut
+    return true
+  }
+
+  /** Drops the tag invalidations whose grace period is over. */
+  expire(now: number): void {
+    const log = this.#log
+    const end = Math.min(this.#completed.position, log.start + expiriesPerCall)
+    while (log.start < end && (log.at(log.start)?.keptUntil ?? now) <= now) this.#dropOldest(now)
+  }
+
+  /** Returns whether the sweep has something to do now. */
+  hasWork(now: number): boolean {
+    return this.#round !== undefined || (this.#dueAt !== undefined && now >= this.#dueAt)
+  }
+
+  /** Sweeps the next table, and returns how many entries it had. */
+  step(now: number): number {
+    if (this.#round === undefined) {
+      this.#round = { position: this.#log.end, begunAt: now }
+      this.#dueAt = undefined
+    }
+    const entries = this.#options.holdings.index.countOf(this.#table)
+    if (entries > 0) this.#options.sweepTable(this.#table)
+    if (++this.#table < tableCount) return entries
+    this.#table = 0
+    this.#completed = this.#round
+    this.#round = undefined
+    const tookMs = now - this.#completed.begunAt
+    this.#restsUntil = now + Math.min(restMs.max, Math.max(restMs.min, restsPerRound * tookMs))
+    if (this.#completed.position < this.#log.end) this.#dueAt ??= this.#restsUntil
+    return entries
+  }
+
+  #addTag(tally: CacheTally, cut: StoreCut & { readonly tag: number }, now: number): boolean {
+    const { tag, version, keptUntil = Number.POSITIVE_INFINITY, isComing = false, isMissed = false } = cut
+    const log = this.#log
+    const before = log.get(tally.id, tag)
+    const isHigher = before === undefined || version > before.version
+    if (!isHigher && (before.isMissed || !isMissed)) return false
+    // Counted first, so that dropping the cache's last other record does not reset `lastCut`.
+    tally.tagRecords++
+    tally.lastCut = Math.max(tally.lastCut, version)
+    this.#makeRoom(now)
+    const record = {
+      cache: tally.id,
+      tag,
+      version: Math.max(version, before?.version ?? 0),
+      keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
+      isComing,
+      // A member that missed the earlier invalidation needs it until this one has reached all members.
+      isMissed: isMissed || (isComing && before?.isMissed === true),
+    }
+    if (log.append(record)) tally.tagRecords--
+    if (record.isMissed) this.#options.floors.noteMissedInvalidation(record.version)
+    if (this.#round === undefined) this.#dueAt ??= this.#restsUntil
+    return isHigher
+  }
+
+  /** From half of the log on, a round is paced to take a quarter of it, so two rounds end before the log is full. */
+  #makeRoom(now: number): void {
+    const log = this.#log
+    if (log.end - this.#completed.position >= log.capacity / 2) this.#owedTables += (4 * tableCount) / log.capacity
+    for (; this.#owedTables >= 1; this.#owedTables--) this.step(now)
+    if (!log.isFull) return
+    while (this.#completed.position <= log.start) this.step(now)
+    this.#dropOldest(now)
+  }
+
+  #dropOldest(now: number): void {
+    const record = this.#log.shift()
+    if (record === undefined) return
+    const { holdings, floors } = this.#options
+    const tally = holdings.names.of(record.cache)
+    if (record.keptUntil > now) floors.dropInvalidation(tally.name, record.version, record)
+    if (--tally.tagRecords === 0) tally.lastCut = tally.cut
+  }
+}

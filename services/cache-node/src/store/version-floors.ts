@@ -1,0 +1,202 @@
+/**
+ * Version floors let a store drop deletion records early without letting deleted data return.
+ *
+ * Tombstones, tag invalidations and the versions of expired entries are deletion records: they stop an old copy on
+ * another node from coming back. Each kind has a fixed budget. When the store drops a record before its grace period
+ * ends, it raises a floor, which stands for all dropped records at once:
+ *
+ *     an entry with a version below the floor, which this store does not hold, has been deleted
+ *
+ * That is only true of a copy that has missed no write. So each ring token also has a ceiling, the version up to which
+ * its copy is known to be complete, and the floor never exceeds it:
+ *
+ *     floor = min(highest dropped record, ceiling)
+ *
+ *     no copy, or a replica that is still being filled     ceiling 0, so there is no floor
+ *     a coordinator that has all entries                   no ceiling
+ *     a confirmed replica, or a former coordinator         the last deletion that it knew of when it was complete
+ *
+ * The replication engine sets the ceilings. Floors end when the last dropped record would have expired.
+ */
+import type { Version } from '@ringhold/sdk/protocol'
+import { tokenCount } from '@ringhold/sdk/ring'
+
+/** Caches that have a floor of their own. The invalidations of any further cache raise the floor of all caches. */
+export const cacheFloorsMax = 1_024
+
+const unlimited = Number.POSITIVE_INFINITY
+
+export class VersionFloors {
+  /** When the last dropped record would have expired, on the monotonic clock. Records of peers count too. */
+  #expiresAt = Number.NEGATIVE_INFINITY
+  #droppedUntil = Number.NEGATIVE_INFINITY
+  /** By token: the highest dropped record, the highest tombstone, and the ceiling. */
+  readonly #dropped = new Float64Array(tokenCount)
+  readonly #lastDelete = new Float64Array(tokenCount)
+  readonly #ceilings = new Float64Array(tokenCount)
+  /** By token: invalidations up to this version raise no floor. See `startEmpty`. */
+  readonly #exemptUpTo = new Float64Array(tokenCount)
+  /** The highest dropped tag invalidation that some member missed, and the highest of all dropped ones. */
+  readonly #missedInvalidations = new VersionsByCache()
+  readonly #allInvalidations = new VersionsByCache()
+  #lastMissedInvalidation: Version = 0
+  #lastMergedInvalidation: Version = 0
+
+  /** Whether any record has been dropped early within the grace period. If not, there are no floors. */
+  get isActive(): boolean {
+    return this.#expiresAt !== Number.NEGATIVE_INFINITY
+  }
+
+  /** When all floors end, on the monotonic clock. */
+  get expiresAt(): number {
+    return this.#expiresAt
+  }
+
+  /** The end of the grace period of the youngest record that this store has dropped itself. */
+  get droppedUntil(): number {
+    return this.#droppedUntil
+  }
+
+  /** Returns the floor of a token in one cache, or the highest in any cache; 0 if there is none. */
+  floor(token: number, cache?: string): Version {
+    return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
+  }
+
+  /** Returns the version below which deletion records of a token may be missing here, even if it is incomplete. */
+  dropped(token: number, cache?: string): Version {
+    if (!this.isActive) return 0
+    const invalidated = this.#missedInvalidations.get(cache)
+    const counted = invalidated > (this.#exemptUpTo[token] as number) ? invalidated : 0
+    return Math.max(this.#dropped[token] as number, Math.min(counted, this.#ceilings[token] as number))
+  }
+
+  /** Returns the version of the highest tombstone that a token has had here. */
+  lastDelete(token: number): Version {
+    return this.#lastDelete[token] as number
+  }
+
+  /** Returns whether an entry with tags may be covered by a tag invalidation that has been dropped. */
+  mayBeInvalidated(cache: string, version: Version): boolean {
+    return this.isActive && version < this.#allInvalidations.get(cache)
+  }
+
+  /** Returns whether the copy of a token has been complete at any time. */
+  wasComplete(token: number): boolean {
+    return (this.#ceilings[token] as number) > 0
+  }
+
+  noteDelete(token: number, version: Version): void {
+    if (version > (this.#lastDelete[token] as number)) this.#lastDelete[token] = version
+  }
+
+  /** Records a tag invalidation that some member has missed. */
+  noteMissedInvalidation(version: Version): void {
+    this.#lastMissedInvalidation = Math.max(this.#lastMissedInvalidation, version + 1)
+  }
+
+  /** Records that no member is absent, so that every member has had the chance to learn the invalidations so far. */
+  noteAllPresent(): void {
+    this.#lastMergedInvalidation = this.#lastMissedInvalidation
+  }
+
+  /** Records that the deletion record of a key was dropped, although it was to be kept until `keptUntil`. */
+  dropRecord(token: number, version: Version, keptUntil: number): void {
+    this.adopt(token, version, keptUntil)
+    this.#droppedUntil = Math.max(this.#droppedUntil, keptUntil)
+  }
+
+  /** The same for a tag invalidation. It raises a floor only if a member missed it; the others have applied it. */
+  dropInvalidation(cache: string, version: Version, record: { isMissed: boolean; keptUntil: number }): void {
+    this.#allInvalidations.raise(cache, version + 1)
+    if (record.isMissed) this.#missedInvalidations.raise(cache, version + 1)
+    this.#expiresAt = Math.max(this.#expiresAt, record.keptUntil)
+    this.#droppedUntil = Math.max(this.#droppedUntil, record.keptUntil)
+  }
+
+  /** Takes over from a peer that deletion records of a token below a version are missing. */
+  adopt(token: number, version: Version, keptUntil: number): void {
+    if (version <= (this.#dropped[token] as number)) return
+    this.#dropped[token] = version
+    this.#expiresAt = Math.max(this.#expiresAt, keptUntil)
+  }
+
+  /** Removes the ceiling of a token: this node executes all of its writes and has all of its entries. */
+  open(token: number): void {
+    this.#ceilings[token] = unlimited
+  }
+
+  /**
+   * Records that this node begins to coordinate a token of which it found no copy, as the minority of a partition does.
+   * Invalidations from before the partition must not delete what the token's owners on the other side still hold.
+   */
+  startEmpty(token: number): void {
+    this.#exemptUpTo[token] = this.#lastMergedInvalidation
+  }
+
+  /** Sets the ceiling of a token: its copy is complete now, but may miss later writes. */
+  seal(token: number): void {
+    const deleted = Math.max(this.#dropped[token] as number, this.#lastDelete[token] as number)
+    const isExempt = this.#lastMissedInvalidation <= (this.#exemptUpTo[token] as number)
+    this.#ceilings[token] = Math.max(1, deleted, isExempt ? 0 : this.#lastMissedInvalidation)
+  }
+
+  /** Records that the copy of a token is complete at least up to a version. */
+  raiseCeiling(token: number, version: Version): void {
+    if (version > (this.#ceilings[token] as number)) this.#ceilings[token] = version
+  }
+
+  /** Returns whether a token has no ceiling. */
+  isOpen(token: number): boolean {
+    return this.#ceilings[token] === unlimited
+  }
+
+  /** Records that the copy of a token lacks entries that still exist elsewhere. */
+  markIncomplete(token: number): void {
+    this.#dropped[token] = this.dropped(token)
+    this.#ceilings[token] = 0
+  }
+
+  /** Forgets a token whose entries were dropped. */
+  reset(token: number): void {
+    this.#dropped[token] = 0
+    this.#lastDelete[token] = 0
+    this.#ceilings[token] = 0
+    this.#exemptUpTo[token] = 0
+  }
+
+  /** Ends all floors once the grace period of every dropped record is over. */
+  expire(now: number): void {
+    if (!this.isActive || now < this.#expiresAt) return
+    this.#expiresAt = Number.NEGATIVE_INFINITY
+    this.#dropped.fill(0)
+    this.#missedInvalidations.clear()
+    this.#allInvalidations.clear()
+  }
+}
+
+/** The highest version noted for each cache, in bounded memory. */
+class VersionsByCache {
+  readonly #versions = new Map<string, Version>()
+  #ofAllCaches: Version = 0
+  #highest: Version = 0
+
+  /** Returns the version of a cache, or the highest of any cache. */
+  get(cache: string | undefined): Version {
+    if (cache === undefined || this.#highest === 0) return this.#highest
+    return Math.max(this.#ofAllCaches, this.#versions.get(cache) ?? 0)
+  }
+
+  raise(cache: string, version: Version): void {
+    const before = this.#versions.get(cache)
+    this.#highest = Math.max(this.#highest, version)
+    if (before === undefined && this.#versions.size >= cacheFloorsMax) {
+      this.#ofAllCaches = Math.max(this.#ofAllCaches, version)
+    } else this.#versions.set(cache, Math.max(before ?? 0, version))
+  }
+
+  clear(): void {
+    this.#versions.clear()
+    this.#ofAllCaches = 0
+    this.#highest = 0
+  }
+}

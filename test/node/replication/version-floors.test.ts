@@ -1,0 +1,138 @@
+/** Fleets whose budgets for deletion records hold only a few records. */
+import { encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { test } from 'tap'
+import { dataParts } from '#node/replication/data-parts.js'
+import { tagHash } from '#node/store/tag-hash.js'
+import { SmallNet } from './small-net.ts'
+
+const named = (prefix: string) => Array.from({ length: 60 }, (_, at) => `${prefix}-${at}`)
+const [deleted, invalidated, kept, late] = [named('deleted'), named('invalidated'), named('kept'), named('late')]
+const everything = [...deleted, ...invalidated, ...kept, ...late]
+
+function fleet(): SmallNet {
+  const net = new SmallNet(['a', 'b', 'c'], {
+    parts: dataParts,
+    settings: { compareIntervalMs: 1_000, claimTokensMax: 4_096 },
+    budgets: { tombstoneBytesMax: 500, tagRecordsMax: 16 },
+  })
+  net.tell(net.all)
+  net.run(40)
+  for (const key of [...deleted, ...kept]) net.node('a').set(key, 'old')
+  for (const key of invalidated) net.node('a').set(key, 'old', { tags: packTags([key]) })
+  net.run(1_500)
+  return net
+}
+
+/** Deletes and invalidates the keys through node a, one after another, and then enough others to drop every record. */
+function overflow(net: SmallNet): void {
+  const node = net.node('a')
+  for (const key of [...deleted, ...named('absent')]) {
+    node.remove(key)
+    net.run(5)
+  }
+  for (const tag of [...invalidated, ...named('unused')]) {
+    node.copies.cut({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, node.moment, () => {})
+    node.perform(node.copies.takeEffects())
+    net.run(8)
+  }
+}
+
+function isolate(net: SmallNet, isMutual: boolean): void {
+  net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'refused' : 1)
+  net.tell({ a: 'alive', b: 'alive', c: 'dead' }, ['a', 'b'])
+  if (isMutual) net.tell({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
+  net.run(1_000)
+}
+
+function readable(net: SmallNet, at: string): string[] {
+  const answers = everything.map((key) => ({ key, box: net.node(at).get(key) }))
+  for (let ms = 0; ms < 3_000 && answers.some(({ box }) => box.answer === undefined); ms++) net.run(1)
+  return answers.flatMap(({ key, box: { answer } }) => {
+    if (answer === undefined || !('outcome' in answer)) throw new Error(`${key}: ${answer?.message ?? 'no answer'}`)
+    return answer.outcome.type === 'miss' ? [] : key
+  })
+}
+
+/** Returns the keys of which any node has an entry, each as often as it is held. */
+function held(net: SmallNet): string[] {
+  const nodes = [...net.nodes.values()].filter(({ isDown }) => !isDown)
+  return everything.flatMap((key) => nodes.flatMap((node) => (node.holding(key) === undefined ? [] : key)))
+}
+
+const twice = (keys: readonly string[]) => keys.flatMap((key) => [key, key])
+
+test('a paused node serves nothing that was deleted meanwhile, although no record of it is left', async (t) => {
+  const net = fleet()
+  isolate(net, false)
+  for (const key of late) net.node('a').set(key, 'new')
+  overflow(net)
+  t.ok(net.node('a').store.floors.isActive)
+  net.fate = () => 1
+  net.node('c').incarnation++
+  net.tell(net.all)
+  t.strictSame(readable(net, 'c'), [...kept, ...late], 'at once')
+  net.run(8_000)
+  t.strictSame(held(net), twice([...kept, ...late]))
+})
+
+for (const claims of ['all nodes claim their tokens again', 'the isolated node keeps its tokens']) {
+  test(`after a partition nothing deleted returns and the majority loses nothing: ${claims}`, async (t) => {
+    const net = fleet()
+    isolate(net, true)
+    for (const key of late) net.node('a').set(key, 'new')
+    overflow(net)
+    t.ok(deleted.some((key) => net.node('c').holding(key) !== undefined))
+    net.fate = () => 1
+    for (const name of claims.startsWith('all') ? ['a', 'b', 'c'] : ['a', 'b']) net.node(name).incarnation++
+    net.tell(net.all)
+    net.run(10_000)
+    t.strictSame(held(net), twice([...kept, ...late]))
+  })
+}
+
+test('a join and a crash lose nothing, and the fleet stops repairing although tombstones differ', async (t) => {
+  const net = fleet()
+  net.add('d')
+  net.tell(net.all)
+  overflow(net)
+  net.run(6_000)
+  t.strictSame(held(net), twice(kept))
+  net.node('b').isDown = true
+  net.tell({ ...net.all, b: 'dead' }, ['a', 'c', 'd'])
+  overflow(net)
+  net.run(6_000)
+  t.strictSame(held(net), twice(kept))
+  net.sent.length = 0
+  net.run(3_000)
+  t.strictSame(
+    net.sent.map(({ request }) => request.type).filter((type) => !type.startsWith('compare')),
+    [],
+  )
+  for (const name of ['a', 'c', 'd'])
+    t.match(net.node(name).copies.status, { underReplicatedTokens: 0, strayTokens: 0 })
+})
+
+test('a replicated write that arrives after its tombstone was dropped is refused', async (t) => {
+  const net = fleet()
+  const key = net.keyOf('a', ['a', 'b'])
+  net.fate = ({ request, isReply }) => (request.type === 'apply' && !isReply ? 2_000 : 1)
+  net.node('a').set(key, 'delayed', { ack: 'one' })
+  net.fate = ({ request }) => (request.type === 'compare' || request.type === 'compare-buckets' ? 'lost' : 1)
+  net.node('a').remove(key)
+  overflow(net)
+  net.run(500)
+  t.equal(net.node('b').holding(key), undefined)
+})
+
+test('a returning node does not serve a value whose successor has expired', async (t) => {
+  const net = fleet()
+  isolate(net, false)
+  for (const key of deleted) net.node('a').set(key, 'short-lived', { ttlMs: 100 })
+  net.run(1_200)
+  for (const { store } of net.nodes.values()) store.sweep(net.now, 1_000)
+  t.notOk(net.node('a').store.floors.isActive)
+  net.fate = () => 1
+  net.node('c').incarnation++
+  net.tell(net.all)
+  t.strictSame(readable(net, 'c'), [...invalidated, ...kept])
+})

@@ -1,0 +1,161 @@
+import { cachesMax, encodeTag, packTags } from '@ringhold/sdk/protocol'
+import { test } from 'tap'
+import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
+import { deletionBudgetsOf } from '#node/store/deletion-budgets.js'
+import type { Entry, Place } from '#node/store/store.js'
+import { tagHash } from '#node/store/tag-hash.js'
+import { cacheFloorsMax } from '#node/store/version-floors.js'
+import { smallStore } from './small-store.ts'
+
+const graceMs = 600_000
+const { tombstoneBytesMax, tagRecordsMax } = deletionBudgetsOf(bytesMaxMin)
+const at = (key: string, token = 1, cache = 'default'): Place => ({ token, cache, key: Buffer.from(key) })
+const hashOf = (tag: string) => tagHash(encodeTag(tag))
+
+function entry(version: number, more: Partial<Entry> = {}): Entry {
+  return { value: Buffer.alloc(100), contentType: 'text/plain', version, expiresAt: undefined, ...more }
+}
+
+/** Deletes keys of token 1 with the versions 1 to `count`, and returns how many deletes the store accepted. */
+function deleteMany(store: ByteStore, count: number): number {
+  let applied = 0
+  for (let version = 1; version <= count; version++) {
+    const place = at(`${'.'.repeat(200)}${version}`)
+    if (store.apply(place, { type: 'tombstone', version, keptUntil: graceMs }, 0) === 'applied') applied++
+  }
+  return applied
+}
+
+test('tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes', async (t) => {
+  const store = smallStore()
+  for (let key = 0; key < 10_000; key++) store.write(at(`session:${key}`, key), entry(1), 0)
+  t.equal(deleteMany(store, 100_000), 100_000)
+  const { tombstones, bytesByKind, entries } = store.stats(0)
+  t.ok(bytesByKind.tombstones <= tombstoneBytesMax && bytesByKind.tombstones > 0.99 * tombstoneBytesMax)
+  t.equal(entries, 10_000)
+  t.equal(store.write(at('new'), entry(100_001), 0), 'created')
+  t.equal(store.floors.dropped(1), 100_000 - tombstones, 'the floor stands for all that were dropped')
+  t.equal(store.floors.dropped(2), 0, 'and only in their token')
+  store.sweep(graceMs, 1)
+  t.equal(store.floors.dropped(1), 0, 'until their grace period ends')
+})
+
+test('a floor applies only as far as the copy of its token was complete', async (t) => {
+  const store = smallStore()
+  store.apply(at('early'), { type: 'tombstone', version: 50, keptUntil: graceMs }, 0)
+  store.floors.seal(1)
+  deleteMany(store, 10_000)
+  t.equal(store.floors.floor(1), 50)
+  store.floors.markIncomplete(1)
+  t.equal(store.floors.floor(1), 0)
+  store.floors.open(1)
+  t.equal(store.floors.floor(1), store.floors.dropped(1))
+  store.drop([1])
+  t.equal(store.floors.dropped(1), 0)
+})
+
+test('tombstones may take half of the memory while a peer has no version floors', async (t) => {
+  const store = smallStore()
+  store.keepMoreTombstones(true)
+  deleteMany(store, 20_000)
+  t.equal(store.floors.isActive, false)
+  t.equal(deleteMany(store, 50_000), 30_000)
+  t.ok(store.floors.isActive && store.stats(0).bytesByKind.tombstones <= bytesMaxMin / 2)
+  store.keepMoreTombstones(false)
+  while (store.sweep(0, 1_000) > 0);
+  t.ok(store.stats(0).bytesByKind.tombstones <= tombstoneBytesMax)
+})
+
+test('invalidations beyond the tag log delete the entries with their tags and no others', async (t) => {
+  const store = smallStore()
+  const count = 5 * tagRecordsMax
+  const place = (row: number) => at(`row:${row}`, row % 16_384)
+  for (let row = 0; row < count; row++) store.write(place(row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
+  store.write(at('session', 1, 'sessions'), entry(1, { tags: packTags(['row:0']) }), 0)
+  store.floors.open(1)
+  // The background sweep never runs here, so the invalidations have to do its work.
+  for (let row = 0; row < count; row += 2) {
+    store.cut({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: graceMs }, 0)
+  }
+  const wrong = Array.from({ length: count }, (_, row) => row).filter(
+    (row) => (store.read(place(row), 0) === undefined) !== (row % 2 === 0),
+  )
+  t.strictSame(wrong, [])
+  t.ok(store.read(at('session', 1, 'sessions'), 0))
+  t.equal(store.tagCutOf('default', hashOf('row:0')), undefined, 'the oldest record was dropped')
+  t.ok(store.floors.mayBeInvalidated('default', 1))
+  t.notOk(store.floors.mayBeInvalidated('sessions', 1))
+})
+
+test('a dropped invalidation raises a floor only in its cache, and only if a member missed it', async (t) => {
+  const store = new ByteStore({ bytesMax: bytesMaxMin, secret: [1, 2], now: 0, budgets: { tagRecordsMax: 4 } })
+  store.floors.open(1)
+  const invalidate = (cache: string, from: number, isMissed: boolean) => {
+    for (let tag = from; tag < from + 10; tag++)
+      store.cut({ cache, tag, version: tag, isMissed, keptUntil: graceMs }, 0)
+  }
+  invalidate('pages', 10, false)
+  t.equal(store.floors.floor(1), 0)
+  invalidate('pages', 20, true)
+  t.equal(store.floors.floor(1, 'pages'), 26)
+  t.equal(store.floors.floor(1, 'sessions'), 0)
+  t.strictSame(
+    store.missedInvalidations(0, 100).cuts.map(({ tag }) => tag),
+    [26, 27, 28, 29],
+  )
+})
+
+test('the floors of more caches than have their own apply to all caches', async (t) => {
+  const { floors } = smallStore()
+  const drop = (cache: number) =>
+    floors.dropInvalidation(`cache-${cache}`, cache, { isMissed: true, keptUntil: graceMs })
+  floors.open(1)
+  for (let cache = 1; cache <= cacheFloorsMax; cache++) drop(cache)
+  t.equal(floors.floor(1, 'other'), 0)
+  drop(cacheFloorsMax + 1)
+  t.equal(floors.floor(1, 'other'), cacheFloorsMax + 2)
+})
+
+test('invalidations are forgotten after their grace period while new ones keep arriving', async (t) => {
+  const store = smallStore()
+  for (let row = 0; row < 5_000; row++)
+    store.write(at(`row:${row}`, row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
+  for (let row = 0; row < 5_000; row++) {
+    const now = 200 * row
+    store.cut({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: now + graceMs }, now)
+    store.settle()
+    store.sweep(now, 100)
+  }
+  t.equal(store.tagCutOf('default', hashOf('row:1900')), undefined)
+  t.ok(store.tagCutOf('default', hashOf('row:2100')))
+  t.equal(store.floors.isActive, false)
+})
+
+test('the versions of expired entries raise a floor when their table overflows within the grace period', async (t) => {
+  const store = smallStore()
+  const expire = (from: number, to: number, now: number) => {
+    for (let version = from; version < to; version++)
+      store.write(at(`k${version}`), entry(version, { expiresAt: now }), now)
+  }
+  for (let step = 0; step < 100; step++) expire(1 + step * 300, 301 + step * 300, step * graceMs)
+  t.equal(store.floors.isActive, false, 'records older than the grace period make way silently')
+  expire(100_000, 130_000, 100 * graceMs)
+  const floor = store.floors.dropped(1)
+  const uncovered = Array.from({ length: 30_000 }, (_, index) => 100_000 + index).filter(
+    (version) => version > floor && store.expiredVersion(at(`k${version}`)) !== version,
+  )
+  t.ok(floor > 100_000)
+  t.strictSame(uncovered, [])
+})
+
+test('a delete or an invalidation is accepted for a cache beyond the number of caches', async (t) => {
+  const store = smallStore()
+  for (let cache = 0; cache < cachesMax; cache++) store.write(at('k', cache % 16_384, `c${cache}`), entry(1), 0)
+  t.equal(store.write(at('k', 1, 'one-more'), entry(1), 0), 'caches')
+  store.floors.open(1)
+  store.floors.open(2)
+  t.equal(store.apply(at('k', 1, 'one-more'), { type: 'tombstone', version: 7, keptUntil: graceMs }, 0), 'applied')
+  t.equal(store.floors.floor(1, 'one-more'), 7)
+  t.ok(store.cut({ cache: 'one-more', version: 9, keptUntil: graceMs }, 0))
+  t.equal(store.floors.floor(2, 'one-more'), 10)
+})
