@@ -1,7 +1,7 @@
 /**
- * One run of the soak test:
+ * One run of the soak test, after the fleet has been filled:
  *
- *     fill |  restart, kill, restart  |  undisturbed  | restart | read everything | idle restarts | read everything
+ *     warm |  restart, kill, restart  |  undisturbed  | restart | read everything | idle restarts | read everything
  *          |<------- half of the duration each ------>|
  *          |<------------------- under load ------------------->|
  *
@@ -40,6 +40,8 @@ export interface SoakResult {
   logs: string[]
 }
 
+const warmUpMs = 15_000
+const warmUpShare = 0.3
 const progressEveryMs = 15_000
 const crashPollMs = 250
 const logLinesMax = 12
@@ -99,8 +101,8 @@ export class SoakRun {
     const viaNode = this.#restarts.viaNode.bind(this.#restarts)
     const workload = new Workload(this.#options, { plain, near: await this.#connect(), viaNode }, findings)
     await workload.fill()
-    this.#ended.signal.throwIfAborted()
-    this.#log('the fleet is filled, and the load begins')
+    await this.#warmUp(workload)
+    this.#log('the fleet is filled and warm, and the load begins')
     const beganMs = performance.now()
     this.#load = { pacer: new Pacer(workload.activities()), beganMs }
     const { durationMs } = this.#options
@@ -127,6 +129,13 @@ export class SoakRun {
     await workload.verify()
     for (const index of this.#fleet.nodes.keys()) restartsMs.idle.push(await this.#restart(index, 'SIGTERM'))
     await workload.verify()
+  }
+
+  /** New processes are several times slower until V8 has compiled their code, so the load begins at a lower rate. */
+  async #warmUp(workload: Workload): Promise<void> {
+    const pacer = new Pacer(workload.activities().map((each) => ({ ...each, perSecond: each.perSecond * warmUpShare })))
+    await this.#pause(warmUpMs).finally(() => pacer.stop())
+    this.#ended.signal.throwIfAborted()
   }
 
   async #restart(index: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<number> {
