@@ -139,7 +139,11 @@ export class NearCache {
     if (present === undefined) return outcome
     if (!isFresh) return expired
     if (outcome.isKnown) this.unchanged++
-    if (!outcome.isWatched || heardBy === undefined) return present
+    if (!outcome.isWatched || heardBy === undefined) {
+      // A reply that no node watches is not kept, but the caller still needs its time to live.
+      if (!outcome.isKnown) present.expiresMs = asked.askedMs + (hit.ttlMs ?? Number.POSITIVE_INFINITY)
+      return present
+    }
     heardBy.confirm(asked.askedMs)
     present.renew({ ...asked, feed: heardBy }, hit.ttlMs, this.settings.ttlMs)
     if (!outcome.isKnown) {

@@ -34,6 +34,14 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     t.equal(Buffer.from((await near.getBytes('user'))?.value ?? []).toString(), '{"name":"Ada","roles":["admin"]}')
   })
 
+  await t.test('returns a value and its time to live when the node cannot watch the key', async (t) => {
+    const unwatched = await connect({ nearCache: {}, transport: 'post' })
+    await other.set('unwatched', Buffer.from('bytes'), { ttlMs: 600_000 })
+    const result = await unwatched.lookup('unwatched')
+    t.match(result, { found: true })
+    t.ok(result.found && (result.ttlMs ?? 0) > 300_000, 'the time to live is the one on the node', { result })
+  })
+
   await t.test('keeps an array with more elements than a call can take as arguments', async (t) => {
     await near.set('long', new Array(400_000).fill(0))
     await until(
