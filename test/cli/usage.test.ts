@@ -42,6 +42,20 @@ test('the help leads with examples and lists the exit codes; without a command i
   t.match(await ringhold(['--version']), { code: 0, stdout: /^\d+\.\d+\.\d+\n$/ })
 })
 
+test('every command prints its help', async (t) => {
+  const { stdout } = await called(['--help'], {})
+  const listed = stdout.slice(stdout.indexOf('Usage:'), stdout.indexOf('Exit codes:'))
+  const commands = [...listed.matchAll(/^ {2}([a-z][a-z-]*)/gm)].map((match) => match[1] as string)
+  t.ok(commands.includes('incr'), 'the commands were found')
+  for (const command of commands.filter((name) => name !== 'help')) {
+    t.match(
+      await called([command, '--help'], {}),
+      { code: 0, stdout: new RegExp(`Usage: ringhold ${command}`) },
+      command,
+    )
+  }
+})
+
 test('where nothing runs the commands say so', async (t) => {
   const { port } = await fleetPorts()
   const env = { RINGHOLD_STATE_DIR: stateFolder(t), RINGHOLD_NODES: `127.0.0.1:${port}` }

@@ -1,6 +1,6 @@
 /** `ringhold incr`: adds to a number. */
 import { checkCacheName, checkKey, checkTtlMs } from '@ringhold/sdk/protocol'
-import { type Command, InvalidArgumentError } from 'commander'
+import { Argument, type Command, InvalidArgumentError } from 'commander'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
 import { examples } from '../output/examples.ts'
@@ -17,7 +17,9 @@ export function addIncr(program: Command, shell: Shell): void {
     .summary('add to a number')
     .description('Adds to a whole number, 0 where there is none, and prints what it has become.')
     .argument('<key>')
-    .argument('[by]', 'what to add; behind -- it may be negative', integer, 1n)
+    .addArgument(
+      new Argument('[by]', 'the amount to add; put -- before a negative one').argParser(integer).default(1n, '1'),
+    )
     .option('--cache <name>', 'the cache', 'default')
     .option('--ttl-ms <ms>', 'milliseconds to live, for a number that is created (default: for ever)', Number)
     .addHelpText('before', examples('ringhold incr visits', 'ringhold incr --ttl-ms 60000 -- stock:17 -3'))
