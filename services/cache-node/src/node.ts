@@ -62,7 +62,7 @@ export interface NodeOptions {
 /** How long requests under way may take to finish when the node stops. */
 const drainMsMax = 2_000
 /** How often a leaving node looks whether others have what it holds. */
-const handOverLookMs = 20
+const handOverLookMs = 50
 
 /** How often it looks at what it tells of. */
 const lookEveryMs = 500

@@ -22,7 +22,7 @@ export interface Kind<Item> {
 /** pageOf is ReplicatedStore.page and list. */
 export function pageOf<Item>(
   engine: Engine,
-  { tokens, cursor = 0, changesMax, bytesMax, aliveAt = engine.now }: PageRequest,
+  { tokens, cursor = 0, changesMax, bytesMax, aliveAt = engine.now, omitsTombstones }: PageRequest,
   { itemAt, bytesAt }: Kind<Item>,
 ): { readonly items: Item[]; readonly cursor: number | undefined } {
   const { index, fields } = engine.holdings
@@ -33,6 +33,7 @@ export function pageOf<Item>(
     const step = stepFrom(index, { tokens, cursor: from, changesMax: changesMax - items.length })
     let last: number | undefined
     for (const { hash, address } of step.found) {
+      if (fields.isTombstone(address) && omitsTombstones?.(fields.token(address))) continue
       if (!fields.isCurrent(address) || engine.isCut(address)) continue
       // Entries of one hash stay together: the cursor cannot point between them.
       const isFull = items.length >= changesMax || bytes + bytesAt(address) > bytesMax

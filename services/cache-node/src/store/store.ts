@@ -86,6 +86,8 @@ export interface PageRequest {
   /** About how many changes a page has at most, and bytes of keys and values; one is returned however large it is. */
   readonly changesMax: number
   readonly bytesMax: number
+  /** Selects the tokens whose tombstones are left out. Default: none. */
+  readonly omitsTombstones?: ((token: number) => boolean) | undefined
   /** What will have expired by then is left out. Default: now. */
   readonly aliveAt?: number | undefined
 }

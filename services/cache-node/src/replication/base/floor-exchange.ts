@@ -5,7 +5,7 @@
  * deletion record of a token therefore leaves all tombstones out of that token's digest, and sends its floor instead.
  *
  * - A node refuses an entry below its floor that it does not hold.
- * - A node that is asked for a key it does not hold answers with a tombstone at its floor. A coordinator asks for the
+ * - A node that is asked for a key it does not hold answers with a tombstone at its floor. A node that pulls asks for the
  *   entries that only it holds, which is how a returning node learns what was deleted while it was away.
  * - A node adopts a peer's floor only when it has everything that the peer has: after a pull, or when digests match.
  */
@@ -42,10 +42,19 @@ export class FloorExchange {
     return floor === undefined ? { token, ...store.digest(token) } : { token, ...store.entriesDigest(token), floor }
   }
 
-  /** Returns the floors of these tokens, for the last page of a pull. */
+  /**
+   * Returns whether pages leave out the tombstones of a token. Under heavy deletes they outnumber the entries, and the
+   * peer would drop them within seconds. After a partition they are sent, since a floor would hide more than they do.
+   */
+  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#core.absences.isMerging
+
+  /** Returns the floors of these tokens for the last page of a pull. They cover the tombstones that were left out. */
   floorsOf(tokens: TokenSet): TokenFloor[] {
-    if (!this.#core.store.floors.isActive) return []
-    return [...tokens].flatMap((token) => this.#floorOf(token, 0) ?? [])
+    const { floors } = this.#core.store
+    if (!floors.isActive) return []
+    return [...tokens].flatMap(
+      (token) => this.#floorOf(token, this.omitsTombstones(token) ? floors.lastDelete(token) : 0) ?? [],
+    )
   }
 
   /** Returns the local digest that a peer's digest can be compared with. */

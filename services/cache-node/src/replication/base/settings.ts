@@ -82,6 +82,9 @@ export const defaultCopiesSettings: CopiesSettings = {
   dedupHandoverMax: 16_384,
 }
 
+/** A page of entries that a peer pulls may be this many times `pageBytesMax`, since round trips limit a rebalancing. */
+export const pulledPageFactor = 4
+
 /**
  * Returns `dedupWritesMax` for a node: one write per 2 KiB of its memory (about 3 %), from the default to 1,048,576.
  */

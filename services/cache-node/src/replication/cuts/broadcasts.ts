@@ -13,7 +13,7 @@ interface Broadcast {
   /** Whether it goes to all members, including those that join meanwhile. */
   readonly isToAll: boolean
   readonly addressed: Set<string>
-  /** The members that have not confirmed, and when to retry each. */
+  /** The members that have not confirmed, and when to retry each; never while a request is in flight. */
   readonly pending: Map<string, number>
   readonly dueAt: number
   readonly done: BroadcastDone
@@ -77,10 +77,10 @@ export class Broadcasts {
   }
 
   #send(broadcast: Broadcast, name: string): void {
-    const { settings, now, ring, view } = this.#core
+    const { ring, view } = this.#core
     const { cuts, needs, isToAll } = broadcast
     broadcast.addressed.add(name)
-    broadcast.pending.set(name, now + settings.askTimeoutMs)
+    broadcast.pending.set(name, Number.POSITIVE_INFINITY)
     // A joining member has handed nothing to anyone, and may not know the whole ring yet.
     const checked = isToAll && view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
     this.#core.ask(name, { type: 'cut', cuts, needs, ...checked }, (outcome) =>

@@ -10,6 +10,7 @@ import { isWorthPulling } from '../base/floor-exchange.ts'
 import { copyBytes, keyReferenceBytes } from '../base/key-reference.ts'
 import type { DataRequest, Holdings, PeerRequestHandler as ShelfPart, Sync } from '../base/parts.ts'
 import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, TokenDigest } from '../base/peer-request.ts'
+import { pulledPageFactor } from '../base/settings.ts'
 import type { TokenSet } from '../base/token-set.ts'
 import type { Standing } from '../ownership/standing.ts'
 import { expiryMarginMs } from '../transfer/copy-applier.ts'
@@ -21,6 +22,8 @@ import type { Repair } from './repair.ts'
 
 /** Changes on a page, however small they are: what takes a few milliseconds to take over. */
 const changesMax = 512
+/** A listed key costs a fraction of that. */
+const keysPerList = 2_048
 /** What a reply takes on the way beside what it lists, which is digests or numbers of blocks. */
 const replyBytes = 32
 const digestBytes = 14
@@ -139,7 +142,12 @@ export class PeerRequestHandler implements ShelfPart {
   #list({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
     const { store, now } = this.#core
     const selected = (token: number): boolean => tokens.has(token)
-    const page = store.list({ tokens: selected, cursor, changesMax, bytesMax, aliveAt: now + expiryMarginMs }, now)
+    const { omitsTombstones } = this.#core.floors
+    const aliveAt = now + expiryMarginMs
+    const page = store.list(
+      { tokens: selected, cursor, changesMax: keysPerList, bytesMax, aliveAt, omitsTombstones },
+      now,
+    )
     const keyVersions: KeyVersion[] = []
     for (const { place, version, isTombstone } of page.keyVersions) {
       const keyVersion = { cache: place.cache, key: place.key, version, isTombstone }
@@ -152,7 +160,11 @@ export class PeerRequestHandler implements ShelfPart {
 
   #pull({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
     const { store, now } = this.#core
-    const page = store.page({ tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax }, now)
+    const { omitsTombstones } = this.#core.floors
+    const page = store.page(
+      { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
+      now,
+    )
     const copies: Copy[] = []
     for (const { place, change } of page.changes) this.#add(copies, copyOf(place, change, now))
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
@@ -165,7 +177,8 @@ export class PeerRequestHandler implements ShelfPart {
     const copies: Copy[] = []
     let bytes = 0
     for (const [at, reference] of references.entries()) {
-      if (bytes >= settings.pageBytesMax) return { type: 'copies', copies, cursor: at }
+      if (bytes >= pulledPageFactor * settings.pageBytesMax || copies.length >= changesMax)
+        return { type: 'copies', copies, cursor: at }
       const place = this.#placeOf(reference)
       const change = store.change(place, now)
       bytes += this.#add(

@@ -32,7 +32,6 @@ import { DigestBuckets } from './digest-buckets.ts'
 /** Digests in one request: few at first, and more as long as the answer comes at once. */
 const digestsMin = 256
 const digestsMax = 1_024
-const quickMs = 20
 /** What digests and sums take on the way, and a request beside them. */
 const digestBytes = 14
 const bucketSumBytes = 10
@@ -301,7 +300,7 @@ export class Repair implements RepairPart, PullListener {
       comparison.isUnderWay = false
       const isAnswer = outcome.type === 'reply' && outcome.reply.type === 'compared'
       if (isAnswer && ring === this.#core.ring.checksum) {
-        const isQuick = this.#core.now - askedAt <= quickMs
+        const isQuick = this.#core.asks.roundTrips.isQuick(this.#core.now - askedAt)
         this.#learn(round, digests, outcome)
         this.#compare(round, at + portion.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
       } else this.#retry(comparison)
@@ -339,13 +338,21 @@ export class Repair implements RepairPart, PullListener {
     }
     comparison.doubtful.add(token)
     if (verdict === 'new') return
-    if (verdict === 'again' && isWorthPulling(theirs)) {
+    const isServed = comparison.takeServed(token)
+    if (verdict === 'again' && isWorthPulling(theirs) && (isServed || !this.#isBeingFilled(peer, theirs))) {
       this.#options.pulls.want({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
-    if (comparison.takeServed(token)) {
+    if (isServed) {
       this.#confirmations.confirm(token, peer)
       comparison.doubtful.delete(token)
     } else this.#confirmations.revoke(token, peer)
+  }
+
+  /** Returns whether an owner has yet to pull a token. Listing its few entries before that would compete with the pull. */
+  #isBeingFilled(peer: string, theirs: TokenDigest): boolean {
+    const { floors, absences } = this.#core
+    const isBehind = theirs.entries < floors.counterpart(theirs).entries
+    return isBehind && this.#confirmations.isDue(theirs.token, peer) && !absences.isMerging
   }
 
   /**

@@ -21,6 +21,8 @@ import type { CopyApplier } from '../transfer/copy-applier.ts'
 
 /** Entries that one round looks at. */
 const candidatesMax = 16_384
+/** Entries that one round asks a replica for. */
+const evictedPerRound = 256
 /** Lists are short beside copies. */
 const listShare = 1 / 4
 
@@ -106,14 +108,14 @@ export class StrayRound {
 
   /** Gathers what is here of the tokens that differ. */
   #gather(): void {
-    const { store, now, settings } = this.#core
+    const { store, floors, now, settings } = this.#core
+    const omitsTombstones = (token: number): boolean => floors.isInUse(token)
     const bytesMax = settings.pageBytesMax * listShare
     let cursor: number | undefined
     do {
       const tokens = (token: number): boolean => this.#differing.has(token)
-      const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax }, now)
-      for (const { place, version, isTombstone } of page.keyVersions) {
-        if (isTombstone && this.#core.floors.isInUse(place.token)) continue
+      const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax, omitsTombstones }, now)
+      for (const { place, version } of page.keyVersions) {
         const keyVersion = { cache: place.cache, key: place.key, version }
         this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, covers: 0 })
       }
@@ -134,13 +136,9 @@ export class StrayRound {
       for (const keyVersion of reply.keyVersions) {
         const candidate = this.#candidates.get(keyReferenceText(keyVersion))
         if (candidate?.covers === rank && keyVersion.version >= candidate.keyVersion.version) candidate.covers++
-        // Replicas may have dropped the tombstone that the coordinator lists. They adopt the floor instead.
-        if (candidate?.covers === 1 && rank === 0 && keyVersion.isTombstone && this.#hasFloor(keyVersion)) {
-          candidate.covers = this.#options.owners.length
-        }
         if (candidate === undefined && !keyVersion.isTombstone) this.#checkDeleted(keyVersion)
       }
-      if (reply.cursor === undefined) this.#list(rank + 1, undefined, dropped)
+      if (reply.cursor === undefined) this.#askForEvicted(rank, () => this.#list(rank + 1, undefined, dropped))
       else this.#list(rank, reply.cursor, dropped)
     })
   }
@@ -164,8 +162,26 @@ export class StrayRound {
     this.#handOverFloors(digests, 0, dropped)
   }
 
-  #hasFloor(keyVersion: KeyVersion): boolean {
-    return this.#core.floors.isInUse(this.#options.applier.placeOf(keyVersion).token)
+  /**
+   * Asks a replica for the entries that the coordinator lists and it does not. If it has evicted one for lack of memory,
+   * it will not take it again, and answers with a tombstone for the older versions.
+   */
+  #askForEvicted(rank: number, next: () => void): void {
+    const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
+    if (rank === 0 || unlisted.length === 0) {
+      next()
+      return
+    }
+    const references = unlisted.map(({ keyVersion }) => keyVersion)
+    this.#core.ask(this.#options.owners[rank] as string, { type: 'fetch', references }, (outcome) => {
+      const reply = this.#replyOf(outcome, 'copies')
+      if (reply === undefined) return
+      for (const copy of reply.copies) {
+        const candidate = this.#candidates.get(keyReferenceText(copy))
+        if (candidate?.covers === rank && copy.version >= candidate.keyVersion.version - 1) candidate.covers++
+      }
+      next()
+    })
   }
 
   /** Notes an entry of an owner that a tombstone or the floor here covers. The coordinator learns that by pulling. */

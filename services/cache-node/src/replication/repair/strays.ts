@@ -129,7 +129,7 @@ export class Strays implements StraysPart {
     const open = new Map<string, Portion>()
     for (let token = 0; token < tokenCount; token++) {
       if (!this.#isLeft(token)) continue
-      const entries = this.#entriesOf(token)
+      const { entries } = this.#core.floors.digest(token)
       const owners = ring.owners(token)
       if (owners.length === 0 || owners.some((name) => this.#core.isAway(name))) continue
       let portion = open.get(owners.join())

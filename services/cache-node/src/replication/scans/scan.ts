@@ -86,7 +86,7 @@ export class Scan {
     let entries = 0
     for (let token = nextOwn(ring, index, from.token); token < tokenCount; token = nextOwn(ring, index, token + 1)) {
       if (!isAtHand(token) || entries >= entriesMax) return { type: 'scanned', keys, to: token }
-      const here = store.digest(token).entries
+      const here = store.digest(token).entries - store.tombstones(token)
       if (here === 0) continue
       const after = token === from.token ? from.after : undefined
       for (const key of store.keys({ token, cache, prefix, after, max: keysMax - keys.length }, now)) keys.push(key)

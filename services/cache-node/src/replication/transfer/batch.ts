@@ -4,7 +4,7 @@
  *      by pages   pull ─► copies ─► pull … ─► done
  *      by keys    list ─► stamps ─► fetch what is lacking ─► copies ─► list … ─► done
  *
- * The last page brings the source's version floors. A coordinator then also fetches its own entries below these that the
+ * The last page brings the source's version floors. This node then also fetches its own entries of those tokens that the
  * source did not list, and gets a tombstone for each one that has been deleted.
  *
  * A request that fails is sent again after a pause: a page is all that is ever repeated. A source with a new
@@ -15,6 +15,7 @@ import type { Core } from '../base/core.ts'
 import { keyReferenceBytes, keyReferenceText } from '../base/key-reference.ts'
 import type { Holdings } from '../base/parts.ts'
 import type { AskSettled, Copy, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenFloor } from '../base/peer-request.ts'
+import { pulledPageFactor } from '../base/settings.ts'
 import { TokenSet } from '../base/token-set.ts'
 import type { CopyApplier } from './copy-applier.ts'
 import type { Pull, Want } from './pull-queue.ts'
@@ -29,7 +30,6 @@ const patience = 10
  * to this, as all are at a change of the ring. The next one is half as long then, and asked for only after as long again.
  */
 const pageBytesMin = 16_384
-const quickMs = 20
 /** Lists are short beside copies: a page of one is a fraction of a page of the other. */
 const listShare = 1 / 4
 
@@ -38,6 +38,8 @@ export interface BatchHost {
   readonly holdings: Pick<Holdings, 'holds'>
   readonly applier: CopyApplier
   readonly throttle: Throttle
+  /** The size of the last page that was requested. The next batch begins with it. */
+  pageBytes: number | undefined
   /** Whether this version of a key is to be fetched from the source. */
   readonly lacks: (place: Place, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Whether a copy that came may be taken over. */
@@ -57,7 +59,7 @@ export class Batch implements Pull {
   #cursor: number | undefined
   /** What the present page of a list lacks. */
   #references: KeyVersion[] = []
-  /** The listed keys of tokens that this node coordinates, and the floors that came with the last page. */
+  /** The keys that the source has listed, and the floors that came with the last page. */
   readonly #listed = new Set<string>()
   #floors: readonly TokenFloor[] = []
   /** The clock when the pull began. Local entries above it were written since. */
@@ -83,9 +85,9 @@ export class Batch implements Pull {
     for (const { digest } of wants) this.entriesLeft += digest.entries
     this.#host = host
     this.startedAt = host.core.now
-    this.#startClock = host.core.clock.last + 1
+    this.#startClock = host.core.clock.last
     this.#incarnation = this.#incarnationNow()
-    this.#bytesMax = Math.min(pageBytesMin, host.core.settings.pageBytesMax)
+    this.#bytesMax = host.pageBytes ?? Math.min(pageBytesMin, host.core.settings.pageBytesMax)
   }
 
   get tokens(): TokenSet {
@@ -131,11 +133,14 @@ export class Batch implements Pull {
   }
 
   #next(): { request: PeerRequest; references: number } {
+    const { pageBytesMax } = this.#host.core.settings
     if (this.#references.length > 0) {
-      const references = this.#references.slice(0, countWithin(this.#references, this.#bytesMax * listShare))
+      const references = this.#references.slice(
+        0,
+        countWithin(this.#references, Math.min(this.#bytesMax, pageBytesMax) * listShare),
+      )
       return { request: { type: 'fetch', references }, references: references.length }
     }
-    const { pageBytesMax } = this.#host.core.settings
     const [type, bytesMax] =
       this.by === 'pages' ? ['pull' as const, this.#bytesMax] : ['list' as const, pageBytesMax * listShare]
     return { request: { type, tokens: this.#tokens, cursor: this.#cursor, bytesMax }, references: 0 }
@@ -165,12 +170,13 @@ export class Batch implements Pull {
   }
 
   #pace(): void {
-    const { now, settings } = this.#host.core
+    const { now, settings, asks } = this.#host.core
     const tookMs = now - this.#askedAt
-    const isQuick = tookMs <= quickMs
+    const isQuick = asks.roundTrips.isQuick(tookMs)
     if (!isQuick) this.#resumeAt = now + tookMs
     const bytes = isQuick ? this.#bytesMax * 2 : Math.max(pageBytesMin, this.#bytesMax / 2)
-    this.#bytesMax = Math.min(settings.pageBytesMax, bytes)
+    this.#bytesMax = Math.min(pulledPageFactor * settings.pageBytesMax, bytes)
+    this.#host.pageBytes = this.#bytesMax
   }
 
   /** accept takes in what the source says; false when that is no answer to what it was asked. */
@@ -178,7 +184,7 @@ export class Batch implements Pull {
     if (reply.type === 'keyVersions' && references === 0 && this.by === 'keys') {
       this.#references = reply.keyVersions.filter((keyVersion) => {
         const place = this.#host.applier.placeOf(keyVersion)
-        if (this.#host.holdings.holds(place.token)) this.#listed.add(keyReferenceText(keyVersion))
+        this.#listed.add(keyReferenceText(keyVersion))
         return this.#host.lacks(place, keyVersion, this)
       })
       this.#host.throttle.spend(reply.keyVersions.reduce((sum, keyVersion) => sum + keyReferenceBytes(keyVersion), 0))
@@ -209,20 +215,19 @@ export class Batch implements Pull {
   /** Adds the local entries that the source may have deleted to the keys that are fetched. */
   #addUnlisted(): void {
     const { core, holdings } = this.#host
-    const floorOf = new Map<number, number>()
-    for (const { token, version } of this.#floors) {
-      if (version > 1 && this.#tokens.has(token) && holdings.holds(token)) floorOf.set(token, version)
-    }
-    // This node may also have missed a write that has since expired or been evicted at the source.
+    const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
+    // A coordinator may also have missed a write that has since expired or been evicted at the source.
     if (this.purpose === 'sync' || core.absences.isMerging) {
-      for (const token of this.#tokens)
-        if (holdings.holds(token)) floorOf.set(token, Math.max(this.#startClock, floorOf.get(token) ?? 0))
+      for (const token of this.#tokens) if (holdings.holds(token)) checked.add(token)
     }
-    if (floorOf.size === 0) return
+    if (checked.size === 0) return
     const all = { changesMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }
-    const { keyVersions } = core.store.list({ tokens: (token) => floorOf.has(token), ...all }, core.now)
-    for (const { place, version, isTombstone } of keyVersions) {
-      if (isTombstone || version >= (floorOf.get(place.token) as number)) continue
+    const { keyVersions } = core.store.list(
+      { tokens: (token) => checked.has(token), omitsTombstones: () => true, ...all },
+      core.now,
+    )
+    for (const { place, version } of keyVersions) {
+      if (version > this.#startClock) continue
       if (!this.#listed.has(keyReferenceText(place)))
         this.#references.push({ cache: place.cache, key: place.key, version })
     }

@@ -40,7 +40,10 @@ export class PullFilter {
   lacks(place: Place, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
     if (keyVersion.version <= this.#core.store.cutOf(place.cache)) return false
     const here = this.#core.store.version(place, this.#core.now)
-    if (here !== undefined) return here < keyVersion.version
+    if (here !== undefined) {
+      if (here > keyVersion.version && !keyVersion.isTombstone) this.#tellOfDelete(source, place, keyVersion)
+      return here < keyVersion.version
+    }
     const isTombstone = keyVersion.isTombstone === true
     // A tombstone that was dropped here is not fetched again.
     if (isTombstone && keyVersion.version <= this.#core.store.floors.floor(place.token, place.cache)) return false
@@ -94,6 +97,13 @@ export class PullFilter {
     return this.#core.store.version(place, this.#core.now) !== undefined
   }
 
+  /** A coordinator has a peer drop an entry for which it has a tombstone, if its pages leave that tombstone out. */
+  #tellOfDelete(source: string, place: Place, keyVersion: KeyVersion): void {
+    const { floors, store, now } = this.#core
+    if (!this.#holdings.holds(place.token) || !floors.isInUse(place.token)) return
+    if (store.missReason(place, now) === 'deleted') this.#tell(source, place, keyVersion)
+  }
+
   /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
   #isDeleted(source: string, place: Place, keyVersion: KeyVersion): boolean {
     if (!this.#core.floors.isBelowFloor(place, keyVersion.version)) return false
@@ -117,6 +127,6 @@ export class PullFilter {
   by(token: number): Want['by'] {
     const { store } = this.#core
     const isBlank = !this.#holdings.holds(token) && !this.#evictions.hasEvictedAlone
-    return isBlank && store.digest(token).entries === 0 ? 'pages' : 'keys'
+    return isBlank && store.entriesDigest(token).entries === 0 ? 'pages' : 'keys'
   }
 }

@@ -45,7 +45,16 @@ export class Pulls {
     this.#core = core
     this.#holdings = holdings
     const throttle = new Throttle(core.settings.pullBytesPerSecond)
-    this.#host = { core, holdings, applier, lacks, accepts, throttle, ended: (batch, how) => this.#ended(batch, how) }
+    this.#host = {
+      core,
+      holdings,
+      applier,
+      lacks,
+      accepts,
+      throttle,
+      pageBytes: undefined,
+      ended: (batch, how) => this.#ended(batch, how),
+    }
   }
 
   /** About how many entries are still to come. */
@@ -110,6 +119,7 @@ export class Pulls {
     this.#loseAway()
     for (const batch of [...this.#batches]) batch.step()
     this.pump()
+    if (this.#batches.size === 0 && !this.#holdings.isClaiming) this.#host.pageBytes = undefined
   }
 
   #areClaimsFirst(): boolean {

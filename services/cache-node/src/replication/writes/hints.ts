@@ -22,6 +22,8 @@ type Missed = Pick<Write, 'place' | 'change' | 'identity'>
 const overheadBytes = 64
 /** Hints of one request at most. */
 const batchMax = 256
+/** A large replay gets more time, because repeating one that is merely slow would add to the load that delays it. */
+const slowestBytesPerMs = 2_048
 
 interface Hint {
   readonly place: Place
@@ -121,9 +123,9 @@ export class Hints {
       this.#delivered(owner, backlog)
       return
     }
-    const { replicaTimeoutMs } = this.#core.settings
+    const timeoutMs = this.#core.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
     const settled = (outcome: AskSettled) => this.#settled(owner, backlog, { places, outcome })
-    this.#core.ask(owner, { type: 'apply', copies }, settled, replicaTimeoutMs)
+    this.#core.ask(owner, { type: 'apply', copies }, settled, timeoutMs)
   }
 
   /** clear forgets all: what they stand for is not in the store any more. */

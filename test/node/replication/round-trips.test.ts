@@ -1,0 +1,23 @@
+import { test } from 'tap'
+import { RoundTrips } from '#node/replication/base/round-trips.js'
+
+test('a timeout grows after a late reply, up to its factor, and returns to normal', async (t) => {
+  const roundTrips = new RoundTrips()
+  t.equal(roundTrips.stretched(1_000, 4, 0), 1_000)
+  roundTrips.noteLate(1_500, 0)
+  t.equal(roundTrips.stretched(1_000, 4, 0), 3_000, 'twice the late reply')
+  roundTrips.noteLate(1_100, 0)
+  t.equal(roundTrips.stretched(1_000, 4, 0), 3_000, 'a reply that is less late does not lower it')
+  roundTrips.noteLate(60_000, 0)
+  t.equal(roundTrips.stretched(1_000, 4, 0), 4_000, 'at most the factor')
+  t.equal(roundTrips.stretched(1_000, 4, 60_000), 1_000, 'a minute later')
+})
+
+test('a reply counts as quick relative to the round trips of writes', async (t) => {
+  const roundTrips = new RoundTrips()
+  t.equal(roundTrips.isQuick(10), true)
+  t.equal(roundTrips.isQuick(200), false)
+  for (let count = 0; count < 50; count++) roundTrips.noteWrite(100)
+  t.equal(roundTrips.isQuick(200), true)
+  t.equal(roundTrips.isQuick(1_000), false)
+})
