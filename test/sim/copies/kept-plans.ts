@@ -1,6 +1,9 @@
 /** Plans that once failed, by what they showed. They are run for ever. */
 import type { Plan } from './plan.ts'
 
+/** Each store has room for about four tombstones, so both sides of the partition drop nearly all of them. */
+export const overflowingPartition = 'the budgets for deletion records overflow during a partition'
+
 export const keptPlans: Readonly<Record<string, Plan>> = {
   'five nodes start at once, and two of them see all others joining': {
     seed: 5,
@@ -1412,5 +1415,73 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'join', at: 1598, nodes: [2, 3] },
       { type: 'crash', at: 1808, node: 1, ms: 242 },
     ],
+  },
+  'all owners evict a key and its coordinator crashes, while a former owner still holds an older value': {
+    seed: 9000249,
+    nodes: 4,
+    seedsKnown: 4,
+    copies: 3,
+    keys: 80,
+    clients: 3,
+    gapMs: 6,
+    latencyMs: [0.5, 3],
+    ordered: false,
+    duplicates: 0,
+    expiring: 0.4,
+    tombstoneGraceMs: 180000,
+    chaosMs: 4341,
+    faults: [
+      { type: 'crash', at: 1474, node: 4, ms: 45 },
+      { type: 'squeeze', at: 1841, ms: 651.3538142899051 },
+      { type: 'crash', at: 2730, node: 4, ms: 51 },
+      { type: 'squeeze', at: 3341, ms: 1378.014721092768 },
+    ],
+  },
+  'a replica has evicted an entry by itself, while a former owner still holds it as a stray': {
+    seed: 9001463,
+    nodes: 5,
+    seedsKnown: 5,
+    copies: 2,
+    keys: 120,
+    clients: 1,
+    gapMs: 10,
+    latencyMs: [0.2, 1],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0.4,
+    tombstoneGraceMs: 24000,
+    clears: true,
+    hasTickets: true,
+    chaosMs: 12747,
+    faults: [
+      { type: 'squeeze', at: 1056, ms: 1089.7637817543 },
+      { type: 'split', at: 1100, ms: 7219, side: [4, 5], ways: 'one' },
+      { type: 'squeeze', at: 1565, ms: 2678.9650875143707 },
+      { type: 'replay-gossip', at: 6595, node: 1 },
+      { type: 'squeeze', at: 7201, ms: 1678.6821932764724 },
+      { type: 'leave', at: 7780, node: 2, ms: 1239 },
+      { type: 'squeeze', at: 9451, ms: 906.3440457684919 },
+    ],
+  },
+  [overflowingPartition]: {
+    seed: 20000001,
+    nodes: 3,
+    seedsKnown: 3,
+    copies: 2,
+    keys: 40,
+    clients: 3,
+    gapMs: 10,
+    latencyMs: [0.5, 3],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 180000,
+    limits: {
+      bytesMax: 524288,
+      budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 176 },
+      settings: {},
+    },
+    chaosMs: 16000,
+    faults: [{ type: 'split', at: 2000, ms: 12000, side: [3], ways: 'both' }],
   },
 }

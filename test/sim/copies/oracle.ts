@@ -255,7 +255,7 @@ export class Oracle {
     if (held.expiresAt <= now + 1) return
     const { name } = history.key
     const isFloored = held.type === 'tombstone' && this.#isUnderFloor(node, history, cause, held.version)
-    if (isFloored || (cause === 'told' && this.#mayFloorHide(history, held.version))) {
+    if (isFloored || ((cause === 'told' || cause === 'dropped') && this.#mayFloorHide(history, held.version))) {
       history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
       return
     }

@@ -33,8 +33,10 @@ export type Fault = { readonly at: number } & (
   | { readonly type: 'squeeze'; readonly ms: number }
 )
 
-/** TinyLimits are the budgets of every store for deletion records, and the limits of the replication engine. */
+/** TinyLimits are the memory of every store, its budgets for deletion records, and the limits of the replication engine. */
 export interface TinyLimits {
+  /** The memory of each store, in segments of 4 KiB. */
+  readonly bytesMax: number
   readonly budgets: Omit<DeletionBudgets, 'graceMs'>
   readonly settings: Partial<CopiesSettings>
 }
@@ -115,11 +117,12 @@ export function breaksLinks({ type }: Fault): boolean {
 /** planOf draws the plan of a seed. Every third seed has no fault that breaks links: there the rules have no exceptions. */
 export function planOf(seed: number): Plan {
   const random = streamOf(seed, 'plan')
-  const nodes = oneOf(random, [1, 2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7])
+  const isTiny = seed >= tinyFrom
+  const nodes = oneOf(random, isTiny ? [1, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5] : [1, 2, 2, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7])
   const chaosMs = between(random, [6_000, 16_000])
   const allowed = kinds.filter((type) => seed % 3 > 0 || !breaksLinks({ type } as Fault))
   const faults = faultsOf(random, { allowed, nodes, chaosMs })
-  if (seed >= tinyFrom ? seed % 10 === 0 : seed >= crowdedFrom) {
+  if (isTiny ? seed % 10 === 0 : seed >= crowdedFrom) {
     const crowd = streamOf(seed, 'crowd')
     for (let draws = wholeBetween(crowd, [1, 2]); draws > 0; draws--) {
       faults.push(...faultsOf(crowd, { allowed, nodes, chaosMs }))
@@ -136,7 +139,7 @@ export function planOf(seed: number): Plan {
     copies: oneOf(random, [1, 2, 2, 2, 2, 3, 3]),
     keys: oneOf(random, isSqueezed ? [80, 120] : [20, 20, 40, 80, 200]),
     clients: 3,
-    gapMs: oneOf(random, [6, 10, 20]),
+    gapMs: oneOf(random, isTiny ? [10, 20, 20] : [6, 10, 20]),
     latencyMs: oneOf<Range>(random, [
       [0.2, 1],
       [0.5, 3],
@@ -150,7 +153,7 @@ export function planOf(seed: number): Plan {
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
-    ...(seed >= tinyFrom && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
+    ...(isTiny && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
     chaosMs: Math.round(isSeedGone ? partedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
   }
@@ -159,6 +162,7 @@ export function planOf(seed: number): Plan {
 function tinyLimitsOf(random: Random): TinyLimits {
   const sometimes = (settings: Partial<CopiesSettings>) => (random() < 0.3 ? settings : {})
   return {
+    bytesMax: oneOf(random, [256, 384, 512]) * 1_024,
     budgets: {
       // A tombstone takes about 48 bytes, and the version of an expired entry 22.
       tombstoneBytesMax: oneOf(random, [200, 500, 1_500]),

@@ -1,4 +1,6 @@
 /** Bugs that the simulator must catch, each as a replacement in the compiled text of one module. */
+import { overflowingPartition } from './kept-plans.ts'
+import { tinyFrom } from './plan.ts'
 import type { Plant } from './plant-hook.ts'
 
 export interface PlantedBug extends Plant {
@@ -78,7 +80,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'versions follow the wall clock of the node alone',
     seed: 3,
     file: '/store/hybrid-clock.js',
-    find: 'if (version > this.#last)',
+    find: 'if (version > this.#last && version <= acceptedMax)',
     replace: 'if (false)',
   },
   {
@@ -233,6 +235,55 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: `${replication}scans/scan.js`,
     find: '!isAtHand(token) ||',
     replace: '',
+  },
+  {
+    name: 'a dropped tombstone raises no version floor',
+    seed: overflowingPartition,
+    file: '/store/engine.js',
+    find: 'if (fields.isCurrent(address) && fields.deadline(address) > this.now)',
+    replace: 'if (false)',
+  },
+  {
+    name: 'an entry below the version floor is accepted from a peer',
+    seed: tinyFrom + 1,
+    file: '/base/floor-exchange.js',
+    find: 'return version < store.floors.floor(place.token, place.cache) &&',
+    replace: 'return false &&',
+  },
+  {
+    name: 'a returning node keeps the entries that its source has deleted',
+    seed: tinyFrom + 1,
+    file: '/transfer/batch.js',
+    find: 'if (checked.size === 0)',
+    replace: 'if (true)',
+  },
+  {
+    name: 'a copy that is not complete enforces its version floor',
+    seed: tinyFrom + 1,
+    file: '/store/version-floors.js',
+    find: 'Math.min(this.dropped(token, cache), this.#ceilings[token]) : 0',
+    replace: 'this.dropped(token, cache) : 0',
+  },
+  {
+    name: 'a dropped invalidation that a member missed raises no version floor',
+    seed: tinyFrom + 1,
+    file: '/store/version-floors.js',
+    find: 'if (record.isMissed)',
+    replace: 'if (false)',
+  },
+  {
+    name: "a node does not adopt its peers' version floors",
+    seed: tinyFrom + 1,
+    file: '/base/floor-exchange.js',
+    find: 'if (ttlMs > 0)',
+    replace: 'if (false)',
+  },
+  {
+    name: 'an invalidation is dropped before its entries are freed',
+    seed: tinyFrom + 1,
+    file: '/store/invalidations.js',
+    find: 'if (entries > 0)',
+    replace: 'if (false)',
   },
 ]
 

@@ -118,7 +118,12 @@ export class SimNode implements Server {
         isForgetful: plan.limits !== undefined,
         isSmall: plan.faults.some(({ type }) => type === 'squeeze'),
       },
-      { secret: [1, 2], now: this.localNow, budgets: { ...plan.limits?.budgets, graceMs: plan.tombstoneGraceMs } },
+      {
+        secret: [1, 2],
+        now: this.localNow,
+        budgets: { ...plan.limits?.budgets, graceMs: plan.tombstoneGraceMs },
+        ...(plan.limits && { bytesMax: plan.limits.bytesMax, segmentBytes: 4_096 }),
+      },
     )
     this.copies = new Copies({
       self: name,

@@ -15,7 +15,7 @@ export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partia
     // Small pages make syncs take many steps, and bounds that are reached.
     pageBytesMax: seed % 2 === 0 ? 400 : 262_144,
     // Few tokens in a claim make many messages, which takes a few times as long to play.
-    claimTokensMax: seed % 4 === 0 ? 256 : 4_096,
+    claimTokensMax: seed % (limits === undefined ? 4 : 16) === 0 ? 256 : 4_096,
     hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
     waitingMax: seed % 7 === 0 ? 20 : 4_096,
     ...limits?.settings,

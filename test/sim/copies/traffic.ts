@@ -1,5 +1,6 @@
 /** The traffic: operations on random keys by random clients, in an open loop: nobody waits for anybody. */
 import type { ByteCommand, Condition } from '@ringhold/sdk/protocol'
+import { bytesMaxMin } from '#node/store/byte-store.js'
 import { bytesOf, cacheName, contentType, type SimKey } from './keys.ts'
 import { callTimeoutMs, type SimClient } from './sim-client.ts'
 import { between, oneOf, type Random, streamOf } from './streams.ts'
@@ -65,7 +66,8 @@ export class Traffic {
   #write(key: SimKey, condition: Condition | undefined): void {
     const { plan, oracle } = this.#world
     const random = this.#random
-    const length = Math.floor(this.isSqueezing ? between(random, largeBytes) : smallBytes)
+    const scale = (plan.limits?.bytesMax ?? bytesMaxMin) / bytesMaxMin
+    const length = Math.floor(this.isSqueezing ? between(random, largeBytes) * scale : smallBytes)
     const ttlMs = random() < plan.expiring ? Math.ceil(between(random, [200, 20_000])) : undefined
     const operation = oracle.newOperation(key, length, ttlMs, this.#world.now + callTimeoutMs)
     const value = bytesOf(key, operation, length)

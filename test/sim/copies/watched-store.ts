@@ -21,7 +21,7 @@ export class WatchedStore extends ByteStore {
   readonly #events: StoreEvents
   #now: number
 
-  constructor(events: StoreEvents, options: Omit<ByteStoreOptions, 'bytesMax'>) {
+  constructor(events: StoreEvents, options: Omit<ByteStoreOptions, 'bytesMax'> & { readonly bytesMax?: number }) {
     super({ bytesMax: bytesMaxMin, ...options })
     this.#events = events
     this.#now = options.now
