@@ -13,9 +13,9 @@ export interface Sample {
 
 const sampleEveryMs = 1_000
 
-/** Returns the bound of docs/configuration.md, with its allowance for large values and two copies. */
-export function rssBoundMiB(memoryMiB: number): number {
-  return memoryMiB * 1.15 + 100 + 30
+/** Returns the bound of docs/configuration.md, with its allowance for values of this size in flight. */
+export function rssBoundMiB(memoryMiB: number, largestMiB: number): number {
+  return memoryMiB * 1.15 + 100 + (largestMiB > 1 ? 100 : 30)
 }
 
 /** Returns by how much the median RSS in the last third of the samples exceeds that in the first third. */

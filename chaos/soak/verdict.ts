@@ -37,7 +37,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     const row = { name: `${name} per second`, value: rate.toFixed(rate < 10 ? 2 : 0) }
     return least === undefined ? row : { ...row, requirement: `at least ${least}`, status: ifStrict(rate >= least) }
   })
-  const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20)
+  const boundMiB = rssBoundMiB(options.memoryBytes / 2 ** 20, options.largestBytes / 2 ** 20)
   const peaks = [...result.peakMiB.values()]
   const growths = steady.map(({ growthMiB }) => growthMiB)
   const ratio = median(restartsMs.loaded) / median(restartsMs.idle)

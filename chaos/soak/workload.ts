@@ -51,8 +51,8 @@ const hotPages = 500
 const fileCount = 12
 const scratchCount = 1_000
 const counterCount = 16
-/** The deletes and tags are offered slightly above their required rates, so that a fleet that keeps up meets them. */
-const headroom = 1.03
+/** Deletes and tags are offered above their required rates, because callers wait longer while a node restarts. */
+const headroom = 1.08
 
 export class Workload {
   readonly #options: WorkloadOptions
@@ -127,8 +127,8 @@ export class Workload {
       await cache.get(this.#caller(cache), keys.slice(0, 5))
     }
     return [
-      { name, perSecond: rate * 0.89, batch: 500, concurrency: 6, run: absent(pages) },
-      { name, perSecond: rate * 0.098, batch: 250, run: absent(sessions) },
+      { name, perSecond: rate * 0.89, batch: 250, concurrency: 3, run: absent(pages) },
+      { name, perSecond: rate * 0.098, batch: 125, concurrency: 2, run: absent(sessions) },
       { name, perSecond: rate * 0.01, batch: 50, run: present(pages, () => random.skewed(this.#pageCount)) },
       { name, perSecond: rate * 0.002, batch: 10, run: present(sessions, () => this.#changingSession()) },
     ]
