@@ -31,7 +31,7 @@ if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= change
 async function bundle() {
   // Loaded only here: mostly there is nothing to do.
   const { build } = await import('esbuild')
-  const { outputFiles, metafile } = await build({
+  const { outputFiles: bundled, metafile } = await build({
     absWorkingDir: root,
     entryPoints: [join(folder, entry)],
     outfile: program,
@@ -43,9 +43,20 @@ async function bundle() {
     external: ['light-my-request'],
     // CommonJS packages ask for modules of Node with it.
     banner: { js: "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)" },
-    sourcemap: true,
+    minifyWhitespace: true,
+    sourcemap: 'inline',
     sourcesContent: false,
     metafile: true,
+    write: false,
+  })
+  // V8 keeps the source text in memory. Minifying has removed the comments, and this pass restores the line breaks.
+  const { outputFiles } = await build({
+    stdin: { contents: bundled[0].text, resolveDir: folder, sourcefile: file },
+    outfile: program,
+    platform: 'node',
+    target: 'node20.19',
+    sourcemap: true,
+    sourcesContent: false,
     write: false,
   })
   replace(join(folder, 'LICENSES.txt'), licencesOf(Object.keys(metafile.inputs)))
