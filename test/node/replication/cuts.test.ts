@@ -251,6 +251,20 @@ test('a node that joins is sent the invalidations that a member missed once, and
   t.equal(pages.length, 4, 'two pages from each of two peers')
 })
 
+test('a node learns the invalidations of a process that did not know it when they were made', async (t) => {
+  const net = fleetWithKeys(['a'])
+  for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })
+  net.add('b')
+  net.tell({ b: 'alive' }, ['b'])
+  net.run(100)
+  const invalidated = invalidate(net, 'b', 'list')
+  net.run(100)
+  t.equal(invalidated.error, 'none')
+  net.tell(net.all)
+  net.run(1_000)
+  t.strictSame(left(net, 'a'), [])
+})
+
 test('an invalidation reaches a node that has joined without the knowledge of the node that was asked', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })

@@ -59,6 +59,8 @@ export interface OracleOptions {
   readonly note: (text: string) => void
   /** The highest version floor that any process has for a token. */
   readonly highestFloor: (token: number) => number
+  /** The same without ceilings: a floor that a syncing coordinator has adopted takes effect when its sync ends. */
+  readonly highestDropped: (token: number) => number
   /** Who coordinates a token beside this process. */
   readonly coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
 }
@@ -72,6 +74,8 @@ export class Oracle {
   readonly histories: readonly History[]
   /** Whether no link was broken since the fleet was last at rest. */
   isStrict = true
+  /** When the fleet was last at rest again after broken links. */
+  healedAt = Number.NEGATIVE_INFINITY
   /** Whether any process has ended without leaving. */
   hasCrashed = false
   readonly #byName = new Map<string, History>()
@@ -82,10 +86,15 @@ export class Oracle {
   readonly #now: () => number
   readonly #copies: number
   readonly #highestFloor: (token: number) => number
+  readonly #highestDropped: (token: number) => number
   readonly #note: (text: string) => void
   readonly #coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
 
-  constructor(keys: readonly SimKey[], { now, copies, note, coordinatorBeside, highestFloor }: OracleOptions) {
+  constructor(
+    keys: readonly SimKey[],
+    { now, copies, note, coordinatorBeside, highestFloor, highestDropped }: OracleOptions,
+  ) {
+    this.#highestDropped = highestDropped
     this.#highestFloor = highestFloor
     this.#copies = copies
     this.#coordinatorBeside = coordinatorBeside
@@ -208,8 +217,9 @@ export class Oracle {
     history.excusedUpTo = Math.max(history.excusedUpTo, version - 1)
   }
 
-  #mayFloorHide({ key }: History, version: number): boolean {
-    return (!this.isStrict || this.hasCrashed) && version < this.#highestFloor(key.token)
+  #mayFloorHide({ key, issued }: History, version: number): boolean {
+    const wasPartitioned = !this.isStrict || (issued.get(version)?.at ?? Number.POSITIVE_INFINITY) < this.healedAt
+    return (wasPartitioned || this.hasCrashed) && version < this.#highestFloor(key.token)
   }
 
   #issue(node: SimNode, history: History, change: Change): Issued {
@@ -280,7 +290,7 @@ export class Oracle {
 
   /** A tombstone may go early if a floor replaces it: that of its store, or that of the owners when a stray is dropped. */
   #isUnderFloor({ store }: SimNode, { key }: History, cause: Cause, version: number): boolean {
-    if (cause === 'dropped') return this.#highestFloor(key.token) >= version
+    if (cause === 'dropped') return this.#highestDropped(key.token) >= version
     return store.floors.dropped(key.token) >= version
   }
 

@@ -68,6 +68,7 @@ function phases(world: World): void {
   if (!wait(1_000)) return
   for (const load of loads) load.stop()
   if (!wait(callMsMax) || !settle(world, 'after the chaos', calmMsMax)) return
+  if (!oracle.isStrict) oracle.healedAt = world.now
   oracle.isStrict = true
   for (const history of oracle.histories) history.hideAll()
   for (const load of loads) load.start()

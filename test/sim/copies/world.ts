@@ -88,6 +88,7 @@ export class World {
       copies: plan.copies,
       note: (text) => this.say(text),
       highestFloor: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.floor(token))),
+      highestDropped: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.dropped(token))),
       coordinatorBeside: (node, token) => this.coordination.otherThan(node, token),
     })
     this.oracle.transferMs = this.transferMs

@@ -236,8 +236,8 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.invalidations.missedEnd
   }
 
-  missedInvalidations(from: number, max: number): MissedInvalidations {
-    return this.#engine.invalidations.missed(from, max)
+  missedInvalidations(from: number, max: number, isWholeLog = false): MissedInvalidations {
+    return this.#engine.invalidations.missed(from, max, isWholeLog)
   }
 
   keepMoreTombstones(isNeeded: boolean): void {

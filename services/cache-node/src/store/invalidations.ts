@@ -90,15 +90,17 @@ export class Invalidations {
     return tally && this.#log.get(tally.id, tag)
   }
 
-  /** Returns up to `max` tag invalidations that some member has missed, from a position of the log on. */
-  missed(from: number, max: number): MissedInvalidations {
+  /** Returns up to `max` tag invalidations that some member has missed, or of all, from a position of the log on. */
+  missed(from: number, max: number, isWholeLog: boolean): MissedInvalidations {
     const { names } = this.#options.holdings
     const log = this.#log
     const cuts: Required<StoreCut>[] = []
     let position = Math.max(from, log.start)
-    for (; position < log.missedEnd && cuts.length < max; position++) {
+    const end = isWholeLog ? log.end : log.missedEnd
+    for (; position < end && cuts.length < max; position++) {
       const record = log.at(position)
-      if (record?.isMissed) cuts.push({ ...record, cache: names.of(record.cache).name })
+      if (record !== undefined && (isWholeLog || record.isMissed))
+        cuts.push({ ...record, cache: names.of(record.cache).name })
     }
     return { cuts, position }
   }

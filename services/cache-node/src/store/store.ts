@@ -271,8 +271,8 @@ export interface ReplicatedStore extends Store {
   isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
   /** The position in the store's log after the last tag invalidation that some member has missed; 0 if there is none. */
   readonly missedInvalidationsEnd: number
-  /** Returns up to `max` of those invalidations, from a position on. */
-  missedInvalidations(from: number, max: number): MissedInvalidations
+  /** Returns up to `max` of those invalidations, or of all with `isWholeLog`, from a position on. */
+  missedInvalidations(from: number, max: number, isWholeLog?: boolean): MissedInvalidations
   /** Raises the budget for tombstones while a peer does not support version floors, or lowers it again. */
   keepMoreTombstones(isNeeded: boolean): void
   /** cutOf is the version of the last cut of a whole cache; below every version where there is none. */

@@ -15,13 +15,15 @@ import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Digest, Place } from '../../store/store.ts'
 import type { Core } from './core.ts'
 import type { Copy, TokenDigest, TokenFloor } from './peer-request.ts'
-import type { TokenSet } from './token-set.ts'
+import { TokenSet } from './token-set.ts'
 
 /** A floor below every entry. It deletes nothing, and only leaves the tombstones out of a token's digest. */
 const lowestFloor = 1
 
 export class FloorExchange {
   readonly #core: Core
+  /** Tokens whose coordinator crashed before the copy here was complete, and which this node has yet to claim. */
+  readonly #orphans = new TokenSet()
 
   constructor(core: Core) {
     this.#core = core
@@ -136,8 +138,19 @@ export class FloorExchange {
       } else if (isOrphaned && ring.coordinator(token) === self) {
         store.floors.startEmpty(token)
         store.floors.seal(token)
+        this.#orphans.add(token)
       }
     }
+  }
+
+  /**
+   * Takes the digests that peers hold of a claimed token. If no complete copy of it survived, a peer that was being filled
+   * may be the only one that saw some deletes. This node enforces that peer's floor, so former owners cannot undo them.
+   */
+  claimed(token: number, digests: readonly TokenDigest[]): void {
+    if (!this.#orphans.has(token)) return
+    this.#orphans.delete(token)
+    for (const { floor } of digests) if (floor?.version === 0) this.merge({ ...floor, version: floor.dropped })
   }
 
   #floorOf(token: number, atLeast: Version): TokenFloor | undefined {

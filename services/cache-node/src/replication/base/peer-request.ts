@@ -138,8 +138,8 @@ export type PeerRequest =
       /** The sender's ring. Under another one, the invalidations are applied, but the reply is 'other-ring'. */
       readonly ring?: string
     }
-  /** Requests a page of the tag invalidations that some member has missed, from a position of the receiver's log on. */
-  | { readonly type: 'missed-cuts'; readonly from: number }
+  /** Requests a page of the tag invalidations that some member has missed, or of all, from a position of the receiver's log on. */
+  | { readonly type: 'missed-cuts'; readonly from: number; readonly isWholeLog: boolean }
   /** The next keys of a cache after this place, of the tokens that you coordinate by the ring with this checksum. */
   | {
       readonly type: 'scan'

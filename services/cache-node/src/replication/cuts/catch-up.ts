@@ -1,9 +1,14 @@
 /**
  * Fetches the tag invalidations that were made while this node was away. Each peer has them in a log, which this node
  * reads page by page and only once: before it coordinates what that peer released, and whenever either has returned.
+ *
+ * Normally only the invalidations that some member missed are read. A process that this node has never seen did not know
+ * that this node was missing, as when one side of a partition has restarted. If this node has entries, it therefore also
+ * reads that process's whole log once. The log of a node that has just joined is short.
  */
+import { tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../base/core.ts'
-import type { AskSettled, Cut, PeerReply } from '../base/peer-request.ts'
+import type { AskSettled, Cut, PeerReply, PeerRequest } from '../base/peer-request.ts'
 
 /** Invalidations in one page, about 120 KB. */
 const cutsPerPage = 4_096
@@ -26,6 +31,10 @@ export class CatchUp {
   readonly #readers = new Map<string, Reader>()
   /** Whether some log may have to be read. */
   #isDue = false
+  /** The process of each member in the last view. */
+  #instances = new Map<string, string>()
+  /** The processes whose whole logs are still to be read, by name. */
+  readonly #wholeLogs = new Map<string, Pick<Reader, 'position' | 'retryAt'>>()
 
   constructor(core: Core, take: (cuts: readonly Cut[]) => void) {
     this.#core = core
@@ -44,10 +53,17 @@ export class CatchUp {
   }
 
   viewChanged(): void {
+    const { view, self } = this.#core
     this.#isDue = true
+    const members = [...view.values()]
+    const unknown = members.filter(({ name, instance }) => name !== self && this.#instances.get(name) !== instance)
+    this.#instances = new Map(members.map(({ name, instance }) => [name, instance]))
+    if (unknown.length === 0 || !this.#hasEntries()) return
+    for (const { name } of unknown) this.#wholeLogs.set(name, { position: 0, retryAt: 0 })
   }
 
   tick(): void {
+    if (this.#wholeLogs.size > 0) this.#readWholeLogs()
     if (!this.#isDue) return
     this.#isDue = false
     const { peers, now } = this.#core
@@ -62,9 +78,34 @@ export class CatchUp {
   }
 
   /** Answers a peer that reads this node's log. */
-  serve(from: number): PeerReply {
-    const { cuts, position } = missedCuts(this.#core, from, cutsPerPage)
+  serve({ from, isWholeLog }: PeerRequest & { type: 'missed-cuts' }): PeerReply {
+    const { cuts, position } = missedCuts(this.#core, from, cutsPerPage, isWholeLog)
     return { type: 'cuts', cuts, position }
+  }
+
+  #hasEntries(): boolean {
+    const { store } = this.#core
+    for (let token = 0; token < tokenCount; token++) if (store.digest(token).entries > 0) return true
+    return false
+  }
+
+  #readWholeLogs(): void {
+    for (const [peer, reader] of this.#wholeLogs) {
+      if (!this.#core.view.has(peer)) this.#wholeLogs.delete(peer)
+      if (reader.retryAt > this.#core.now || !this.#core.peers.includes(peer) || this.#core.isAway(peer)) continue
+      reader.retryAt = Number.POSITIVE_INFINITY
+      this.#core.ask(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: true }, (outcome) => {
+        if (this.#wholeLogs.get(peer) !== reader) return
+        const reply = outcome.type === 'reply' ? outcome.reply : undefined
+        reader.retryAt = this.#core.now + this.#core.settings.claimRetryMs
+        if (reply?.type === 'refused') this.#wholeLogs.delete(peer)
+        if (reply?.type !== 'cuts') return
+        // Every other node that needs these invalidations reads them itself, so they do not count as missed.
+        this.#take(reply.cuts.map((cut) => ({ ...cut, isDelivered: true })))
+        reader.position = reply.position
+        if (reply.cuts.length < cutsPerPage) this.#wholeLogs.delete(peer)
+      })
+    }
   }
 
   #readerOf(peer: string): Reader {
@@ -85,7 +126,7 @@ export class CatchUp {
     if (reader.isInFlight) return
     reader.isInFlight = true
     const under = this.#incarnations(peer)
-    this.#core.ask(peer, { type: 'missed-cuts', from: reader.position }, (outcome) => {
+    this.#core.ask(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: false }, (outcome) => {
       reader.isInFlight = false
       if (this.#readers.get(peer) === reader) this.#received(peer, reader, { outcome, under })
     })
@@ -112,9 +153,14 @@ export class CatchUp {
   }
 }
 
-/** Returns up to `max` of the tag invalidations that some member has missed, as they are sent to a peer. */
-export function missedCuts({ store, now }: Core, from: number, max: number): { cuts: Cut[]; position: number } {
-  const { cuts, position } = store.missedInvalidations(from, max)
+/** Returns up to `max` of the tag invalidations that some member has missed, or of all, as they are sent to a peer. */
+export function missedCuts(
+  { store, now }: Core,
+  from: number,
+  max: number,
+  isWholeLog = false,
+): { cuts: Cut[]; position: number } {
+  const { cuts, position } = store.missedInvalidations(from, max, isWholeLog)
   const sent = cuts.map(({ cache, tag, version, keptUntil }) => ({ cache, tag, version, ttlMs: keptUntil - now }))
   return { cuts: sent, position }
 }

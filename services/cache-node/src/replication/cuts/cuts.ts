@@ -87,7 +87,7 @@ export class Cuts {
 
   /** Answers a peer that sends invalidations, or asks for those that it missed. */
   serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
-    if (request.type === 'missed-cuts') return this.#catchUp.serve(request.from)
+    if (request.type === 'missed-cuts') return this.#catchUp.serve(request)
     this.#take(request.cuts)
     const { checksum } = this.#core.ring
     return (request.ring ?? checksum) === checksum ? { type: 'noted' } : { type: 'other-ring', ring: checksum }

@@ -127,6 +127,8 @@ export class PullFilter {
   by(token: number): Want['by'] {
     const { store } = this.#core
     const isBlank = !this.#holdings.holds(token) && !this.#evictions.hasEvictedAlone
-    return isBlank && store.entriesDigest(token).entries === 0 ? 'pages' : 'keys'
+    // Pages would repeat the tombstones that are here, unless a version floor leaves them out.
+    const { entries } = this.#core.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
+    return isBlank && entries === 0 ? 'pages' : 'keys'
   }
 }

@@ -128,6 +128,10 @@ export class Sync implements SyncPart, PullListener {
       const older = before.filter(({ peers }) => !peers.some((peer) => digests.has(peer)))
       const sources = [...(held.get(token) ?? []), ...older]
       if (sources.length === 0 && !floors.wasComplete(token)) floors.startEmpty(token)
+      this.#core.floors.claimed(
+        token,
+        sources.map(({ digest }) => digest),
+      )
       if (holder === undefined && mine.entries === 0) this.#putOwnersLast(token, sources)
       // The holder may know that the entries here are obsolete, although it has none itself.
       else if (holder !== undefined && mine.entries > 0 && !held.has(token)) {

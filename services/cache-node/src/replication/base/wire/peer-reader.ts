@@ -121,7 +121,7 @@ export class PeerReader extends FrameReader {
         return { type: 'cut', cuts: this.#cuts(), ...ring }
       }
       case peerFrames['missed-cuts']:
-        return { type: 'missed-cuts', from: fields.number() }
+        return { type: 'missed-cuts', from: fields.number(), isWholeLog: fields.number() === 1 }
       case peerFrames.scan:
         return this.#scan()
       default:

@@ -100,7 +100,7 @@ export class PeerWriter extends FrameWriter {
       case 'cut':
         return this.#cut(request)
       case 'missed-cuts':
-        return this.#missedCuts(request.from)
+        return this.#missedCuts(request)
       case 'scan':
         return this.#scan(request)
     }
@@ -234,9 +234,10 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #missedCuts(from: number): boolean {
-    if (!this.#begin('missed-cuts', u53Bytes)) return false
+  #missedCuts({ from, isWholeLog }: Extract<PeerRequest, { type: 'missed-cuts' }>): boolean {
+    if (!this.#begin('missed-cuts', 2 * u53Bytes)) return false
     this.u53(from)
+    this.u53(Number(isWholeLog))
     return this.#end()
   }
 
