@@ -246,14 +246,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'an entry below the version floor is accepted from a peer',
     seed: tinyFrom + 1,
-    file: '/base/floor-exchange.js',
+    file: `${replication}base/floor-exchange.js`,
     find: 'return version < store.floors.floor(place.token, place.cache) &&',
     replace: 'return false &&',
   },
   {
     name: 'a returning node keeps the entries that its source has deleted',
     seed: tinyFrom + 1,
-    file: '/transfer/batch.js',
+    file: `${replication}transfer/batch.js`,
     find: 'if (checked.size === 0)',
     replace: 'if (true)',
   },
@@ -274,7 +274,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "a node does not adopt its peers' version floors",
     seed: tinyFrom + 1,
-    file: '/base/floor-exchange.js',
+    file: `${replication}base/floor-exchange.js`,
     find: 'if (ttlMs > 0)',
     replace: 'if (false)',
   },
