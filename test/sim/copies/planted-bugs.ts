@@ -245,14 +245,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'an entry below the version floor is accepted from a peer',
-    seed: tinyFrom + 1,
+    seed: tinyFrom + 26,
     file: `${replication}base/floor-exchange.js`,
     find: 'return version < store.floors.floor(place.token, place.cache) &&',
     replace: 'return false &&',
   },
   {
     name: 'a returning node keeps the entries that its source has deleted',
-    seed: tinyFrom + 1,
+    seed: tinyFrom + 38,
     file: `${replication}transfer/batch.js`,
     find: 'if (checked.size === 0)',
     replace: 'if (true)',
@@ -266,14 +266,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a dropped invalidation that a member missed raises no version floor',
-    seed: tinyFrom + 1,
+    seed: tinyFrom + 38,
     file: '/store/version-floors.js',
     find: 'if (record.isMissed)',
     replace: 'if (false)',
   },
   {
     name: "a node does not adopt its peers' version floors",
-    seed: tinyFrom + 1,
+    seed: tinyFrom + 4,
     file: `${replication}base/floor-exchange.js`,
     find: 'if (ttlMs > 0)',
     replace: 'if (false)',
