@@ -1,7 +1,8 @@
 import { test } from 'tap'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
+import { staleMsMax } from '#sdk/near-cache/feed.js'
 import { patienceMs, until } from '#support/until.js'
-import { settle, startFleet } from '../../node/fleet/in-process-fleet.ts'
+import { addNode, settle, startFleet } from '../../node/fleet/in-process-fleet.ts'
 
 type Options = Omit<RingholdOptions, 'nodes'>
 
@@ -174,4 +175,29 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     await closing.close()
     await t.rejects(closing.get('last'), { code: 'RINGHOLD_CLOSED' })
   })
+})
+
+test('a clear of a prefix reaches a value that the node has evicted', { timeout: 5 * patienceMs }, async (t) => {
+  const node = await addNode(t, [], 'small', { memoryBytesMax: 16 * 2 ** 20 })
+  await settle([node])
+  const options = { nodes: [node.clientUrl], timeoutMs: 30_000 }
+  await using near = await Ringhold.connect({ ...options, nearCache: { ttlMs: 3_600_000 } })
+  await using other = await Ringhold.connect(options)
+  await other.set('user:1', 'Ada')
+  await until(async () => (await near.get('user:1')) === 'Ada' && near.stats().nearCache.hits > 0, 'it is cached')
+  const filler = Buffer.alloc(250_000)
+  let fillers = 0
+  await until(async () => {
+    for (let batch = 0; batch < 64; batch++) {
+      await other.set(`filler:${++fillers}`, filler)
+      for (let reads = 0; reads < 3; reads++) await other.has(`filler:${fillers}`)
+      // An idle near cache would revalidate its values anyway.
+      await near.get('user:1')
+    }
+    return (await other.count({ prefix: 'user:' })) === 0
+  }, 'the node has evicted it')
+  await other.clear({ prefix: 'user:' })
+  const staleUntil = performance.now() + staleMsMax
+  await until(async () => (await near.get('user:1')) === undefined || performance.now() > staleUntil, 'it is due')
+  t.equal(await near.get('user:1'), undefined)
 })

@@ -95,15 +95,20 @@ export class Evictions implements EvictionsPart {
   }
 
   #collect(): void {
-    const { store, self, ring, clock } = this.#core
+    const { store, self, ring, clock, watches } = this.#core
     const { evicted, unlisted } = store.takeEvicted()
     this.#isQuiet &&= evicted.length === 0 && unlisted === 0
     // No more can be said of those than that they were written by now.
-    if (unlisted > 0) this.#highest = clock.last
+    if (unlisted > 0) {
+      this.#highest = clock.last
+      watches.lost()
+    }
     for (const { place, version, role } of evicted) {
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAlone = Math.max(this.#highestAlone, version)
       else if (this.#holdings.holds(place.token)) {
+        // Near caches drop the entry too, because a later clear of a prefix would not find its key.
+        watches.changed(place)
         for (const owner of [...ring.owners(place.token), ...this.#leavers()]) {
           if (owner !== self && !this.#core.isAway(owner)) this.tell(owner, { ...place, version })
         }
