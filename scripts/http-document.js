@@ -68,8 +68,8 @@ async function routesOfNode() {
   const [{ newNode }, { clientListener }, { readSchema }, { keyUrl }, { pino }] = await Promise.all([
     import('../services/cache-node/dist/start-node.js'),
     import('../services/cache-node/dist/listeners.js'),
-    import('../services/cache-node/dist/http/key-reads.js'),
-    import('../services/cache-node/dist/http/key-exchange.js'),
+    import('../services/cache-node/dist/http/keys/read.js'),
+    import('../services/cache-node/dist/http/keys/exchange.js'),
     import('pino'),
   ])
   const { app } = clientListener(newNode({ logLevel: 'silent' }), pino({ level: 'silent' }))

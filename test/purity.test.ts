@@ -16,14 +16,11 @@ const pure = [
   'sdk/src/protocol',
   'sdk/src/membership',
   'sdk/src/fleet/router.ts',
-  'services/cache-node/src/caches',
-  'services/cache-node/src/events',
-  'services/cache-node/src/leases',
+  'services/cache-node/src/config/caches.ts',
+  'services/cache-node/src/observability',
   'services/cache-node/src/membership',
   'services/cache-node/src/replication',
-  'services/cache-node/src/samples',
   'services/cache-node/src/store',
-  'services/cache-node/src/watches',
 ]
 const purePackages = /^@ringhold\/sdk\/(ring|protocol|membership)$/
 

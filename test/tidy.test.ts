@@ -59,12 +59,22 @@ function specifierOf(statement: ts.Statement): string | undefined {
   return isTypeOnly ? undefined : statement.moduleSpecifier.text
 }
 
-/** foldersOf draws the same picture of folders. */
+/** These files assemble the folders next to them, which may in turn use the other files of the same folder. */
+const assemblers = new Set([
+  ...['index', 'client', 'cache', 'engine'].map((name) => `sdk/src/${name}.ts`),
+  ...['engine', 'context', 'data-parts'].map((name) => `services/cache-node/src/replication/${name}.ts`),
+])
+
+function layerOf(file: string): string {
+  return assemblers.has(file) ? file : dirname(file)
+}
+
+/** Turns the import graph of files into the import graph of their folders. */
 function foldersOf(files: Graph): Graph {
   const graph: Graph = new Map()
   for (const [from, targets] of files) {
-    const near = dirname(from)
-    const far = [...targets].map(dirname).filter((folder) => folder !== near)
+    const near = layerOf(from)
+    const far = [...targets].map(layerOf).filter((folder) => folder !== near)
     graph.set(near, new Set([...(graph.get(near) ?? []), ...far]))
   }
   return graph

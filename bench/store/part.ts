@@ -1,5 +1,5 @@
 /** The process that alone.ts starts: it runs one part and sends what came of it. */
-import '#node/tuning/small-heap.js'
+import '#node/runtime/tuning/small-heap.js'
 import { fuzz } from './fuzz.ts'
 import { pauses } from './pauses.ts'
 import { roleChange } from './role-change.ts'

@@ -2,7 +2,7 @@
  * The options of key spaces and of calls. What a call does not say its key space says, and what that does not say the client.
  * Undefined is as good as not given, everywhere.
  */
-import { type Codec, checkCodec } from './codec.ts'
+import { type Codec, checkCodec } from './codecs/codec.ts'
 import { badOption } from './fleet/addresses.ts'
 import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs } from './protocol/index.ts'

@@ -1,7 +1,7 @@
 /** What callers pass, checked and turned into commands. Whatever is wrong is found here, before anything is sent. */
 
 import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
-import { type Codec, encode } from './codec.ts'
+import { type Codec, encode } from './codecs/codec.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/addresses.ts'
 import { storedKeyOf } from './long-key.ts'

@@ -1,7 +1,7 @@
 /** The options of a client, their defaults and their checks. Everything is checked once, at construction. */
 
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
-import { type Codec, checkCodec } from './codec.ts'
+import { type Codec, checkCodec } from './codecs/codec.ts'
 import { type AddressMap, badOption, originOf } from './fleet/addresses.ts'
 import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'

@@ -1,5 +1,5 @@
 /** What callers get of the outcomes of their commands. */
-import { type Codec, copyOf, decodeHit } from './codec.ts'
+import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
 import type { CountedSet, WithMinCopies } from './commands.ts'
 import type { Reading } from './engine.ts'
 import type { CopyRole } from './own-copy.ts'

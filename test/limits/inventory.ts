@@ -7,10 +7,10 @@
 export const crossings: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   'node/replication/cuts': {
     'an invalidation fails with a code when a member stays silent without being declared dead': [
-      'replication/cuts/broadcasts#broadcastMsMax',
+      'replication/invalidation/broadcasts#broadcastMsMax',
     ],
     'invalidations beyond the rounds in flight wait and share a round, and none is refused': [
-      'replication/cuts/cuts#invalidationRoundsMax',
+      'replication/invalidation/invalidations#invalidationRoundsMax',
     ],
   },
   'node/store/deletion-records': {
@@ -31,30 +31,30 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/store/hybrid-clock': {
     'a version from any time ahead is followed, and versions stay safe integers': ['store/hybrid-clock#versionMax'],
   },
-  'node/access/audit': {
-    'kinds of audit lines beyond the limit are counted as one kind': ['access/audit#kindsMax'],
+  'node/auth/audit': {
+    'kinds of audit lines beyond the limit are counted as one kind': ['auth/audit#kindsMax'],
   },
-  'node/access/overload': {
-    'requests are shed once the event loop stays behind, not for one pause': ['access/overload#lateMsMax'],
+  'node/auth/overload': {
+    'requests are shed once the event loop stays behind, not for one pause': ['net/load-shedding#lateMsMax'],
   },
-  'node/access/token-list': {
-    'a file with too many access tokens is refused': ['access/token-list#tokensMax'],
+  'node/auth/token-list': {
+    'a file with too many access tokens is refused': ['auth/token-list#tokensMax'],
   },
   'node/config/config': {
-    'a wrong variable is named, with its value and what it should be': ['caches/caches#memoryShareMax'],
+    'a wrong variable is named, with its value and what it should be': ['config/caches#memoryShareMax'],
   },
-  'node/events/event-log': {
-    'a burst of one type leaves the others, and is itself bounded': ['events/event-log#keptMax'],
+  'node/observability/event-log': {
+    'a burst of one type leaves the others, and is itself bounded': ['observability/event-log#keptMax'],
   },
-  'node/events/observer': {
-    'cuts are one event for each cache in a while': ['events/observer#cutCachesMax'],
+  'node/observability/observer': {
+    'cuts are one event for each cache in a while': ['observability/observer#cutCachesMax'],
   },
   'node/fleet/fleet': {
     'a node that stops waits only so long for a request that does not come to its end': ['node#drainMsMax'],
   },
   'node/fleet/http-leases': {
     'of all who miss a key over HTTP or the SDK one loads it, and what is overtaken is refused': [
-      'http/key-leases#leaseMsMax',
+      'http/keys/leases#leaseMsMax',
     ],
   },
   'node/fleet/keys': {
@@ -69,8 +69,8 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a condition with too many versions for one frame is evaluated all the same': [
       'protocol/limits#conditionVersionsMax',
     ],
-    'the JSON body of an increment is limited': ['http/key-changes#bodyBytesMax'],
-    'metrics have series for the largest caches only': ['http/metrics-route#cachesMax'],
+    'the JSON body of an increment is limited': ['http/keys/changes#bodyBytesMax'],
+    'metrics have series for the largest caches only': ['http/admin/metrics-route#cachesMax'],
   },
   'node/fleet/tags': {
     'tags that cannot be are refused': ['protocol/limits#tagsMax', 'protocol/limits#tagBytesMax'],
@@ -89,25 +89,27 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/http/events-route': {
-    'so many follow the events of a node, and one more when one is gone': ['http/events-route#followersMax'],
-    'whoever does not read is cut off': ['http/events-route#unreadBytesMax'],
+    'so many follow the events of a node, and one more when one is gone': ['http/admin/events-route#followersMax'],
+    'whoever does not read is cut off': ['http/admin/events-route#unreadBytesMax'],
   },
   'node/http/preconditions': {
     'a write with a very long condition gives up when its key keeps changing': [
-      'http/preconditions#longConditionAttemptsMax',
+      'http/keys/preconditions#longConditionAttemptsMax',
     ],
   },
   'node/http/stats-route': {
     'a cache too many is refused for what it is, and those that are there serve on': ['protocol/limits#cachesMax'],
-    'of many caches the largest are listed, and any other when it is asked for': ['http/stats-route#listedMax'],
+    'of many caches the largest are listed, and any other when it is asked for': ['http/admin/stats-route#listedMax'],
   },
   'node/http/topology-feed': {
-    'only so many wait; one more is answered at once, and after close nobody waits': ['http/topology-feed#waitersMax'],
-    'a long poll for the topology is shortened to the limit': ['http/topology-route#waitSecondsMax'],
+    'only so many wait; one more is answered at once, and after close nobody waits': [
+      'http/admin/topology-feed#waitersMax',
+    ],
+    'a long poll for the topology is shortened to the limit': ['http/admin/topology-route#waitSecondsMax'],
   },
   'node/http/unsent-replies': {
     'unsent replies stay within the limit, and clients that do not read make way for others': [
-      'http/unsent-replies#unsentBytesMax',
+      'http/keys/unsent-replies#unsentBytesMax',
     ],
   },
   'node/http/wire': {
@@ -115,17 +117,20 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'net/listener#paramCharsMax',
     ],
   },
-  'node/leases/leases': {
+  'node/replication/leases': {
     'a client that fills the lease table loses its own leases, not those of other clients or caches': [
-      'leases/leases#leasesMax',
+      'replication/commands/leases#leasesMax',
     ],
     'leases and those who wait are bounded: the oldest lease gives way, and whoever comes last asks again': [
-      'leases/leases#waitersMax',
+      'replication/commands/leases#waitersMax',
     ],
     'when invalidations are forgotten, only older loads of tagged values in that cache are refused': [
-      'leases/leases#invalidatedTagsMax',
+      'replication/commands/leases#invalidatedTagsMax',
     ],
-    'a lease and a wait for it are shortened to their limits': ['leases/leases#ttlMsMax', 'leases/leases#waitMsMax'],
+    'a lease and a wait for it are shortened to their limits': [
+      'replication/commands/leases#ttlMsMax',
+      'replication/commands/leases#waitMsMax',
+    ],
   },
   'node/membership/knowledge': {
     'a full roster forgets the longest gone for a newcomer, and never a live one': ['membership/settings#membersMax'],
@@ -197,7 +202,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/derive': {
     'a take that comes again when its value had to make room is refused, and takes nothing else': [
-      'replication/base/settings#dedupValueBytesMax',
+      'replication/settings#dedupValueBytesMax',
     ],
   },
   'node/replication/evictions': {
@@ -207,51 +212,51 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/limits': {
     'a command that would exceed the bytes of waiting commands is refused, and smaller ones are not': [
-      'replication/base/settings#waitingBytesMax',
+      'replication/settings#waitingBytesMax',
     ],
     'when too many writes wait for replicas, sets are refused and deletes still succeed': [
-      'replication/base/settings#writesMax',
+      'replication/settings#writesMax',
     ],
     'deletes and other commands do not crowd each other out while they wait for another node': [
-      'replication/base/settings#extraDeletesMax',
+      'replication/settings#extraDeletesMax',
     ],
     'an old value does not return during a sync when the table of fetched keys is full': [
-      'replication/base/settings#fetchedBytesMax',
+      'replication/settings#fetchedBytesMax',
     ],
-    'eviction notices beyond the queue for one peer are dropped': ['replication/transfer/evictions#waitingMax'],
+    'eviction notices beyond the queue for one peer are dropped': ['replication/rebalance/evictions#waitingMax'],
   },
   'node/replication/outcomes': {
-    'an outcome gets old with time, however far versions leap': ['replication/base/settings#dedupWindowMs'],
+    'an outcome gets old with time, however far versions leap': ['replication/settings#dedupWindowMs'],
     'a floor lasts for one to two generations, by time or by the number of clients': [
-      'replication/base/sequence-floors#floorClientsMax',
-      'replication/base/sequence-floors#floorKeptMs',
+      'replication/dedup/sequence-floors#floorClientsMax',
+      'replication/dedup/sequence-floors#floorKeptMs',
     ],
   },
   'node/replication/ownership': {
-    'commands that wait are bounded in number and in time': ['replication/base/settings#waitingMax'],
+    'commands that wait are bounded in number and in time': ['replication/settings#waitingMax'],
   },
   'node/replication/retries': {
     'a retry that has left the deduplication table is refused by the coordinator and by the replica': [
-      'replication/base/settings#dedupWritesMax',
+      'replication/settings#dedupWritesMax',
     ],
     'a joining coordinator refuses the retries whose outcomes it was not handed': [
-      'replication/base/settings#dedupHandoverMax',
+      'replication/settings#dedupHandoverMax',
     ],
   },
   'node/replication/wire/wire': {
-    'a message that would be too long is not written': ['replication/base/wire/layout#messageBytesMax'],
+    'a message that would be too long is not written': ['replication/wire/layout#messageBytesMax'],
     'what exceeds the limits of a node is refused: frame, value, key, cache name, token': [
-      'replication/base/wire/layout#messageBytesMax',
+      'replication/wire/layout#messageBytesMax',
     ],
   },
   'node/replication/writes': {
     'hints are bounded: what is let go is left to repair': [
-      'replication/base/settings#hintBytesMax',
-      'replication/base/settings#hintMs',
+      'replication/settings#hintBytesMax',
+      'replication/settings#hintMs',
     ],
   },
-  'node/samples/hot-keys': {
-    'what was hot fades, and the list is bounded': ['samples/hot-keys#hotKeysMax'],
+  'node/observability/hot-keys': {
+    'what was hot fades, and the list is bounded': ['observability/hot-keys#hotKeysMax'],
   },
   'node/scans/scans': {
     'pages beyond the limit wait, and many scans of one cache do not starve another cache': [
@@ -285,7 +290,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'store/eviction/eviction-list#listedMax',
     ],
   },
-  'node/watches/watches': {
+  'node/replication/watches': {
     'nothing waits for a stream that is behind: the next number tells that it has missed something': [
       'session/session#outputBytes',
     ],
@@ -299,10 +304,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
 
 /** Constants named `...Max` that divide work into batches, pace it, or describe an internal format. */
 export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
-  'access/gate': ['knownHostsMax'],
-  'access/overload': ['takingMsMax'],
-  'http/batch-route': ['abreastMax'],
-  'http/value-sink': ['ownBytesMax'],
+  'auth/gate': ['knownHostsMax'],
+  'net/load-shedding': ['takingMsMax'],
+  'http/keys/batch': ['abreastMax'],
+  'http/keys/value-sink': ['ownBytesMax'],
   'membership/contest': ['attemptsMax'],
   'membership/messages/parse-message': ['ageMsMax', 'deadlineMsMax', 'detailCharsMax', 'incarnationMax'],
   'membership/relays': ['deadlineMsMax'],
@@ -315,26 +320,26 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'peers/peer-link': ['idleLooksMax', 'numberMax'],
   'peers/peer-server': ['outdatedMsMax'],
   'peers/seal': ['shortBytesMax'],
-  'replication/base/settings': ['claimTokensMax', 'pageBytesMax', 'pullsMax'],
-  'replication/base/wire/fields': ['answerHeadBytesMax'],
-  'replication/copies': ['gatheredMax'],
+  'replication/settings': ['claimTokensMax', 'pageBytesMax', 'pullsMax'],
+  'replication/wire/fields': ['answerHeadBytesMax'],
+  'replication/engine': ['gatheredMax'],
   'replication/ownership/claims': ['otherRingPauseMsMax'],
-  'replication/repair/confirmations': ['ranksMax'],
-  'replication/repair/digest-buckets': ['blocksMax'],
-  'replication/repair/peer-request-handler': ['changesMax'],
-  'replication/repair/repair': ['digestsMax'],
-  'replication/repair/stray-round': ['candidatesMax'],
-  'replication/repair/strays': ['entriesMax', 'leavingPauseMsMax', 'tokensMax'],
-  'replication/scans/scan': ['entriesMax'],
-  'replication/transfer/evictions': ['underWayMax'],
-  'replication/transfer/fetches': ['requestBytesMax'],
-  'replication/transfer/pull-queue': ['entriesMax', 'tokensMax'],
-  'replication/transfer/pulls': ['batchesMax', 'claimsFirstMsMax'],
-  'replication/writes/hints': ['batchMax'],
-  'replication/writes/replicas': ['batchMax'],
-  'replication/writes/routing': ['behindMax'],
-  'replication/writes/waiting': ['pauseMsMax'],
-  'samples/hot-keys': ['countersMax', 'notedMax'],
+  'replication/anti-entropy/confirmations': ['ranksMax'],
+  'replication/anti-entropy/digest-buckets': ['blocksMax'],
+  'replication/anti-entropy/peer-request-handler': ['changesMax'],
+  'replication/anti-entropy/repair': ['digestsMax'],
+  'replication/anti-entropy/stray-round': ['candidatesMax'],
+  'replication/anti-entropy/strays': ['entriesMax', 'leavingPauseMsMax', 'tokensMax'],
+  'replication/commands/scan': ['entriesMax'],
+  'replication/rebalance/evictions': ['underWayMax'],
+  'replication/rebalance/fetches': ['requestBytesMax'],
+  'replication/rebalance/pull-queue': ['entriesMax', 'tokensMax'],
+  'replication/rebalance/pulls': ['batchesMax', 'claimsFirstMsMax'],
+  'replication/commands/hinted-handoff': ['batchMax'],
+  'replication/commands/replicas': ['batchMax'],
+  'replication/commands/routing': ['behindMax'],
+  'replication/commands/waiting': ['pauseMsMax'],
+  'observability/hot-keys': ['countersMax', 'notedMax'],
   'session/command-stream': ['copiedBytesMax'],
   'session/hit-frame': ['smallBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],

@@ -4,9 +4,9 @@
  */
 import type { PeerMessage } from '#node/membership/membership.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
-import type { Copy, Envelope, PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
-import { TokenSet } from '#node/replication/base/token-set.js'
-import { PeerWriter } from '#node/replication/base/wire/peer-writer.js'
+import { TokenSet } from '#node/replication/token-set.js'
+import type { Copy, Envelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
+import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 import type { Member } from '#sdk/membership/index.js'
 import {
   allCapabilities,

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'tap'
-import { PeerReader } from '#node/replication/base/wire/peer-reader.js'
+import { PeerReader } from '#node/replication/wire/peer-reader.js'
 import {
   defaultLimits,
   FrameReader,

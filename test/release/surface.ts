@@ -58,7 +58,7 @@ async function errorsOf(root: string): Promise<Surface['errors']> {
 }
 
 async function variablesOf(root: string): Promise<Surface['variables']> {
-  const { variables } = (await importFrom(root, 'services/cache-node/dist/config.js')) as {
+  const { variables } = (await importFrom(root, 'services/cache-node/dist/config/config.js')) as {
     readonly variables: { readonly properties: Readonly<Record<string, { default?: unknown }>> }
   }
   return Object.fromEntries(Object.entries(variables.properties).map(([name, field]) => [name, field.default ?? null]))

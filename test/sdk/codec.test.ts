@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { decode, encode } from '#sdk/codec.js'
+import { decode, encode } from '#sdk/codecs/codec.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { holds } from '../property.ts'
 

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { jsonOf } from '#sdk/json.js'
+import { jsonOf } from '#sdk/codecs/json.js'
 
 class Money {
   readonly #cents = 5

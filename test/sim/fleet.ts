@@ -9,7 +9,7 @@
 
 import type { Effect, PeerMessage, Settlement } from '#node/membership/membership.js'
 import { Membership, type MembershipOptions, messageBytesMax, parsePeerMessage } from '#node/membership/membership.js'
-import { NodeClock } from '#node/timers/node-clock.js'
+import { NodeClock } from '#node/runtime/node-clock.js'
 import { seededRandom } from './random.ts'
 import { Schedule } from './schedule.ts'
 

@@ -10,7 +10,7 @@
  *      3    Set       a list
  */
 import { Decoder, Encoder, ExtensionCodec } from '@msgpack/msgpack'
-import type { Codec } from '../codec.ts'
+import type { Codec } from '../codecs/codec.ts'
 
 const extensionCodec = new ExtensionCodec()
 const encoder = new Encoder({ extensionCodec, ignoreUndefined: true })

@@ -23,7 +23,7 @@ import { now } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
 import type { Unanswered } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
-import { KeyLine, type Way } from './key-line.ts'
+import { KeyLine, type Way } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 

@@ -34,7 +34,7 @@ import { brokenOff, misunderstood } from './broken-off.ts'
 import { CollectedReply } from './collected-reply.ts'
 import { Credentials } from './credentials.ts'
 import { HttpPool } from './http-pool.ts'
-import { KeysUnderWay } from './keys-under-way.ts'
+import { KeysUnderWay } from './keys-in-flight.ts'
 import { PendingRequests, type PendingRequestsOptions, pendingMax } from './pending-requests.ts'
 import type { TlsOptions } from './upgrade.ts'
 

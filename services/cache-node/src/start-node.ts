@@ -1,6 +1,6 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Logger, pino } from 'pino'
-import { configOf, type NodeConfig } from './config.ts'
+import { configOf, type NodeConfig } from './config/config.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { CacheNode } from './node.ts'
 

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { envOf, sharedVariables } from '#cli/local-fleet/node-process.js'
-import { variables } from '#node/config.js'
+import { variables } from '#node/config/config.js'
 
 test('a node is told what holds for all nodes, and nothing that is meant for another program', async (t) => {
   const [plan, other] = [1, 2].map((at) => ({ name: `node-${at}`, port: 7000 + at, peerPort: 7100 + at }))

@@ -2,10 +2,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
-import { configOf, nameOfHost, variables } from '#node/config.js'
-import { overheadBytes, refuseSmallContainer } from '#node/container.js'
-import { helpText } from '#node/help.js'
-import { serviceVariables } from '#node/service-variables.js'
+import { configOf, nameOfHost, variables } from '#node/config/config.js'
+import { overheadBytes, refuseSmallContainer } from '#node/config/container.js'
+import { helpText } from '#node/config/help.js'
+import { serviceVariables } from '#node/config/service-variables.js'
 
 test('without any variable a node has a working configuration', async (t) => {
   t.match(configOf({}), {

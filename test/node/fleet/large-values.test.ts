@@ -1,7 +1,7 @@
 /** Values above 1 MiB, where a cache is set to take them, over every way into a fleet in this process. */
 import { randomFillSync } from 'node:crypto'
 import { test } from 'tap'
-import { readCaches } from '#node/caches/caches.js'
+import { readCaches } from '#node/config/caches.js'
 import type { CacheNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
 import { defaultLimits, highestLimits } from '#sdk/protocol/index.js'

@@ -1,6 +1,6 @@
 /** What a running fleet does with requests that exceed its limits. */
 import { test } from 'tap'
-import { conditionOf } from '#node/http/preconditions.js'
+import { conditionOf } from '#node/http/keys/preconditions.js'
 import type { CacheNode } from '#node/node.js'
 import { Ringhold } from '#sdk/index.js'
 import { conditionVersionsMax } from '#sdk/protocol/index.js'

@@ -1,6 +1,6 @@
 import Fastify from 'fastify'
 import { test } from 'tap'
-import { metricsRoute } from '#node/http/metrics-route.js'
+import { metricsRoute } from '#node/http/admin/metrics-route.js'
 import type { CacheNode } from '#node/node.js'
 import { membersOf, processFigures, statsOf } from '#node/status.js'
 import { startFleet } from '../fleet/in-process-fleet.ts'

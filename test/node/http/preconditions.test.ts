@@ -1,6 +1,6 @@
 import { CommandView, conditionVersionsMax } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { executeWithAnyCondition, longConditionAttemptsMax } from '#node/http/preconditions.js'
+import { executeWithAnyCondition, longConditionAttemptsMax } from '#node/http/keys/preconditions.js'
 
 test('a write with a very long condition gives up when its key keeps changing', async (t) => {
   const condition = { type: 'not-version', versions: Array(conditionVersionsMax + 1).fill(0) } as const

@@ -1,7 +1,7 @@
 /** Clients that request large replies over HTTP and do not read them. */
 import { connect, type Socket } from 'node:net'
 import { type Test, test } from 'tap'
-import { unsentBytesMax } from '#node/http/unsent-replies.js'
+import { unsentBytesMax } from '#node/http/keys/unsent-replies.js'
 import { until } from '#support/until.js'
 import { addNode, settle } from '../fleet/in-process-fleet.ts'
 import { send } from './wire.ts'

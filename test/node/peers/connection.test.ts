@@ -4,8 +4,8 @@ import { defaultLimits, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { sliceMs } from '#node/net/slice.js'
 import { Connection } from '#node/peers/connection.js'
-import { PeerReader } from '#node/replication/base/wire/peer-reader.js'
-import { PeerWriter } from '#node/replication/base/wire/peer-writer.js'
+import { PeerReader } from '#node/replication/wire/peer-reader.js'
+import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 
 const envelope = { from: 'node-2', incarnation: 1, clock: 1 }
 

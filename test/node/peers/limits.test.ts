@@ -1,7 +1,7 @@
 /** What the connections between nodes do beyond their limits. */
 import { test } from 'tap'
 import { pendingMax } from '#node/peers/peer-server.js'
-import type { PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
+import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { until } from '#support/until.js'
 import { asker, envelope, peerListener } from './peer-listener.ts'
 

@@ -2,7 +2,7 @@ import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
 import { Replicator } from '#node/peers/replicator.js'
-import type { Copies } from '#node/replication/copies.js'
+import type { Copies } from '#node/replication/engine.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { keyringOf } from './peer-listener.ts'
 

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { AdvertisedNames } from '#node/advertised-names.js'
+import { AdvertisedNames } from '#node/config/advertised-names.js'
 import { addressesOf } from '#node/net/look-up.js'
 
 const urls = { client: 'http://cache-1.example:7001', peer: 'http://10.0.0.1:7101' }

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { CommandCheck } from '#node/replication/writes/command-check.js'
+import { CommandCheck } from '#node/replication/commands/command-check.js'
 import { CommandView, defaultLimits } from '#sdk/protocol/index.js'
 
 test('the first names that a node hears of are checked as all others, empty ones too', async (t) => {

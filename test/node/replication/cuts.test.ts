@@ -1,8 +1,8 @@
 import { capabilities, defaultLimits, encodeTag, packTags, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { broadcastMsMax } from '#node/replication/cuts/broadcasts.js'
-import { invalidationRoundsMax } from '#node/replication/cuts/cuts.js'
 import { dataParts } from '#node/replication/data-parts.js'
+import { broadcastMsMax } from '#node/replication/invalidation/broadcasts.js'
+import { invalidationRoundsMax } from '#node/replication/invalidation/invalidations.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { SmallNet } from './small-net.ts'
 

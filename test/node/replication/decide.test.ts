@@ -1,6 +1,6 @@
 import { test } from 'tap'
-import type { TokenState } from '#node/replication/base/parts.js'
 import { type Answers, decide, type Origin } from '#node/replication/ownership/decide.js'
+import type { TokenState } from '#node/replication/parts.js'
 
 const here = { type: 'here' }
 const wait = { type: 'wait' }

@@ -1,7 +1,7 @@
 /** Commands whose write follows from what the key has: counting, touching, taking. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { defaultCopiesSettings } from '#node/replication/base/settings.js'
+import { defaultCopiesSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[]): SmallNet {

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import type { HitSink } from '#node/replication/base/hit-sink.js'
+import type { HitSink } from '#node/replication/hit-sink.js'
 import { SmallNet } from './small-net.ts'
 
 class Sink implements HitSink {

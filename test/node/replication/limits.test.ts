@@ -1,9 +1,9 @@
 /** What the replication engine does beyond the limits of its queues and tables. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import type { CopiesSettings } from '#node/replication/base/settings.js'
-import { Evictions } from '#node/replication/transfer/evictions.js'
-import { FetchedKeys } from '#node/replication/transfer/fetched-keys.js'
+import { Evictions } from '#node/replication/rebalance/evictions.js'
+import { FetchedKeys } from '#node/replication/rebalance/fetched-keys.js'
+import type { CopiesSettings } from '#node/replication/settings.js'
 import { Peers } from './peers.ts'
 import { SmallNet } from './small-net.ts'
 

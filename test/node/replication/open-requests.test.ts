@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { OpenRequests, ringSize } from '#node/replication/base/open-requests.js'
+import { OpenRequests, ringSize } from '#node/replication/open-requests.js'
 import { holds } from '../../property.ts'
 
 test('open requests are what a Map of them would be, however long one stays open', async (t) => {

@@ -1,8 +1,8 @@
 import { CommandView } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { test } from 'tap'
-import { defaultCopiesSettings as settings } from '#node/replication/base/settings.js'
-import { TokenSet } from '#node/replication/base/token-set.js'
+import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
+import { TokenSet } from '#node/replication/token-set.js'
 import { SmallNet, type SmallNode } from './small-net.ts'
 
 const held = (node: SmallNode): number => node.copies.status.tokens.held

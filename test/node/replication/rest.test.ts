@@ -1,6 +1,6 @@
 import { test } from 'tap'
-import { defaultCopiesSettings as settings } from '#node/replication/base/settings.js'
 import { dataParts } from '#node/replication/data-parts.js'
+import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
 import { SmallNet } from './small-net.ts'
 
 function fleet(names: readonly string[]): SmallNet {

@@ -1,8 +1,8 @@
 /** What a retried write is told, and how writes with a missing copy are reported. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { defaultCopiesSettings } from '#node/replication/base/settings.js'
 import { dataParts } from '#node/replication/data-parts.js'
+import { defaultCopiesSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 
 type Fields<T = ByteCommand> = T extends ByteCommand ? Omit<T, 'cache' | 'key'> : never

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { RoundTrips } from '#node/replication/base/round-trips.js'
+import { RoundTrips } from '#node/replication/round-trips.js'
 
 test('a timeout grows after a late reply, up to its factor, and returns to normal', async (t) => {
   const roundTrips = new RoundTrips()

@@ -1,8 +1,8 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import type { KeyPlace } from '#node/replication/base/peer-request.js'
+import type { ScanPage } from '#node/replication/commands/scan.js'
 import { dataParts } from '#node/replication/data-parts.js'
-import type { ScanPage } from '#node/replication/scans/scan.js'
+import type { KeyPlace } from '#node/replication/wire/messages.js'
 import { SmallNet, type SmallNetOptions } from './small-net.ts'
 
 const keyCount = 150

@@ -1,6 +1,6 @@
 /** What a node does between claiming a token and having all that others hold of it. */
 import { test } from 'tap'
-import { TokenSet } from '#node/replication/base/token-set.js'
+import { TokenSet } from '#node/replication/token-set.js'
 import { Peers } from './peers.ts'
 
 const keys = Array.from({ length: 400 }, (_, index) => `key-${index}`)

@@ -1,7 +1,7 @@
 import { type ByteCommand, CommandView, type Condition } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { defaultCopiesSettings as settings } from '#node/replication/base/settings.js'
 import { dataParts } from '#node/replication/data-parts.js'
+import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {

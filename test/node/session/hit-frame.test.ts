@@ -2,7 +2,7 @@
 import { FrameWriter, writeOutcome } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { ttlMsLeft } from '#node/replication/base/hit-sink.js'
+import { ttlMsLeft } from '#node/replication/hit-sink.js'
 import { HitFrame } from '#node/session/hit-frame.js'
 import { rangeOf } from '#node/store/key-range.js'
 import type { ReplicatedStore } from '#node/store/store.js'

@@ -1,6 +1,7 @@
 /** What faces need besides their commands, where these go to no store: it prepares for none, and nobody watches it. */
+
+import { Watches } from '#node/replication/commands/watches.js'
 import type { SessionHandler } from '#node/session/handler.js'
-import { Watches } from '#node/watches/watches.js'
 import { KeysAhead } from '#sdk/protocol/index.js'
 
 export const loneHandler = {

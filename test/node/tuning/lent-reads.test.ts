@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { type Test, test } from 'tap'
-import { lendReads } from '#node/tuning/lent-reads.js'
+import { lendReads } from '#node/runtime/tuning/lent-reads.js'
 import { until } from '#support/until.js'
 
 /** A connection by its accepted end and the one that connected. */

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { test } from 'tap'
 
-const path = new URL(import.meta.resolve('#node/tuning/small-heap.js')).href
+const path = new URL(import.meta.resolve('#node/runtime/tuning/small-heap.js')).href
 /**
  * Keeps enough alive from collection to collection for the young generation to grow as far as it may; prints its largest
  * size after a collection. Between two, Node 24 lets it take more for as long as it marks the old one.

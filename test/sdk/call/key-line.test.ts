@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { KeyLine, type Lined, type Turn } from '#sdk/call/key-line.js'
+import { KeyLine, type Lined, type Turn } from '#sdk/call/key-queue.js'
 
 /** A line with calls by their numbers, and what became of them. */
 function lineOf(...types: string[]) {

@@ -3,9 +3,9 @@
  * was taken: the memory of copies that were read is used again at once, so whoever keeps them must have bytes of their own.
  */
 import { CommandView } from '@ringhold/sdk/protocol'
-import type { Copy, PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
-import { TokenSet } from '#node/replication/base/token-set.js'
-import type { ValueMemory } from '#node/replication/writes/value-memory.js'
+import type { ValueMemory } from '#node/replication/commands/value-memory.js'
+import { TokenSet } from '#node/replication/token-set.js'
+import type { Copy, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 
 const spoilt = 0x21
 

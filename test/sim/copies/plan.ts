@@ -3,7 +3,7 @@
  * printed, shrunk and run again. Each seed draws first which faults it has and how strong they are ("swarm testing",
  * Groce et al. 2012): runs with few kinds of faults go deeper than runs with a little of everything.
  */
-import type { CopiesSettings } from '#node/replication/base/settings.js'
+import type { CopiesSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
 import { between, oneOf, type Random, type Range, streamOf, wholeBetween } from './streams.ts'
 

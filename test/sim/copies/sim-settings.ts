@@ -1,7 +1,7 @@
 /** Settings of the nodes: intervals that only cost virtual time are shorter than in production. */
 
 import type { MembershipSettings } from '#node/membership/settings.js'
-import type { CopiesSettings } from '#node/replication/base/settings.js'
+import type { CopiesSettings } from '#node/replication/settings.js'
 import type { Plan } from './plan.ts'
 
 export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<MembershipSettings> {

@@ -6,7 +6,7 @@
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { PeerMessage } from '#node/membership/membership.js'
-import type { PeerReply, PeerRequest } from '#node/replication/base/peer-request.js'
+import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import type { Place } from '#node/store/store.js'
 import { Schedule } from '../schedule.ts'
 import { Chaos, nameOf } from './chaos.ts'

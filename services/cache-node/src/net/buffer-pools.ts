@@ -7,7 +7,7 @@
  *      come from other nodes             there is much of that, connections are read from only while they take their answers
  */
 import { type FrameRoom, frameOverheadBytesMax, highestLimits, type WriterMemory } from '@ringhold/sdk/protocol'
-import { free } from '../tuning/free.ts'
+import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /** What a writer gets at least: all that is put together for one write, and a little. */

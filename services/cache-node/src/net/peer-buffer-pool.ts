@@ -11,8 +11,8 @@
  * Whatever is lent must be given back, also where connections break.
  */
 import type { FrameRoom, WriterMemory } from '@ringhold/sdk/protocol'
-import type { ValueMemory } from '../replication/writes/value-memory.ts'
-import { free } from '../tuning/free.ts'
+import type { ValueMemory } from '../replication/commands/value-memory.ts'
+import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /** Smaller things cost the garbage collector less than room does. */

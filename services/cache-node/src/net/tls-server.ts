@@ -10,7 +10,7 @@ import { createServer, type Server as SecureServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Certificates } from '../files/certificates.ts'
+import type { Certificates } from '../config/certificates.ts'
 import { rawProblem } from './problems.ts'
 
 export interface TlsOptions {

@@ -18,7 +18,7 @@ import { createHmac, createSecretKey, hkdfSync, type KeyObject, randomBytes, tim
 import type { IncomingHttpHeaders } from 'node:http'
 import type { TlsOptions } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Certificates } from '../files/certificates.ts'
+import type { Certificates } from '../config/certificates.ts'
 import { Sealer, type SealKeys, Unsealer } from './seal.ts'
 import { secretsMax } from './secrets.ts'
 

@@ -13,7 +13,7 @@
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { isRefused } from '../net/refused.ts'
-import { OpenRequests } from '../replication/base/open-requests.ts'
+import { OpenRequests } from '../replication/open-requests.ts'
 import { Connection } from './connection.ts'
 import type { Bond, Keyring } from './keyring.ts'
 import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'

@@ -11,11 +11,11 @@ import { isGone, type View } from '@ringhold/sdk/membership'
 import { capabilities, type Limits } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
-import type { Effect } from '../replication/base/effect.ts'
-import type { CopiesSettings } from '../replication/base/settings.ts'
-import type { Copies, Moment, ViewChange } from '../replication/copies.ts'
-import type { NodeClock } from '../timers/node-clock.ts'
-import type { SharedTimer } from '../timers/shared-timer.ts'
+import type { Effect } from '../replication/effect.ts'
+import type { Copies, Moment, ViewChange } from '../replication/engine.ts'
+import type { CopiesSettings } from '../replication/settings.ts'
+import type { NodeClock } from '../runtime/node-clock.ts'
+import type { SharedTimer } from '../runtime/shared-timer.ts'
 import {
   type CopyProtocol,
   type CopyReply,

@@ -14,7 +14,7 @@
  */
 import { createCipheriv, hash, type KeyObject } from 'node:crypto'
 import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
-import { free } from '../tuning/free.ts'
+import { free } from '../runtime/tuning/free.ts'
 
 /** sealedBytesMax bounds what one code is for, and so what is kept of a peer before it is checked. */
 export const sealedBytesMax = 65_536

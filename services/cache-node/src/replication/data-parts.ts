@@ -1,17 +1,18 @@
 /** The parts that move and compare entries, made for one node. */
-import type { Core } from './base/core.ts'
-import type { DataParts, Holdings } from './base/parts.ts'
+
+import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
+import { Repair } from './anti-entropy/repair.ts'
+import { Strays } from './anti-entropy/strays.ts'
+import type { Core } from './context.ts'
 import { Standing } from './ownership/standing.ts'
-import { PeerRequestHandler } from './repair/peer-request-handler.ts'
-import { Repair } from './repair/repair.ts'
-import { Strays } from './repair/strays.ts'
-import { type Acceptance, CopyApplier } from './transfer/copy-applier.ts'
-import { Differences } from './transfer/differences.ts'
-import { Evictions } from './transfer/evictions.ts'
-import { FetchedKeys } from './transfer/fetched-keys.ts'
-import { PullFilter } from './transfer/pull-filter.ts'
-import { Pulls } from './transfer/pulls.ts'
-import { Sync } from './transfer/sync.ts'
+import type { DataParts, Holdings } from './parts.ts'
+import { type Acceptance, CopyApplier } from './rebalance/copy-applier.ts'
+import { Differences } from './rebalance/differences.ts'
+import { Evictions } from './rebalance/evictions.ts'
+import { FetchedKeys } from './rebalance/fetched-keys.ts'
+import { PullFilter } from './rebalance/pull-filter.ts'
+import { Pulls } from './rebalance/pulls.ts'
+import { Sync } from './rebalance/sync.ts'
 
 export type PartsFactory = (dependencies: { core: Core; holdings: Holdings }) => DataParts
 

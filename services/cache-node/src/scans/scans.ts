@@ -13,11 +13,11 @@ import {
   RingholdError,
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { KeyPlace } from '../replication/base/peer-request.ts'
-import type { Copies, Moment } from '../replication/copies.ts'
-import type { Cutting } from '../replication/cuts/cuts.ts'
+import type { ScanPage, ScanRequest } from '../replication/commands/scan.ts'
+import type { Copies, Moment } from '../replication/engine.ts'
+import type { Cutting } from '../replication/invalidation/invalidations.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
-import type { ScanPage, ScanRequest } from '../replication/scans/scan.ts'
+import type { KeyPlace } from '../replication/wire/messages.ts'
 import { tagHash } from '../store/tag-hash.ts'
 import { PageQueue } from './page-queue.ts'
 

@@ -1,7 +1,7 @@
 /** A command stream is a session over a socket that was upgraded. */
 import type { Duplex } from 'node:stream'
 import type { TurnClock } from '../net/turn-clock.ts'
-import { lendReads } from '../tuning/lent-reads.ts'
+import { lendReads } from '../runtime/tuning/lent-reads.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Port } from './port.ts'
 import { Session } from './session.ts'

@@ -16,7 +16,7 @@ import {
 import type { FastifyPluginCallback } from 'fastify'
 import { cut, whenOver } from '../net/connection-end.ts'
 import { TurnClock } from '../net/turn-clock.ts'
-import { isFromWire } from '../tuning/free.ts'
+import { isFromWire } from '../runtime/tuning/free.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Port } from './port.ts'
 import { outputBytes, Session } from './session.ts'

@@ -3,7 +3,7 @@
  * A chunk that is lent is read where it lies; only what is left of it, where no more may be read now, is copied.
  */
 import type { FrameReader } from '@ringhold/sdk/protocol'
-import { freeRead } from '../tuning/free.ts'
+import { freeRead } from '../runtime/tuning/free.ts'
 
 const nothing = new Uint8Array(0)
 

@@ -1,10 +1,10 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { BufferPools } from '../net/buffer-pools.ts'
-import type { HitSink } from '../replication/base/hit-sink.ts'
-import type { Ahead, Executed } from '../replication/executor.ts'
+import type { Ahead, Executed } from '../replication/commands/executor.ts'
+import type { Later } from '../replication/commands/later.ts'
+import type { Watches } from '../replication/commands/watches.ts'
+import type { HitSink } from '../replication/hit-sink.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
-import type { Later } from '../replication/writes/later.ts'
-import type { Watches } from '../watches/watches.ts'
 
 /** SessionHandler is what a session needs of its node. */
 export interface SessionHandler {

@@ -7,9 +7,9 @@ import {
   writeError,
   writeHitHead,
 } from '@ringhold/sdk/protocol'
-import { type HitSink, ttlMsLeft } from '../replication/base/hit-sink.ts'
-import { tooLarge } from '../replication/writes/derive.ts'
-import type { Watch } from '../watches/watches.ts'
+import { tooLarge } from '../replication/commands/derive.ts'
+import type { Watch } from '../replication/commands/watches.ts'
+import { type HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
 
 const nowhere = new Uint8Array(0)
 /** A larger value waits until there is room for it. */

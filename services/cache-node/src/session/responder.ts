@@ -19,9 +19,9 @@ import {
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
-import { tooLarge } from '../replication/writes/derive.ts'
-import { Later } from '../replication/writes/later.ts'
-import type { Watch } from '../watches/watches.ts'
+import { tooLarge } from '../replication/commands/derive.ts'
+import { Later } from '../replication/commands/later.ts'
+import type { Watch } from '../replication/commands/watches.ts'
 import { ClientClock } from './client-clock.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'

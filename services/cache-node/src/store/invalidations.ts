@@ -9,8 +9,8 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import { type CacheTally, noCut } from './cache-names.ts'
+import type { Holdings } from './entry-table.ts'
 import { tableCount } from './hash-index.ts'
-import type { Holdings } from './holdings.ts'
 import type { MissedInvalidations, StoreCut } from './store.ts'
 import { someTagHash } from './tag-hash.ts'
 import { TagLog, type TagRecord } from './tag-log.ts'

@@ -14,8 +14,8 @@
  * key, a gone entry is marked, and when a segment was given back all is forgotten, since other bytes may lie there now.
  */
 import type { CacheTally } from './cache-names.ts'
+import type { Holdings } from './entry-table.ts'
 import { tagOf } from './hash-index.ts'
-import type { Holdings } from './holdings.ts'
 import type { KeyRange } from './key-range.ts'
 import { entryLines } from './memory/entry.ts'
 

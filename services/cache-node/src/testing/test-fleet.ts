@@ -10,7 +10,7 @@ import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { RingholdError, type Topology } from '@ringhold/sdk/protocol'
-import type { NodeStats } from '../http/stats-route.ts'
+import type { NodeStats } from '../http/admin/stats-route.ts'
 
 export interface TestFleetOptions {
   /** How many nodes to start with, 1 to 16. Default: 3. */

@@ -1,6 +1,7 @@
 /** Any request and reply that nodes can say to each other. */
 import fc from 'fast-check'
-import { type Noted, outcomeTypes } from '#node/replication/base/outcomes.js'
+import { type Noted, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
+import { TokenSet } from '#node/replication/token-set.js'
 import type {
   Copy,
   Envelope,
@@ -8,8 +9,7 @@ import type {
   PeerReply,
   PeerRequest,
   TokenDigest,
-} from '#node/replication/base/peer-request.js'
-import { TokenSet } from '#node/replication/base/token-set.js'
+} from '#node/replication/wire/messages.js'
 import { anyCommand, anyError, anyOutcome, anyTags } from '../../../sdk/protocol/frames/arbitraries.ts'
 
 const whole = fc.maxSafeNat()

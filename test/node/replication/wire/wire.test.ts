@@ -1,11 +1,11 @@
 import assert from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'tap'
-import type { PeerRequest } from '#node/replication/base/peer-request.js'
-import { TokenSet } from '#node/replication/base/token-set.js'
-import { messageBytesMax, peerFrames } from '#node/replication/base/wire/layout.js'
-import { PeerReader } from '#node/replication/base/wire/peer-reader.js'
-import { PeerWriter } from '#node/replication/base/wire/peer-writer.js'
+import { TokenSet } from '#node/replication/token-set.js'
+import { messageBytesMax, peerFrames } from '#node/replication/wire/layout.js'
+import type { PeerRequest } from '#node/replication/wire/messages.js'
+import { PeerReader } from '#node/replication/wire/peer-reader.js'
+import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 import {
   allCapabilities,
   CommandView,

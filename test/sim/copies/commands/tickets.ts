@@ -8,8 +8,8 @@
  * They go through all faults, and are judged as long as nothing has happened that may lose a write.
  */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
-import type { KeyPlace } from '#node/replication/base/peer-request.js'
-import type { ScanPage } from '#node/replication/scans/scan.js'
+import type { ScanPage } from '#node/replication/commands/scan.js'
+import type { KeyPlace } from '#node/replication/wire/messages.js'
 import type { Ending, SimClient } from '../sim-client.ts'
 import type { SimNode } from '../sim-node.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'

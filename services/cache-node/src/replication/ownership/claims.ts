@@ -26,11 +26,11 @@
  * them meanwhile, provisionally, so only they must answer; but everybody, if it may have been declared dead.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../base/core.ts'
-import type { Sync } from '../base/parts.ts'
-import type { AskSettled, PeerReply, TokenDigest } from '../base/peer-request.ts'
-import { TokenSet } from '../base/token-set.ts'
-import type { Cuts } from '../cuts/cuts.ts'
+import type { Core } from '../context.ts'
+import type { Cuts } from '../invalidation/invalidations.ts'
+import type { Sync } from '../parts.ts'
+import { TokenSet } from '../token-set.ts'
+import type { AskSettled, PeerReply, TokenDigest } from '../wire/messages.ts'
 import type { Ownership } from './ownership.ts'
 
 /** Views meet within milliseconds, and commands wait for the claim meanwhile. */

@@ -13,7 +13,7 @@
  * is forwarded is never passed on again, so rings that disagree cost a refusal, never a loop.
  */
 import type { ErrorCode } from '@ringhold/sdk/protocol'
-import type { TokenState } from '../base/parts.ts'
+import type { TokenState } from '../parts.ts'
 
 /** Origin is where a command comes from: a plain client, one that routes itself, or a peer that passed it on. */
 export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover'

@@ -7,8 +7,8 @@
  *      coordinator ── recall, compare ──► owner        that is the word: both name only what their sender holds
  */
 import type { Ring } from '@ringhold/sdk/ring'
-import type { Core } from '../base/core.ts'
-import { TokenSet } from '../base/token-set.ts'
+import type { Core } from '../context.ts'
+import { TokenSet } from '../token-set.ts'
 
 export class Failover {
   readonly #core: Core

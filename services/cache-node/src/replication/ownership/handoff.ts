@@ -1,10 +1,10 @@
 /** The other side of a claim: giving tokens to the node that the ring gives them to. */
 
-import type { Core } from '../base/core.ts'
-import type { Sync } from '../base/parts.ts'
-import type { PeerReply, PeerRequest, TokenDigest } from '../base/peer-request.ts'
-import { TokenSet } from '../base/token-set.ts'
-import type { Cuts } from '../cuts/cuts.ts'
+import type { Core } from '../context.ts'
+import type { Cuts } from '../invalidation/invalidations.ts'
+import type { Sync } from '../parts.ts'
+import { TokenSet } from '../token-set.ts'
+import type { PeerReply, PeerRequest, TokenDigest } from '../wire/messages.ts'
 import type { Claims } from './claims.ts'
 import type { Answers } from './decide.ts'
 import type { Ownership } from './ownership.ts'

@@ -7,9 +7,9 @@
  *                                          flight on the tokens is done; so whoever was told of it sees all of them
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../base/core.ts'
-import type { Holdings, TokenState } from '../base/parts.ts'
-import { TokenSet } from '../base/token-set.ts'
+import type { Core } from '../context.ts'
+import type { Holdings, TokenState } from '../parts.ts'
+import { TokenSet } from '../token-set.ts'
 
 const states = ['none', 'claiming', 'held', 'provisional'] as const
 const codes: Record<TokenState, number> = { none: 0, claiming: 1, held: 2, provisional: 3 }

@@ -6,8 +6,8 @@
  * and then met both held every token, and no death made anybody claim.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../base/core.ts'
-import { TokenSet } from '../base/token-set.ts'
+import type { Core } from '../context.ts'
+import { TokenSet } from '../token-set.ts'
 import type { Claims } from './claims.ts'
 import type { Ownership } from './ownership.ts'
 

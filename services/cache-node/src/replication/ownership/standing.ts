@@ -1,6 +1,6 @@
 /** Standing is what this node is to each token by its present ring, computed once for each ring. */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../base/core.ts'
+import type { Core } from '../context.ts'
 
 const noOwner = -1
 

@@ -1,0 +1,301 @@
+/**
+ * getOrSet: a value from the cache, or from its source where the cache has none.
+ *
+ *      |◄─────── ttlMs ───────►|◄── staleMs ──►|
+ *      |        served         | served, and   | loaded, and everybody waits
+ *      |                       | loaded anew   |
+ *      |                       |◄──── staleIfErrorMs ────►|  served where the load fails
+ *
+ * Of all callers in a process that miss one key, one loads. What is stored is only what nobody overtook: the key must still be as
+ * it was read. Where the cache cannot be reached, the source is asked, and nothing is stored.
+ */
+import {
+  type CacheSettings,
+  type CallOptions,
+  type CallSettings,
+  callSettingsOf,
+  checkNames,
+  checkTimeoutMs,
+} from '../call-options.ts'
+import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
+import { type Place, wholeCommand } from '../commands.ts'
+import type { Engine, Reading } from '../engine.ts'
+import { badOption } from '../fleet/addresses.ts'
+import {
+  type Condition,
+  checkTtlMs,
+  defaultLimits,
+  type GetCommand,
+  keptOf,
+  keptType,
+  missingType,
+  type OutcomeOf,
+  packTags,
+  RingholdError,
+  ttlMsMax,
+  type Version,
+} from '../protocol/index.ts'
+import { deleteReading, setReading, type ValueReadings } from '../readings.ts'
+import { now } from '../time/timers.ts'
+import { untilAborted, withinTime } from '../within-time.ts'
+import { Lease } from './lease.ts'
+import type { Progress } from './singleflight.ts'
+
+/** LoadOptions are the options of getOrSet. `timeoutMs` and `signal` end the wait for the cache, and `signal` that for the load. */
+export interface LoadOptions extends Omit<CallOptions, 'failOpen'> {
+  /** Milliseconds for which a loaded value is served. Default: `ttlMs` of the key space, or for ever. */
+  readonly ttlMs?: number | undefined
+  /** Milliseconds after that in which the old value is still served at once, while one caller loads a new one. Default: 0. */
+  readonly staleMs?: number | undefined
+  /** Milliseconds after `ttlMs` in which the old value is served if the load fails. Default: 0. */
+  readonly staleIfErrorMs?: number | undefined
+  /** Milliseconds that a load may take; its signal is aborted then. Default: 30,000. */
+  readonly loadTimeoutMs?: number | undefined
+  /** Milliseconds for which it is remembered that the source has nothing (undefined or null). Default: undefined is not stored, null like any value. */
+  readonly missingTtlMs?: number | undefined
+  /** By how much of `ttlMs` a value may expire earlier, at random, so that what was stored together is not loaded together: 0 to 1. Default: 0. */
+  readonly jitter?: number | undefined
+  /** Tags of a loaded value, as for set. */
+  readonly tags?: readonly string[] | undefined
+}
+
+/** WrapOptions are those of getOrSet, and the key for the arguments of a call. */
+export interface WrapOptions<Args extends unknown[]> extends LoadOptions {
+  readonly key: (...args: Args) => string
+}
+
+/** LoadContext is what a load gets. */
+export interface LoadContext {
+  /** Aborted when `loadTimeoutMs` is over. */
+  readonly signal: AbortSignal
+}
+
+const loadTimeoutMsUsual = 30_000
+const loadNames = new Set([
+  'ttlMs',
+  'staleMs',
+  'staleIfErrorMs',
+  'loadTimeoutMs',
+  'missingTtlMs',
+  'jitter',
+  'tags',
+  'timeoutMs',
+  'signal',
+])
+
+interface LoadSettings {
+  readonly call: CallSettings
+  readonly ttlMs: number | undefined
+  readonly staleMs: number
+  readonly staleIfErrorMs: number
+  readonly loadTimeoutMs: number
+  readonly missingTtlMs: number | undefined
+  readonly jitter: number
+  readonly tags: readonly string[] | undefined
+}
+
+/** Held is what the cache has of a key. */
+interface Held {
+  readonly version: Version
+  /** undefined: it cannot be read, and is as good as none. */
+  readonly value: { readonly is: unknown } | undefined
+  /** Milliseconds for which it is fresh; 0 and less: it has been stale for so long. */
+  readonly freshMs: number
+}
+
+/** getOrSet returns what a key has, or loads and stores it. */
+export async function getOrSet<T>(
+  place: Place,
+  key: string,
+  load: (context: LoadContext) => T | Promise<T>,
+  options: LoadOptions,
+): Promise<T> {
+  if (typeof load !== 'function') throw badOption('getOrSet needs a function that loads the value')
+  const settings = loadSettingsOf(options, place.settings)
+  const search = { place, key, command: wholeCommand(place.target, key), load, settings }
+  const untilMs = now() + settings.loadTimeoutMs
+  for (;;) {
+    const found = await lookOnce(search, untilMs)
+    if (found !== elsewhere) return found
+  }
+}
+
+/** Another client has stored a value, or the key was deleted: what there is has to be read again. */
+const elsewhere = Symbol('elsewhere')
+
+interface Search<T> {
+  readonly place: Place
+  readonly key: string
+  readonly command: GetCommand
+  readonly load: (context: LoadContext) => T | Promise<T>
+  readonly settings: LoadSettings
+}
+
+/** Others may load until `untilMs`; whoever still misses the value then does it himself. */
+async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | typeof elsewhere> {
+  const { place, command, settings } = search
+  const { loads } = place.engine
+  const reader = loads.enter(command)
+  try {
+    const held = await read(place, command, settings.call)
+    const value = held === 'unreachable' ? undefined : held?.value
+    const freshMs = (held as Held | undefined)?.freshMs ?? 0
+    if (value !== undefined && freshMs > 0) return value.is as T
+    const isSpare = value !== undefined && freshMs > -Math.max(settings.staleMs, settings.staleIfErrorMs)
+    const begin = (progress: Progress) => loadOnce(search, { held, isSpare, progress, untilMs })
+    const result = loads.load(reader, begin, settings.tags)
+    if (value !== undefined && freshMs > -settings.staleMs) return value.is as T
+    try {
+      const loaded = await untilAborted(result, settings.call.signal)
+      return loaded === elsewhere ? elsewhere : ((loaded && copyOfEncoded(loaded, place.target.codec)) as T)
+    } catch (error) {
+      const isServed = value !== undefined && freshMs > -settings.staleIfErrorMs
+      if (!isServed || settings.call.signal?.aborted) throw error
+      return value.is as T
+    }
+  } finally {
+    loads.leave(reader)
+  }
+}
+
+interface Beginning {
+  readonly held: Held | undefined | 'unreachable'
+  /** Whether the old value can stand in for one that cannot be loaded. */
+  readonly isSpare: boolean
+  readonly progress: Progress
+  readonly untilMs: number
+}
+
+/** Loads and stores a value, for all who wait for it in this process. */
+async function loadOnce<T>(
+  { place, key, command, load, settings }: Search<T>,
+  { held, isSpare, progress, untilMs }: Beginning,
+): Promise<Encoded | undefined | typeof elsewhere> {
+  const { engine } = place
+  const seen: Condition = held instanceof Object ? { type: 'version', versions: [held.version] } : { type: 'absent' }
+  const lease =
+    held === 'unreachable'
+      ? 'none'
+      : await Lease.ask(engine, { command, seen, timeoutMs: settings.call.timeoutMs }, untilMs)
+  if (lease === 'changed') return elsewhere
+  const own = lease === 'none' ? undefined : lease
+  let isStored = false
+  try {
+    const loaded = encodedOf(await loadInTime(engine, load, settings.loadTimeoutMs), place.target.codec)
+    if (held !== 'unreachable' && !progress.isOvertaken) {
+      isStored = await store(place, { command, loaded, held, settings, condition: own?.condition ?? seen })
+    }
+    return loaded
+  } catch (cause) {
+    if (isSpare) tell(engine, loadFailed(key, cause))
+    throw cause
+  } finally {
+    if (isStored) own?.stored()
+    else own?.end()
+  }
+}
+
+/** Reads what there is. Whatever the fleet cannot do is no reason to fail: there is the source. */
+async function read(
+  { engine, near, readings }: Place,
+  command: GetCommand,
+  call: CallSettings,
+): Promise<Held | undefined | 'unreachable'> {
+  const reading = heldReading(readings)
+  try {
+    return await (near?.read(engine, command, call, reading) ?? engine.run(command, call, reading))
+  } catch (error) {
+    if (!(error instanceof RingholdError) || error.code === 'RINGHOLD_CLOSED') throw error
+    tell(engine, error)
+    return 'unreachable'
+  }
+}
+
+function heldReading({ decode }: ValueReadings): Reading<GetCommand, Held | undefined | 'unreachable'> {
+  const read = (outcome: OutcomeOf<GetCommand>) => {
+    if (outcome.type === 'miss') return undefined
+    const { hit, isMissing } = keptOf(outcome)
+    const { version, ttlMs: freshMs = Number.POSITIVE_INFINITY } = hit
+    if (isMissing) return { version, freshMs, value: { is: undefined } }
+    try {
+      const is = decode(hit)
+      return { version, freshMs, value: is === undefined ? undefined : { is } }
+    } catch {
+      return { version, freshMs, value: undefined }
+    }
+  }
+  return { read, whenUnreachable: 'unreachable' }
+}
+
+interface Filling {
+  readonly command: GetCommand
+  readonly loaded: Encoded | undefined
+  readonly held: Held | undefined
+  readonly settings: LoadSettings
+  readonly condition: Condition
+}
+
+/** Stores what was loaded if the key is still as it was read, and tells whether it did. That it cannot is told, and no reason to fail. */
+async function store(
+  { engine, target }: Place,
+  { command, loaded, held, settings, condition }: Filling,
+): Promise<boolean> {
+  const { cache, key } = command
+  const call: CallSettings = { ...settings.call, signal: undefined }
+  const isNothing = loaded === undefined || (loaded.value === 'null' && loaded.contentType === jsonType)
+  const ttlMs = (isNothing ? settings.missingTtlMs : undefined) ?? settings.ttlMs
+  const staleMs = isNothing || ttlMs === undefined ? 0 : Math.max(settings.staleMs, settings.staleIfErrorMs)
+  const keptMs = ttlMs && Math.min(ttlMsMax, Math.ceil(ttlMs * (1 - settings.jitter * Math.random())) + staleMs)
+  try {
+    if (loaded !== undefined) checkSize(loaded, target.limits)
+    if (loaded === undefined && settings.missingTtlMs === undefined) {
+      return held !== undefined && (await engine.run({ type: 'delete', cache, key, condition }, call, deleteReading))
+    }
+    const { value, contentType } = loaded ?? { value: 'null', contentType: missingType }
+    const tags = settings.tags && packTags(settings.tags)
+    const kept = { value, contentType: keptType(contentType, staleMs), ttlMs: keptMs, tags }
+    return (await engine.run({ type: 'set', cache, key, ...kept, condition }, call, setReading)).stored
+  } catch (error) {
+    tell(engine, error as RingholdError)
+    return false
+  }
+}
+
+function encodedOf(value: unknown, codec: Codec | undefined): Encoded | undefined {
+  return value === undefined ? undefined : encode(value, { limits: noLimits, codec })
+}
+
+/** A value that is too large for the cache is still one for the application. */
+const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
+
+function loadInTime<T>(engine: Engine, load: (context: LoadContext) => T | Promise<T>, timeoutMs: number): Promise<T> {
+  const late = () => `the load did not end within ${timeoutMs} ms, its \`loadTimeoutMs\``
+  return withinTime(engine, async (signal) => load({ signal }), { timeoutMs, executed: 'no', late })
+}
+
+function loadFailed(key: string, cause: unknown): RingholdError {
+  return new RingholdError('RINGHOLD_LOAD_FAILED', {
+    detail: `${JSON.stringify(key.slice(0, 80))} could not be loaded anew`,
+    cause,
+  })
+}
+
+function tell(engine: Engine, error: RingholdError): void {
+  engine.events.emit('error', error)
+}
+
+function loadSettingsOf(options: LoadOptions, usual: CacheSettings): LoadSettings {
+  checkNames(options, loadNames, 'getOrSet')
+  const { timeoutMs, signal, ttlMs = usual.ttlMs, missingTtlMs, tags } = options
+  const { staleMs = 0, staleIfErrorMs = 0, loadTimeoutMs = loadTimeoutMsUsual, jitter = 0 } = options
+  for (const each of [ttlMs, missingTtlMs]) if (each !== undefined) checkTtlMs(each)
+  for (const each of [staleMs, staleIfErrorMs]) if (each !== 0) checkTtlMs(each)
+  if (ttlMs === undefined && (staleMs > 0 || staleIfErrorMs > 0)) {
+    throw badOption('`staleMs` and `staleIfErrorMs` begin after `ttlMs`, which is not given')
+  }
+  checkTimeoutMs(loadTimeoutMs, 'loadTimeoutMs')
+  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1)) throw badOption('`jitter` must be from 0 to 1')
+  if (tags !== undefined) packTags(tags)
+  const call = callSettingsOf({ timeoutMs, signal, failOpen: true }, usual)
+  return { call, ttlMs, staleMs, staleIfErrorMs, loadTimeoutMs, missingTtlMs, jitter, tags }
+}

@@ -1,0 +1,62 @@
+import type { IncomingMessage } from 'node:http'
+import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import { headerNames } from '@ringhold/sdk/protocol'
+import { NoQuery } from '../schema.ts'
+import type { TopologyFeed } from './topology-feed.ts'
+
+export interface TopologyRouteOptions {
+  readonly feed: TopologyFeed
+  /** Checksum of the present ring. */
+  readonly ringChecksum: () => string
+  /** Has `end` called when who sent a request may not wait any more, and returns what forgets that. */
+  readonly whenRevoked: (request: IncomingMessage, end: () => void) => () => void
+}
+
+/** waitSecondsMax is the longest that a request may ask to wait for a change. */
+export const waitSecondsMax = 30
+
+const schema = {
+  summary: 'The fleet, its members, and all that is needed to compute the ring',
+  querystring: NoQuery,
+  fields: {
+    'if-none-match': 'The ETag that is known: 304 if nothing changed.',
+    prefer: `wait=N: answer when something changes, after N seconds at the latest, ${waitSecondsMax} at most.`,
+  },
+  replies: { 200: 'application/json', 304: 'Nothing changed.' },
+}
+
+/** GET /v1/topology: all that a client needs to compute the ring; with Prefer: wait=N it answers when that changes. */
+export const topologyRoute: FastifyPluginCallbackTypebox<TopologyRouteOptions> = (
+  app,
+  { feed, ringChecksum, whenRevoked },
+  done,
+) => {
+  app.get('/v1/topology', { schema }, async (request, reply) => {
+    const known = request.headers['if-none-match']
+    const isKnown = (): boolean => known !== undefined && lists(known, feed.current().etag)
+    const waitMs = waitMsOf(request.headers.prefer)
+    if (waitMs > 0 && isKnown()) {
+      const waiting = new AbortController()
+      const end = () => waiting.abort()
+      request.signal.addEventListener('abort', end)
+      const forget = whenRevoked(request.raw, end)
+      await feed.nextChange(waitMs, waiting.signal)
+      forget()
+    }
+    const { etag, body } = feed.current()
+    reply.header('etag', etag).header('cache-control', 'no-store').header(headerNames.ring, ringChecksum())
+    if (isKnown()) return reply.code(304).send()
+    return reply.header('content-type', 'application/json').send(body)
+  })
+  done()
+}
+
+/** Weak comparison, as RFC 9110 §13.1.2 has it. */
+function lists(ifNoneMatch: string, etag: string): boolean {
+  return ifNoneMatch.split(',').some((tag) => tag.trim() === '*' || tag.trim().replace(/^W\//, '') === etag)
+}
+
+function waitMsOf(prefer: string | string[] | undefined): number {
+  const seconds = /(?:^|[,\s])wait\s*=\s*"?(\d{1,4})"?(?=$|[,;\s])/i.exec([prefer].flat().join(','))?.[1]
+  return Math.min(Number(seconds ?? 0), waitSecondsMax) * 1000
+}

@@ -1,0 +1,291 @@
+/**
+ * POST /v1/caches/{cache}/batch: many commands in one request, as JSON. Each comes to an outcome of its own, in the order
+ * of the commands, wherever their keys lie; none undoes another.
+ */
+import type { IncomingMessage } from 'node:http'
+import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import {
+  type ByteCommand,
+  batchBytesMax,
+  batchCommandsMax,
+  CommandView,
+  checkCacheName,
+  checkKey,
+  type Outcome,
+  packTags,
+  problemOf,
+  RingholdError,
+} from '@ringhold/sdk/protocol'
+import type { Static } from 'typebox'
+import * as Type from 'typebox'
+import type { BufferPool } from '../../net/buffer-pool.ts'
+import { checkCoding } from '../../net/strictness.ts'
+import type { Executed } from '../../replication/commands/executor.ts'
+import type { Origin } from '../../replication/ownership/decide.ts'
+import { ackOf, strict, WriteQuery } from '../schema.ts'
+import { readBody } from './body.ts'
+import { countedOf, Whole, wholeOf } from './changes.ts'
+import { factsOf, minCopiesIn, resultOf } from './exchange.ts'
+import { jsonOf, storedOf } from './json-values.ts'
+import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
+
+export interface BatchRouteOptions {
+  /** The name of this node. */
+  readonly self: string
+  readonly execute: (request: IncomingMessage, command: ByteCommand, origin: Origin) => Executed | Promise<Executed>
+  /** Where bodies are collected. */
+  readonly pool: BufferPool
+}
+
+const BatchCommand = Type.Object(
+  {
+    type: Type.Enum(['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take']),
+    key: Type.String(),
+    value: Type.Optional(Type.Unknown({ description: 'Any JSON. A text is stored as it is, all else as JSON.' })),
+    base64: Type.Optional(Type.String({ description: 'Bytes, instead of a value.' })),
+    contentType: Type.Optional(Type.String()),
+    ttlMs: Type.Optional(Type.Union([Type.Number(), Type.Null()])),
+    tags: Type.Optional(Type.Array(Type.String())),
+    by: Type.Optional(Whole),
+    initial: Type.Optional(Whole),
+    min: Type.Optional(Whole),
+    max: Type.Optional(Whole),
+    ifMatch: Type.Optional(Type.String({ description: 'As the header field.' })),
+    ifNoneMatch: Type.Optional(Type.String({ description: 'As the header field.' })),
+  },
+  strict,
+)
+type BatchCommand = Static<typeof BatchCommand>
+
+/** What a request for this command alone would be answered, or its problem. */
+const BatchOutcome = Type.Object(
+  {
+    status: Type.Integer(),
+    etag: Type.Optional(Type.String()),
+    copies: Type.Optional(Type.Integer()),
+    ttlMs: Type.Optional(Type.Number()),
+    contentType: Type.Optional(Type.String()),
+    value: Type.Optional(Type.Unknown({ description: 'A text, or what a value in JSON says.' })),
+    base64: Type.Optional(Type.String({ description: 'The bytes of all other values.' })),
+  },
+  { additionalProperties: true },
+)
+type BatchOutcome = Static<typeof BatchOutcome>
+
+const schema = {
+  summary: 'Many commands in one request',
+  params: Type.Object({ cache: Type.String() }),
+  querystring: WriteQuery,
+  body: Type.Object({ commands: Type.Array(BatchCommand, { maxItems: batchCommandsMax }) }, strict),
+  response: { 200: Type.Object({ outcomes: Type.Array(BatchOutcome) }) },
+}
+
+/** How many commands are under way at a time: each may bring a value of the largest size from another node. */
+const abreastMax = 32
+
+export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, { self, execute, pool }, done) => {
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('application/json', async (_request: unknown, payload: IncomingMessage) => {
+    checkCoding(payload)
+    const body = await readBody({ request: payload, room: pool, bytesMax: batchBytesMax })
+    const text = Buffer.from(body.bytes.buffer, body.bytes.byteOffset, body.bytes.length).toString()
+    body.release()
+    try {
+      return JSON.parse(text)
+    } catch (cause) {
+      throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `the body is no JSON: ${(cause as Error).message}` })
+    }
+  })
+  app.addContentTypeParser('*', (_request, _payload, parsed) => {
+    parsed(new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'this route takes application/json only' }))
+  })
+
+  app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
+    const { cache } = request.params
+    checkCacheName(cache)
+    const batch = new Batch({
+      cache,
+      ack: ackOf(request.query.ack),
+      minCopies: minCopiesIn(request.headers, request.query),
+      execute: (command) => {
+        command.caller = request.raw.socket
+        return execute(request.raw, command, 'plain')
+      },
+      problemOf: (error) => {
+        if (error instanceof RingholdError) return problemOf(error, self) as BatchOutcome
+        request.log.error({ err: error }, 'a command failed')
+        return problemOf(new RingholdError('RINGHOLD_INTERNAL'), self) as BatchOutcome
+      },
+    })
+    const { commands } = request.body
+    const outcomes: BatchOutcome[] = []
+    while (outcomes.length < commands.length) {
+      outcomes.push(...(await batch.run(distinctFrom(commands, outcomes.length))))
+    }
+    reply.header('cache-control', 'no-store')
+    return { outcomes }
+  })
+  done()
+}
+
+interface BatchOptions {
+  readonly cache: string
+  readonly ack: 'one' | 'none' | undefined
+  readonly minCopies: number | undefined
+  readonly execute: (command: CommandView) => Executed | Promise<Executed>
+  readonly problemOf: (error: unknown) => BatchOutcome
+}
+
+/** The outcome of one command, or the error that it raised. */
+type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
+
+/**
+ * Batch executes the commands of one request, and keeps the values that it returns within `batchBytesMax`. A take or
+ * get-and-touch is told its limit beforehand, so that it either returns the value or leaves the entry unchanged.
+ */
+class Batch {
+  readonly #options: BatchOptions
+  #bytesLeft = batchBytesMax
+
+  constructor(options: BatchOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Executes commands on different keys concurrently. Takes and get-and-touches get equal shares of the remaining
+   * bytes. One whose value exceeds its share is executed again afterwards, with all bytes that remain by then.
+   */
+  async run(commands: readonly BatchCommand[]): Promise<BatchOutcome[]> {
+    const share = Math.floor(this.#bytesLeft / Math.max(1, commands.filter(isReadAndWrite).length))
+    const results = await Promise.all(commands.map((command) => this.#execute(command, share)))
+    for (const [at, command] of commands.entries()) {
+      if (isReadAndWrite(command)) this.#bytesLeft -= valueBytesOf(results[at] as Result)
+    }
+    const outcomes: BatchOutcome[] = []
+    for (const [at, command] of commands.entries()) {
+      let result = results[at] as Result
+      if (command.type === 'get') result = this.#admitRead(result)
+      else if (isReadAndWrite(command) && isTooLarge(result)) result = await this.#executeAlone(command)
+      outcomes.push(this.#outcomeOf(result))
+    }
+    return outcomes
+  }
+
+  #admitRead(result: Result): Result {
+    if (result.type !== 'hit') return result
+    if (result.value.length > this.#bytesLeft) return tooMuch()
+    this.#bytesLeft -= result.value.length
+    return result
+  }
+
+  async #executeAlone(command: BatchCommand): Promise<Result> {
+    const result = await this.#execute(command, this.#bytesLeft)
+    this.#bytesLeft -= valueBytesOf(result)
+    return isTooLarge(result) ? tooMuch() : result
+  }
+
+  async #execute(command: BatchCommand, valueBytesMax: number): Promise<Result> {
+    const { cache, ack, execute } = this.#options
+    try {
+      const view = CommandView.of(commandOf(command, cache, ack))
+      // A coordinator of an older version ignores the limit. Its values are returned, but no further ones are taken.
+      if (valueBytesMax < 0 && isReadAndWrite(command)) return tooMuch()
+      view.valueBytesMax = valueBytesMax
+      view.neverExpires = command.ttlMs === null
+      return await executeWithAnyCondition(view, execute)
+    } catch (error) {
+      return { type: 'error', error }
+    }
+  }
+
+  #outcomeOf(result: Result): BatchOutcome {
+    const { minCopies, problemOf } = this.#options
+    if (result.type === 'error') return problemOf(result.error)
+    const status = resultOf(result, minCopies)
+    if (status instanceof RingholdError) return problemOf(status)
+    if (result.type === 'counted') return { status, ...factsOf(result), ...countedOf(result) }
+    return { status, ...factsOf(result), ...(result.type === 'hit' && jsonOf(result)) }
+  }
+}
+
+function isReadAndWrite({ type }: BatchCommand): boolean {
+  return type === 'take' || type === 'get-and-touch'
+}
+
+function valueBytesOf(result: Result): number {
+  return result.type === 'hit' ? result.value.length : 0
+}
+
+function isTooLarge(result: Result): boolean {
+  if (result.type !== 'error' || !(result.error instanceof RingholdError)) return false
+  return result.error.code === 'RINGHOLD_VALUE_TOO_LARGE' && result.error.executed === 'no'
+}
+
+/** Commands on one key take effect in their order, so those that are under way together have different ones. */
+function distinctFrom(commands: readonly BatchCommand[], from: number): readonly BatchCommand[] {
+  const keys = new Set<string>()
+  let to = from
+  while (to < commands.length && to - from < abreastMax) {
+    const { key } = commands[to] as BatchCommand
+    if (keys.has(key)) break
+    keys.add(key)
+    to++
+  }
+  return commands.slice(from, to)
+}
+
+/** What the commands have besides type and key. */
+const fields: Readonly<Record<BatchCommand['type'], readonly string[]>> = {
+  get: [],
+  set: ['value', 'base64', 'contentType', 'ttlMs', 'tags', 'ifMatch', 'ifNoneMatch'],
+  delete: ['ifMatch', 'ifNoneMatch'],
+  increment: ['by', 'initial', 'min', 'max', 'ttlMs', 'ifMatch', 'ifNoneMatch'],
+  touch: ['ttlMs', 'ifMatch', 'ifNoneMatch'],
+  'get-and-touch': ['ttlMs', 'ifMatch', 'ifNoneMatch'],
+  take: ['ifMatch', 'ifNoneMatch'],
+}
+
+function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | undefined): ByteCommand {
+  const { type, by = 1, initial, min, max } = command
+  const odd = Object.keys(command).find((name) => name !== 'type' && name !== 'key' && !fields[type].includes(name))
+  if (odd !== undefined) throw bad(`a ${type} has no ${odd}`)
+  checkKey(command.key)
+  const key = Buffer.from(command.key)
+  const ttlMs = command.ttlMs ?? undefined
+  const condition = conditionOf({ 'if-match': command.ifMatch, 'if-none-match': command.ifNoneMatch })
+  switch (type) {
+    case 'get':
+      return { type, cache, key }
+    case 'set':
+      return {
+        type,
+        cache,
+        key,
+        ...storedOf(command),
+        ttlMs,
+        tags: command.tags && packTags(command.tags),
+        condition,
+        ack,
+      }
+    case 'delete':
+      return { type, cache, key, condition, ack }
+    case 'increment': {
+      const bounds = { initial: wholeOf(initial), min: wholeOf(min), max: wholeOf(max) }
+      return { type, cache, key, by: BigInt(by), ...bounds, ttlMs, condition, ack }
+    }
+    case 'take':
+      return { type, cache, key, condition, ack }
+    default:
+      if (command.ttlMs === undefined) throw bad(`a ${type} needs ttlMs; null is for ever`)
+      return { type, cache, key, ttlMs, condition, ack }
+  }
+}
+
+function tooMuch(): Result {
+  const detail = `the values of one batch are at most ${batchBytesMax} bytes together: read this key by itself`
+  return { type: 'error', error: new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail }) }
+}
+
+function bad(detail: string): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+}

@@ -1,0 +1,160 @@
+/** Commands that change what a key has, without sending it: counting, another time to live, taking it out. What they need comes as JSON. */
+import type { IncomingHttpHeaders } from 'node:http'
+import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import { type ByteCommand, CommandView, type Counted, isTtlMs, RingholdError } from '@ringhold/sdk/protocol'
+import type { preValidationHookHandler } from 'fastify'
+import type { Static } from 'typebox'
+import * as Type from 'typebox'
+import { ackOf, strict, WriteQuery } from '../schema.ts'
+import { keyUrl, ttlMsIn } from './exchange.ts'
+import { changeConditionOf } from './leases.ts'
+import type { KeyWrites, Target } from './write.ts'
+
+export interface KeyChangesOptions {
+  readonly writes: KeyWrites
+}
+
+const bodyBytesMax = 4_096
+
+/** Numbers beyond 2^53 are texts, since JSON readers would round them. */
+export const Whole = Type.Union([
+  Type.Integer({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER }),
+  Type.String({ pattern: '^-?\\d{1,19}$' }),
+])
+export type Whole = Static<typeof Whole>
+
+const Increment = Type.Object(
+  {
+    by: Type.Optional(Whole),
+    initial: Type.Optional(Whole),
+    min: Type.Optional(Whole),
+    max: Type.Optional(Whole),
+    ttlMs: Type.Optional(
+      Type.Number({ description: 'Of a number that is created; one that is there keeps its time.' }),
+    ),
+  },
+  strict,
+)
+const Touch = Type.Object(
+  { ttlMs: Type.Union([Type.Number(), Type.Null()], { description: 'null: for ever.' }) },
+  strict,
+)
+
+const common = {
+  // Cache and key are taken from the request line instead, see key-exchange.ts.
+  params: Type.Object({ cache: Type.String(), key: Type.String() }),
+  querystring: WriteQuery,
+  fields: { 'if-match': 'An ETag: change only this version.' },
+}
+
+export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app, { writes }, done) => {
+  app.removeAllContentTypeParsers()
+  const options = { parseAs: 'string', bodyLimit: bodyBytesMax } as const
+  app.addContentTypeParser('application/json', options, async (_request: unknown, text: string) => {
+    try {
+      return JSON.parse(text)
+    } catch (cause) {
+      throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `the body is no JSON: ${(cause as Error).message}` })
+    }
+  })
+  app.addContentTypeParser('*', (_request, _payload, parsed) => {
+    parsed(new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'this route takes application/json only' }))
+  })
+  app.addHook('onRequest', (request, reply, next) => {
+    writes.begin(request, reply)
+    next()
+  })
+
+  const increment = {
+    ...common,
+    summary: 'Add to a number',
+    body: Increment,
+    replies: { 200: 'application/json', 201: 'application/json' },
+  }
+  // Whoever only counts sends nothing.
+  const preValidation: preValidationHookHandler = (request, _reply, next) => {
+    request.body ??= {}
+    next()
+  }
+  app.post(`${keyUrl}/increment`, { schema: increment, preValidation }, async (request, reply) => {
+    const headerTtlMs = ttlMsIn(request.headers)
+    const { by = 1, initial, min, max, ttlMs = isTtlMs(headerTtlMs) ? headerTtlMs : undefined } = request.body
+    const executed = await writes.run(request, (target) => ({
+      type: 'increment',
+      ...target,
+      by: BigInt(by),
+      initial: wholeOf(initial),
+      min: wholeOf(min),
+      max: wholeOf(max),
+      ttlMs,
+      condition: changeConditionOf(request.headers),
+      ack: ackOf(request.query.ack),
+    }))
+    const { outcome } = executed
+    return writes.answer(reply, executed, outcome.type === 'counted' ? countedOf(outcome) : undefined)
+  })
+
+  const touch = { ...common, summary: 'Give an entry another time to live', body: Touch, replies: { 204: 'Done.' } }
+  app.patch(keyUrl, { schema: touch }, async (request, reply) => {
+    const executed = await writes.run(request, (target) => touchOf('touch', request, target))
+    return writes.answer(reply, executed)
+  })
+  const getAndTouch = { ...touch, summary: 'Read a value and give it another time to live', replies: { 200: '*/*' } }
+  app.post(`${keyUrl}/get-and-touch`, { schema: getAndTouch }, async (request, reply) => {
+    const executed = await writes.run(request, (target) => touchOf('get-and-touch', request, target))
+    return writes.answer(reply, executed)
+  })
+
+  const take = { ...common, summary: 'Read a value and delete it', replies: { 200: '*/*' } }
+  app.post(`${keyUrl}/take`, { schema: take }, async (request, reply) => {
+    const executed = await writes.run(request, (target) => {
+      return { type: 'take', ...target, condition: changeConditionOf(request.headers), ack: ackOf(request.query.ack) }
+    })
+    return writes.answer(reply, executed)
+  })
+  done()
+}
+
+function touchOf(
+  type: 'touch' | 'get-and-touch',
+  {
+    body,
+    query,
+    headers,
+  }: {
+    readonly body: Static<typeof Touch>
+    readonly query: Static<typeof WriteQuery>
+    readonly headers: IncomingHttpHeaders
+  },
+  target: Target,
+): ByteCommand {
+  const ttlMs = body.ttlMs ?? undefined
+  const command = CommandView.of({
+    type,
+    ...target,
+    ttlMs,
+    condition: changeConditionOf(headers),
+    ack: ackOf(query.ack),
+  })
+  command.neverExpires = body.ttlMs === null
+  return command
+}
+
+/** wholeOf returns a number of a request as commands have it. */
+export function wholeOf(number: Whole | undefined): bigint | undefined {
+  return number === undefined ? undefined : BigInt(number)
+}
+
+/** countedOf returns what a number has become as JSON has it. */
+export function countedOf({ value, ttlMs, created }: Counted): {
+  value: number | string
+  ttlMs?: number
+  created: boolean
+} {
+  const number = Number(value)
+  return {
+    value: Number.isSafeInteger(number) ? number : String(value),
+    ...(ttlMs !== undefined && { ttlMs }),
+    created,
+  }
+}

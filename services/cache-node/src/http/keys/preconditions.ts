@@ -1,0 +1,90 @@
+/** If-Match and If-None-Match (RFC 9110 §13), for writes as the condition of a command, for reads as what to answer. */
+import {
+  type CommandView,
+  type Condition,
+  conditionVersionsMax,
+  type Outcome,
+  parseEtags,
+  RingholdError,
+  type Version,
+} from '@ringhold/sdk/protocol'
+import { holds } from '../../replication/commands/condition.ts'
+import type { Executed } from '../../replication/commands/executor.ts'
+
+/** How often a write with a very long list of entity tags is attempted while other writes keep changing its key. */
+export const longConditionAttemptsMax = 16
+
+/** ConditionHeaders are the two header fields as they came. */
+export interface ConditionHeaders {
+  readonly 'if-match'?: string | undefined
+  readonly 'if-none-match'?: string | undefined
+}
+
+/**
+ * conditionOf returns the condition of a write; undefined where there is none. Both fields at once become one condition:
+ * versions that one demands and the other excludes are left out, so that an impossible pair never holds.
+ */
+export function conditionOf(headers: ConditionHeaders): Condition | undefined {
+  const match = etagsOf(headers, 'if-match')
+  const noneMatch = etagsOf(headers, 'if-none-match')
+  if (match === undefined) {
+    if (noneMatch === undefined) return undefined
+    return noneMatch === '*' ? { type: 'absent' } : { type: 'not-version', versions: noneMatch }
+  }
+  if (noneMatch === undefined) return match === '*' ? { type: 'present' } : { type: 'version', versions: match }
+  // Whatever there is, it matches `*`: nothing can be both present and absent.
+  if (noneMatch === '*') return { type: 'version', versions: [] }
+  if (match === '*') {
+    throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail: 'If-Match: * goes with no list in If-None-Match' })
+  }
+  const excluded = new Set(noneMatch)
+  return { type: 'version', versions: match.filter((version) => !excluded.has(version)) }
+}
+
+/**
+ * Executes a command whose condition may list more versions than a frame carries, which only a batch has space for.
+ * Such a list is evaluated here, and the command becomes a compare-and-set on the version that the key was found to
+ * have.
+ */
+export async function executeWithAnyCondition(
+  command: CommandView,
+  execute: (command: CommandView) => Executed | Promise<Executed>,
+): Promise<Outcome> {
+  const { condition } = command
+  if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) {
+    return (await execute(command)).outcome
+  }
+  // An empty list never holds, so the first attempt only finds out the present version.
+  let expected: Condition = { type: 'version', versions: [] }
+  for (let attempt = 0; attempt < longConditionAttemptsMax; attempt++) {
+    const narrowed = command.kept()
+    narrowed.condition = expected
+    const { outcome } = await execute(narrowed)
+    if (outcome.type !== 'condition-failed' || !holds(condition, outcome.version)) return outcome
+    expected = outcome.version === undefined ? { type: 'absent' } : { type: 'version', versions: [outcome.version] }
+  }
+  const detail = `the key kept changing while a condition with over ${conditionVersionsMax} entity tags was evaluated`
+  throw new RingholdError('RINGHOLD_OVERLOADED', { detail })
+}
+
+/** ReadAnswer is what the conditions of a read make of a hit: send it, say 304, or say 412. */
+export type ReadAnswer = 'send' | 'not-modified' | 'failed'
+
+/** answerTo returns how the conditions of a GET or HEAD judge the version of an entry, in the order of §13.2.2; undefined: there are none. */
+export function answerTo(headers: ConditionHeaders): ((version: Version) => ReadAnswer) | undefined {
+  if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) return undefined
+  const match = etagsOf(headers, 'if-match')
+  const noneMatch = etagsOf(headers, 'if-none-match')
+  return (version) => {
+    if (match !== undefined && match !== '*' && !match.includes(version)) return 'failed'
+    return noneMatch !== undefined && (noneMatch === '*' || noneMatch.includes(version)) ? 'not-modified' : 'send'
+  }
+}
+
+function etagsOf(headers: ConditionHeaders, name: keyof ConditionHeaders): '*' | Version[] | undefined {
+  const text = headers[name]
+  if (text === undefined) return undefined
+  const etags = parseEtags(text, name === 'if-match' ? 'strong' : 'weak')
+  if (etags !== undefined) return etags
+  throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail: `${name} is neither * nor a list of entity tags` })
+}

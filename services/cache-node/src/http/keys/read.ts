@@ -1,0 +1,241 @@
+/**
+ * GET and HEAD of a key, answered before the framework sees them: most of what REST clients send are reads, and a route
+ * takes half as long again as all the rest of one.
+ *
+ *      request ─┬─► GET or HEAD of a key ─► checks ─► execute ─► conditions ─► reply
+ *               └─► anything else ───────► the routes
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import {
+  type ByteCommand,
+  checkCacheName,
+  checkKey,
+  etagOf,
+  type Hit,
+  headerNames,
+  type MissReason,
+  RingholdError,
+  type Version,
+} from '@ringhold/sdk/protocol'
+import * as Type from 'typebox'
+import type { Backlog } from '../../net/backlog.ts'
+import type { BufferPool } from '../../net/buffer-pool.ts'
+import { cut, endSeen, isCut } from '../../net/connection-end.ts'
+import type { Shortcut } from '../../net/listener.ts'
+import { problemReply } from '../../net/problems.ts'
+import { checkCoding, checkHead } from '../../net/strictness.ts'
+import type { Executed } from '../../replication/commands/executor.ts'
+import type { Origin } from '../../replication/ownership/decide.ts'
+import {
+  type Answerer,
+  conditionFailed,
+  describe,
+  type KeyOrder,
+  type KeyPath,
+  keyNotFound,
+  keyPathOf,
+  keyUrl,
+  originOf,
+  type RestExecute,
+} from './exchange.ts'
+import { askLease, leaseMsOf } from './leases.ts'
+import { answerTo, type ReadAnswer } from './preconditions.ts'
+import { ValueSink } from './value-sink.ts'
+
+export interface KeyReadsOptions extends Answerer {
+  /** A hit of this node goes to the sink, and undefined is returned. */
+  readonly execute: RestExecute
+  readonly order: KeyOrder
+  /** Default: connections never wait. */
+  readonly backlog?: Backlog
+  /** Where large values are sent from. */
+  readonly pool: BufferPool
+  /** What this very node holds of a key. */
+  readonly ownCopy: (request: IncomingMessage, cache: string, key: string) => OwnCopy
+  /** Called with what is our own fault. */
+  readonly onFault: (error: unknown, request: IncomingMessage) => void
+}
+
+/** OwnCopy is what a node holds of a key, and what it is to that by its ring; a stray is a copy that nobody needs. */
+export interface OwnCopy {
+  readonly role: 'coordinator' | 'replica' | 'stray'
+  readonly hit: Hit | undefined
+}
+
+/** Found is a hit; where its value is not wanted, only the length of that is told. */
+interface Found extends Omit<Hit, 'type'> {
+  readonly length: number
+}
+
+/** Judge is how the conditions of a request judge the version of an entry; undefined: there are none. */
+type Judge = ((version: Version) => ReadAnswer) | undefined
+
+/** Read is a request that is being answered. */
+interface Read {
+  readonly command: ByteCommand
+  readonly origin: Origin
+  readonly response: ServerResponse
+  readonly answerTo: Judge
+  readonly sink: ValueSink
+  /** See key-leases.ts. */
+  readonly leaseMs: number | undefined
+}
+
+/** readSchema describes what is checked by hand here. */
+export const readSchema = {
+  summary: 'Read a value',
+  params: Type.Object({ cache: Type.String(), key: Type.String() }),
+  querystring: Type.Object({
+    copy: Type.Optional(Type.Literal('own', { description: 'What this very node holds of the key.' })),
+  }),
+  fields: {
+    'if-none-match': 'An ETag that is known: 304 if it is still the present one.',
+    'if-match': 'An ETag: 412 if it is not the present one.',
+  },
+  replies: { 200: '*/*', 304: 'The version is known.' },
+}
+
+export class KeyReads implements Shortcut {
+  readonly url = keyUrl
+  readonly methods = ['GET', 'HEAD']
+  readonly #options: KeyReadsOptions
+
+  constructor(options: KeyReadsOptions) {
+    this.#options = options
+  }
+
+  take(request: IncomingMessage, response: ServerResponse): boolean {
+    if (request.method !== 'GET' && request.method !== 'HEAD') return false
+    try {
+      const path = keyPathOf(request.url as string)
+      if (path === undefined || path.command !== undefined) return false
+      this.#begin(path, response)
+    } catch (error) {
+      this.#fail(error, response)
+    }
+    return true
+  }
+
+  #begin({ cache, key, query }: KeyPath, response: ServerResponse): void {
+    const request = response.req
+    checkHead(request)
+    checkCoding(request)
+    if (query === 'copy=own') {
+      this.#replyOwn(cache, key, response)
+      return
+    }
+    if (query !== '') throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'a read takes no query but copy=own' })
+    const read = this.#readOf({ type: 'get', cache, key: Buffer.from(key) }, response)
+    const { order, backlog } = this.#options
+    const place = `${cache}/${key}`
+    const { socket } = request
+    // To answer callers that have given up would take the time of those who have not.
+    const mayBeGone = backlog?.isLong && socket.bytesWritten === 0
+    const before = order.before('read', socket, place) ?? (mayBeGone ? endSeen(socket) : undefined)
+    const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))
+    if (later === undefined) return
+    order.add('read', socket, place, later)
+    later.catch((error: unknown) => this.#fail(error, response))
+  }
+
+  /** Answers with the copy of this node, whoever else has a newer one: for looking inside a fleet. */
+  #replyOwn(cache: string, key: string, response: ServerResponse): void {
+    checkCacheName(cache)
+    checkKey(key)
+    const { self, ownCopy } = this.#options
+    const { role, hit } = ownCopy(response.req, cache, key)
+    if (hit === undefined) {
+      this.#sendProblem(response, keyNotFound(), describe(this.#options, self, 'detail=miss'))
+      return
+    }
+    const headers = describe(this.#options, self, `hit; detail=${role}`)
+    this.#sendHit({ response, answerTo: answerTo(response.req.headers) }, { ...hit, length: hit.value.length }, headers)
+  }
+
+  #readOf(command: ByteCommand, response: ServerResponse): Read {
+    const { headers, method } = response.req
+    const judge = answerTo(headers)
+    const sink = new ValueSink({ pool: this.#options.pool, response, isWanted: method === 'GET', answerTo: judge })
+    const leaseMs = method === 'GET' ? leaseMsOf(headers) : undefined
+    return { command, origin: originOf(headers), response, answerTo: judge, sink, leaseMs }
+  }
+
+  #executeLater(read: Read): Promise<void> | undefined {
+    return isCut(read.response) ? undefined : this.#execute(read)
+  }
+
+  /** Returns a promise where the reply comes later. */
+  #execute(read: Read): Promise<void> | undefined {
+    const { command, origin, sink, response } = read
+    const executed = this.#options.execute(response.req, command, origin, sink)
+    if (executed === undefined && sink.isPutOff) return sink.room().then(() => this.#executeLater(read))
+    sink.leave()
+    if (executed instanceof Promise) return executed.then((later) => this.#reply(read, later))
+    if (executed !== undefined) return this.#reply(read, executed)
+    this.#sendHit(read, sink, describe(this.#options, this.#options.self, 'hit'))
+    return undefined
+  }
+
+  #reply(read: Read, { outcome, by }: Executed): Promise<void> | undefined {
+    if (outcome.type === 'hit')
+      this.#sendHit(read, { ...outcome, length: outcome.value.length }, describe(this.#options, by, 'hit'))
+    else if (outcome.type === 'miss') {
+      const { reason } = outcome
+      const headers = describe(this.#options, by, `detail=${reason ?? 'miss'}`)
+      if (read.leaseMs !== undefined) return this.#lease(read, read.leaseMs, { reason, headers })
+      this.#sendProblem(read.response, keyNotFound(reason), headers)
+    } else throw new RingholdError('RINGHOLD_INTERNAL')
+    return undefined
+  }
+
+  /** Answers a miss with a lease, or with the value that another has loaded. */
+  async #lease(
+    read: Read,
+    leaseMs: number,
+    { reason, headers }: { reason: MissReason | undefined; headers: Record<string, string> },
+  ): Promise<void> {
+    const { command, origin, response, sink } = read
+    const { cache, key } = command
+    const execute = (ask: ByteCommand) =>
+      this.#options.execute(response.req, ask, origin, sink) as Executed | Promise<Executed>
+    const lease = await askLease({ cache, key, leaseMs, execute, isOver: () => isCut(response) })
+    if (lease === 'changed') return this.#execute(read)
+    if (lease !== undefined) headers[headerNames.lease] = String(lease)
+    this.#sendProblem(response, keyNotFound(reason), headers)
+  }
+
+  #sendHit(
+    { response, answerTo }: Pick<Read, 'response' | 'answerTo'>,
+    hit: Found,
+    headers: Record<string, string>,
+  ): void {
+    const answer = answerTo?.(hit.version)
+    if (answer === 'failed') {
+      this.#sendProblem(response, conditionFailed(hit.version), headers)
+      return
+    }
+    headers.etag = etagOf(hit.version)
+    if (hit.ttlMs !== undefined) headers[headerNames.ttl] = String(hit.ttlMs)
+    if (answer === 'not-modified') {
+      response.writeHead(304, headers).end()
+      return
+    }
+    headers['content-type'] = hit.contentType
+    headers['content-length'] = String(hit.length)
+    response.writeHead(200, headers)
+    if (hit instanceof ValueSink) hit.send()
+    else response.end(hit.value)
+  }
+
+  #fail(raised: unknown, response: ServerResponse): void {
+    const isOurs = raised instanceof RingholdError
+    if (!isOurs) this.#options.onFault(raised, response.req)
+    if (response.headersSent) cut(response)
+    else this.#sendProblem(response, isOurs ? raised : new RingholdError('RINGHOLD_INTERNAL', { cause: raised }))
+  }
+
+  #sendProblem(response: ServerResponse, error: RingholdError, more: Record<string, string> = {}): void {
+    const { status, headers, body } = problemReply(error, this.#options.self)
+    response.writeHead(status, { ...more, ...headers }).end(body)
+  }
+}

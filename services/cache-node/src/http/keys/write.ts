@@ -1,0 +1,118 @@
+/**
+ * What all routes that write a key have in common: each has its turn among the requests of its connection, becomes a command
+ * for execute, and is answered with what that came to.
+ */
+import { type ByteCommand, CommandView, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { Static } from 'typebox'
+import { whenOver } from '../../net/connection-end.ts'
+import { sendProblem } from '../../net/problems.ts'
+import { checkCoding } from '../../net/strictness.ts'
+import type { Executed } from '../../replication/commands/executor.ts'
+import type { HitSink } from '../../replication/hit-sink.ts'
+import type { WriteQuery } from '../schema.ts'
+import {
+  type Answerer,
+  describe,
+  factsOf,
+  type KeyOrder,
+  keyPathOf,
+  minCopiesIn,
+  originOf,
+  type RestExecute,
+  resultOf,
+} from './exchange.ts'
+
+export interface KeyWritesOptions extends Answerer {
+  /** With a sink, the bytes of the command are good until it returns. */
+  readonly execute: RestExecute
+  readonly order: KeyOrder
+}
+
+/** Target is the key of a write. */
+export interface Target {
+  readonly cache: string
+  readonly key: Uint8Array
+}
+
+/** Turn is the place of a write among the requests of its connection. */
+interface Turn extends Target {
+  /** What it has to wait for; undefined: nothing. */
+  readonly before: Promise<void> | undefined
+  readonly over: () => void
+}
+
+/** A write puts no hit there: what it returns of a value comes with its outcome. */
+const noSink: HitSink = {
+  target: new Uint8Array(0),
+  at: 0,
+  length: 0,
+  contentType: '',
+  version: 0,
+  expiresAt: undefined,
+  now: 0,
+  isPutOff: false,
+  onFound: () => {},
+}
+
+export class KeyWrites {
+  readonly #options: KeyWritesOptions
+  readonly #turns = new WeakMap<FastifyRequest, Turn>()
+
+  constructor(options: KeyWritesOptions) {
+    this.#options = options
+  }
+
+  /** begin must be called when the head of a request is there: requests for the same key may come before the end of its body. */
+  begin(request: FastifyRequest, reply: FastifyReply): void {
+    checkCoding(request.raw)
+    this.#turns.set(request, this.#turnOf(request, reply))
+  }
+
+  /** run executes a write when it is its turn. `sent` is called when execute has what it needs of the body. */
+  async run(request: FastifyRequest, commandOf: (target: Target) => ByteCommand, sent = () => {}): Promise<Executed> {
+    const turn = this.#turns.get(request) as Turn
+    if (turn.before !== undefined) await turn.before
+    try {
+      const command = CommandView.of(commandOf(turn))
+      command.caller = request.raw.socket
+      const executed = this.#options.execute(request.raw, command, originOf(request.headers), noSink)
+      sent()
+      return (await executed) as Executed
+    } finally {
+      turn.over()
+    }
+  }
+
+  /** answer sends what a write came to: of a hit the value, else `body`. */
+  answer(reply: FastifyReply, { outcome, by }: Executed, body?: unknown): FastifyReply {
+    const { etag, copies, ttlMs } = factsOf(outcome)
+    reply.headers(describe(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))
+    if (etag !== undefined) reply.header('etag', etag)
+    if (copies !== undefined) reply.header(headerNames.copies, String(copies))
+    if (ttlMs !== undefined) reply.header(headerNames.ttl, String(ttlMs))
+    const result = resultOf(
+      outcome,
+      minCopiesIn(reply.request.headers, reply.request.query as Static<typeof WriteQuery>),
+    )
+    if (result instanceof RingholdError) return sendProblem(reply, result, this.#options.self)
+    reply.code(result)
+    if (outcome.type !== 'hit') return reply.send(body)
+    return reply.header('content-type', outcome.contentType).send(Buffer.from(outcome.value))
+  }
+
+  #turnOf({ raw, originalUrl }: FastifyRequest, reply: FastifyReply): Turn {
+    const { order } = this.#options
+    const path = keyPathOf(originalUrl)
+    if (path === undefined) throw new RingholdError('RINGHOLD_BAD_KEY')
+    const place = `${path.cache}/${path.key}`
+    const before = order.before('write', raw.socket, place)
+    let over = () => {}
+    const isOver = new Promise<void>((resolve) => {
+      over = resolve
+    })
+    order.add('write', raw.socket, place, isOver)
+    whenOver(reply.raw, over)
+    return { cache: path.cache, key: Buffer.from(path.key), before, over }
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Whether so many requests for entries come that the event loop falls behind. Some are better sent away at once then: whoever
+ * waited for so long has mostly given up, and what nodes tell each other must not wait behind them.
+ *
+ *      beats     │     │     │          │               │     │     │ …
+ *      behind                           0.5 s           1 s   no    no
+ *      is full                                          yes   yes   yes … until it has sent nobody away for a second
+ *
+ * A node that is full takes requests in the first 100 ms of each turn of its event loop, and sends away whoever else has come by
+ * then. So it goes on doing what it can, and those that it takes are answered soon. One late beat may be a pause of the whole
+ * machine; with few requests it is the fault of others on it, and to refuse those few would help nobody.
+ */
+import type { TurnClock } from './turn-clock.ts'
+
+/** Between two looks. */
+export const beatEveryMs = 100
+/** How late a look may be. */
+export const lateMsMax = 500
+/** So many looks in a row must be late, each with so many requests since the one before. */
+const lateBeatsMin = 2
+export const requestsMin = 100
+/** For how long a turn takes requests where the node is full. */
+export const takingMsMax = 100
+/** After so many looks without anybody who was sent away it is not full any more. */
+const calmBeats = 10
+
+export interface OverloadOptions {
+  readonly turns: Pick<TurnClock, 'turn'>
+  /** Milliseconds on the monotonic clock. */
+  readonly now: () => number
+}
+
+export class Overload {
+  readonly #turns: Pick<TurnClock, 'turn'>
+  readonly #now: () => number
+  #beatAt: number
+  #lateBeats = 0
+  #requests = 0
+  /** Looks for which it stays full. */
+  #fullBeats = 0
+  #turn = -1
+  #turnBegunAt = 0
+
+  constructor({ turns, now }: OverloadOptions) {
+    this.#turns = turns
+    this.#now = now
+    this.#beatAt = now()
+  }
+
+  /** beat is to be called every beatEveryMs. */
+  beat(): void {
+    const now = this.#now()
+    const isLate = now - this.#beatAt - beatEveryMs > lateMsMax && this.#requests >= requestsMin
+    this.#requests = 0
+    this.#lateBeats = isLate ? this.#lateBeats + 1 : 0
+    this.#beatAt = now
+    if (this.#lateBeats >= lateBeatsMin) this.#fullBeats = calmBeats
+    else if (this.#fullBeats > 0) this.#fullBeats--
+  }
+
+  /** sheds counts a request, and tells whether it is to be sent away. */
+  sheds(): boolean {
+    this.#requests++
+    if (this.#fullBeats === 0) return false
+    const now = this.#now()
+    const { turn } = this.#turns
+    if (turn !== this.#turn) {
+      this.#turn = turn
+      this.#turnBegunAt = now
+    }
+    if (now - this.#turnBegunAt < takingMsMax) return false
+    this.#fullBeats = calmBeats
+    return true
+  }
+}

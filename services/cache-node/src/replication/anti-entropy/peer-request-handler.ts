@@ -1,0 +1,225 @@
+/**
+ * PeerRequestHandler answers what peers ask of the entries here. Only an owner compares: whoever is told that two nodes hold the
+ * same must be able to rely on both meaning the same ring, or two nodes could each drop what the other has.
+ */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import type { Place } from '../../store/store.ts'
+import type { Core } from '../context.ts'
+import { isWorthPulling } from '../floor-exchange.ts'
+import { copyBytes, keyReferenceBytes } from '../key-reference.ts'
+import type { Standing } from '../ownership/standing.ts'
+import type { DataRequest, Holdings, PeerRequestHandler as ShelfPart, Sync } from '../parts.ts'
+import { expiryMarginMs } from '../rebalance/copy-applier.ts'
+import type { Differences } from '../rebalance/differences.ts'
+import type { PullFilter } from '../rebalance/pull-filter.ts'
+import type { Pulls } from '../rebalance/pulls.ts'
+import { copyOf } from '../record.ts'
+import { pulledPageFactor } from '../settings.ts'
+import type { TokenSet } from '../token-set.ts'
+import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, TokenDigest } from '../wire/messages.ts'
+import { DigestBuckets } from './digest-buckets.ts'
+import type { Repair } from './repair.ts'
+
+/** Changes on a page, however small they are: what takes a few milliseconds to take over. */
+const changesMax = 512
+/** A listed key costs a fraction of that. */
+const keysPerList = 2_048
+/** What a reply takes on the way beside what it lists, which is digests or numbers of blocks. */
+const replyBytes = 32
+const digestBytes = 14
+const bucketBytes = 2
+
+export interface PeerRequestHandlerOptions {
+  readonly core: Core
+  readonly standing: Standing
+  readonly holdings: Holdings
+  readonly sync: Pick<Sync, 'isSettled'>
+  readonly pulls: Pulls
+  readonly repair: Repair
+  readonly differences: Differences
+  readonly pullFilter: PullFilter
+}
+
+type BlocksOf = Extract<DataRequest, { type: 'compare-buckets' }>
+type PageOf = Extract<DataRequest, { type: 'list' | 'pull' }>
+
+export class PeerRequestHandler implements ShelfPart {
+  readonly #options: PeerRequestHandlerOptions
+  readonly #core: Core
+
+  constructor(options: PeerRequestHandlerOptions) {
+    this.#options = options
+    this.#core = options.core
+  }
+
+  serve(request: DataRequest, from: string): PeerReply {
+    switch (request.type) {
+      case 'compare':
+        return this.#compare(request.digests, from)
+      case 'compare-buckets':
+        return this.#compareBlocks(request, from)
+      case 'list':
+        return this.#list(request, from)
+      case 'pull':
+        return this.#pull(request, from)
+      case 'fetch':
+        return this.#fetch(request.references)
+      case 'evict':
+        return this.#evict(request.keyVersions)
+    }
+  }
+
+  #compare(digests: readonly TokenDigest[], from: string): PeerReply {
+    const { standing, differences, pulls, sync, pullFilter, holdings } = this.#options
+    if (!digests.every(({ token }) => standing.isOwner(token))) return { type: 'refused', error: this.#unsettled() }
+    const differing: TokenDigest[] = []
+    const known: TokenDigest[] = []
+    for (const theirs of digests) {
+      const { token } = theirs
+      const verdict = differences.judge(from, theirs)
+      const isFromCoordinator = this.#core.ring.coordinator(token) === from
+      if (verdict === 'equal') {
+        if (isFromCoordinator) this.#confirmComplete(token)
+        continue
+      }
+      const mine = this.#core.floors.digest(token)
+      // Known is what they have and is not to come here; what is here they may not know yet.
+      if (verdict === 'known') {
+        known.push(mine)
+        continue
+      }
+      differing.push(mine)
+      const isPulled = mine.entries === 0 || verdict === 'again'
+      // Of what strays have, the coordinator decides; the other owners hear of it from it.
+      const isAuthority = holdings.holds(token) || isFromCoordinator
+      if (
+        !isPulled ||
+        !isAuthority ||
+        !(holdings.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
+        !sync.isSettled(token)
+      )
+        continue
+      pulls.want({ source: from, digest: theirs, purpose: 'repair', by: pullFilter.by(token) })
+    }
+    pulls.pump()
+    this.#options.repair.bytesSent += replyBytes + (differing.length + known.length) * digestBytes
+    return { type: 'compared', differing, known }
+  }
+
+  #compareBlocks({ ring, width, sums }: BlocksOf, from: string): PeerReply {
+    const { ring: mine, store, self } = this.#core
+    if (ring !== mine.checksum) return { type: 'other-ring', ring: mine.checksum }
+    const buckets = DigestBuckets.all(mine, { coordinator: from, owner: self }, width)
+    const differing: number[] = []
+    for (const { block, low, high } of sums) {
+      const sum = buckets.sum(store, block)
+      if (sum.low !== low || sum.high !== high) differing.push(block)
+      else {
+        this.#options.differences.equal(from, buckets.tokens(block))
+        for (const token of buckets.tokens(block)) this.#confirmComplete(token)
+      }
+    }
+    this.#options.repair.bytesSent += replyBytes + differing.length * bucketBytes
+    return { type: 'compared-buckets', differing }
+  }
+
+  /** Records that this replica holds the same as its coordinator. */
+  #confirmComplete(token: number): void {
+    if (this.#options.holdings.state(token) === 'none') this.#core.store.floors.seal(token)
+  }
+
+  #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
+    const floors = cursor === undefined ? this.#core.floors.floorsOf(tokens) : []
+    return floors.length === 0 ? { cursor } : { cursor, floors }
+  }
+
+  #unsettled(): RingholdError {
+    return new RingholdError('RINGHOLD_RING_UNSETTLED', {
+      detail: `${this.#core.self} does not own all of these tokens`,
+    })
+  }
+
+  #list({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
+    const { store, now } = this.#core
+    const selected = (token: number): boolean => tokens.has(token)
+    const { omitsTombstones } = this.#core.floors
+    const aliveAt = now + expiryMarginMs
+    const page = store.list(
+      { tokens: selected, cursor, changesMax: keysPerList, bytesMax, aliveAt, omitsTombstones },
+      now,
+    )
+    const keyVersions: KeyVersion[] = []
+    for (const { place, version, isTombstone } of page.keyVersions) {
+      const keyVersion = { cache: place.cache, key: place.key, version, isTombstone }
+      this.#options.repair.bytesSent += keyReferenceBytes(keyVersion)
+      keyVersions.push(keyVersion)
+    }
+    this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
+    return { type: 'keyVersions', keyVersions, ...this.#pageEnd(tokens, page.cursor) }
+  }
+
+  #pull({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
+    const { store, now } = this.#core
+    const { omitsTombstones } = this.#core.floors
+    const page = store.page(
+      { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
+      now,
+    )
+    const copies: Copy[] = []
+    for (const { place, change } of page.changes) this.#add(copies, copyOf(place, change, now))
+    this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
+    return { type: 'copies', copies, ...this.#pageEnd(tokens, page.cursor) }
+  }
+
+  /** The cursor of a fetch is how many of its keys were looked at, when the page was full before all were. */
+  #fetch(references: readonly KeyReference[]): PeerReply {
+    const { store, now, settings } = this.#core
+    const copies: Copy[] = []
+    let bytes = 0
+    for (const [at, reference] of references.entries()) {
+      if (bytes >= pulledPageFactor * settings.pageBytesMax || copies.length >= changesMax)
+        return { type: 'copies', copies, cursor: at }
+      const place = this.#placeOf(reference)
+      const change = store.change(place, now)
+      bytes += this.#add(
+        copies,
+        change === undefined ? this.#core.floors.tombstoneFor(place) : copyOf(place, change, now),
+      )
+    }
+    return { type: 'copies', copies, cursor: undefined }
+  }
+
+  /**
+   * What this node coordinates itself it does not evict for others. A stray goes in an earlier version too, and its
+   * tombstone; a replica keeps its tombstones, and hands them to whoever took them for entries.
+   */
+  #evict(keyVersions: readonly KeyVersion[]): PeerReply {
+    const { store, now } = this.#core
+    const { holdings, standing } = this.#options
+    const tombstones: Copy[] = []
+    for (const keyVersion of keyVersions) {
+      const place = this.#placeOf(keyVersion)
+      if (holdings.holds(place.token)) continue
+      if (!standing.isOwner(place.token)) {
+        const here = store.version(place, now)
+        if (here !== undefined && here <= keyVersion.version) store.discard(place, here, now)
+      } else if (!store.evict(place, keyVersion.version, now)) {
+        const change = store.change(place, now)
+        if (change?.type === 'tombstone') this.#add(tombstones, copyOf(place, change, now))
+      }
+    }
+    return tombstones.length === 0 ? { type: 'noted' } : { type: 'copies', copies: tombstones, cursor: undefined }
+  }
+
+  #add(copies: Copy[], copy: Copy | undefined): number {
+    if (copy === undefined) return 0
+    copies.push(copy)
+    const bytes = copyBytes(copy)
+    this.#options.repair.bytesSent += bytes
+    return bytes
+  }
+
+  #placeOf({ cache, key }: KeyReference): Place {
+    return { token: this.#core.ring.tokenOfBytes(key), cache, key }
+  }
+}

@@ -1,0 +1,89 @@
+/** Commands whose write follows from what the key has: what they leave there, and what their caller hears. */
+import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { freshOf } from '../../store/fresh-entry.ts'
+import type { Entry } from '../../store/store.ts'
+import { ttlMsLeft } from '../hit-sink.ts'
+
+/** Derived is a write with its outcome, once its version and the number of copies are known. */
+export interface Derived {
+  /** undefined: the entry is deleted. */
+  readonly entry: Omit<Entry, 'version'> | undefined
+  /** Whether the next increment may go on from it before it is applied. */
+  readonly isCount?: boolean
+  readonly outcome: (version: Version, copies: number) => Outcome
+}
+
+const miss: Outcome = { type: 'miss' }
+/** As decimal text, which every reader of the value understands. */
+const contentType = 'application/json'
+const numberPattern = /^-?\d{1,19}$/
+const [least, most] = [-(2n ** 63n), 2n ** 63n - 1n]
+
+/** isDerived tells whether a command is one of these. */
+export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
+  return type !== 'get' && type !== 'set' && type !== 'delete' && type !== 'lease'
+}
+
+/** Returns whether a write is deduplicated. A get-and-touch without a condition is not, because it can be repeated. */
+export function isKnownAgain({ type, sequence, condition }: CommandView): boolean {
+  return sequence !== 0 && (type !== 'get-and-touch' || condition !== undefined)
+}
+
+/** Returns the reply that the deduplication table keeps. The value of a get-and-touch stays in the store instead. */
+export function keptAnswerOf(derived: Derived | undefined, version: Version): Outcome | undefined {
+  const answer = derived?.outcome(version, 1)
+  return answer?.type === 'hit' && derived?.entry !== undefined ? undefined : answer
+}
+
+/** Returns the error for a value that is larger than its caller accepts. */
+export function tooLarge(valueBytes: number, valueBytesMax: number): RingholdError {
+  const detail = `the value has ${valueBytes} bytes, more than the ${valueBytesMax} that this client reads`
+  return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
+}
+
+/** derive turns a command into a write; an outcome where there is nothing to write. Throws what refuses it: nothing is changed then. */
+export function derive(command: CommandView, stored: Entry | undefined, now: number): Derived | Outcome {
+  const present = stored && freshOf(stored, now)
+  if (command.type === 'increment') return increment(command, present, now)
+  if (present === undefined) return miss
+  const { value, contentType, expiresAt, tags } = present
+  const { valueBytesMax = Number.POSITIVE_INFINITY } = command
+  const isValueReturned = command.type !== 'touch' && command.ack !== 'none'
+  if (isValueReturned && value.length > valueBytesMax) throw tooLarge(value.length, valueBytesMax)
+  if (command.type === 'take') {
+    const ttlMs = ttlMsLeft(expiresAt, now)
+    return { entry: undefined, outcome: (version) => ({ type: 'hit', value, contentType, version, ttlMs }) }
+  }
+  const { ttlMs } = command
+  const entry = { value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
+  if (command.type === 'touch') return { entry, outcome: (version, copies) => ({ type: 'replaced', version, copies }) }
+  return { entry, outcome: (version) => ({ type: 'hit', value, contentType, version, ttlMs }) }
+}
+
+function increment(command: CommandView, present: Entry | undefined, now: number): Derived {
+  const { by, initial = 0n, min = least, max = most, ttlMs } = command
+  const value = (present === undefined ? initial : numberIn(present.value)) + by
+  if (value < min || value > max || value < least || value > most) {
+    throw new RingholdError('RINGHOLD_OUT_OF_RANGE', { detail: `the number would become ${value}` })
+  }
+  const created = present === undefined
+  const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
+  return {
+    isCount: true,
+    entry: {
+      value: new TextEncoder().encode(String(value)),
+      contentType: present?.contentType ?? contentType,
+      expiresAt,
+      tags: present?.tags,
+    },
+    outcome: (version, copies) => {
+      return { type: 'counted', value, created, version, copies, ttlMs: created ? ttlMs : ttlMsLeft(expiresAt, now) }
+    },
+  }
+}
+
+function numberIn(value: Uint8Array): bigint {
+  const text = String.fromCharCode(...value.subarray(0, 21)).trim()
+  if (numberPattern.test(text) && value.length <= 21) return BigInt(text)
+  throw new RingholdError('RINGHOLD_NOT_A_NUMBER', { detail: 'the value is no whole number in decimal digits' })
+}

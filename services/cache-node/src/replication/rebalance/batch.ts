@@ -1,0 +1,258 @@
+/**
+ * Batch: some tokens of one peer on their way here, one request at a time.
+ *
+ *      by pages   pull ─► copies ─► pull … ─► done
+ *      by keys    list ─► stamps ─► fetch what is lacking ─► copies ─► list … ─► done
+ *
+ * The last page brings the source's version floors. This node then also fetches its own entries of those tokens that the
+ * source did not list, and gets a tombstone for each one that has been deleted.
+ *
+ * A request that fails is sent again after a pause: a page is all that is ever repeated. A source with a new
+ * incarnation may have lost its entries and the meaning of cursors: it is asked from the beginning.
+ */
+import type { Place } from '../../store/store.ts'
+import type { Core } from '../context.ts'
+import { keyReferenceBytes, keyReferenceText } from '../key-reference.ts'
+import type { Holdings } from '../parts.ts'
+import { pulledPageFactor } from '../settings.ts'
+import { TokenSet } from '../token-set.ts'
+import type { AskSettled, Copy, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenFloor } from '../wire/messages.ts'
+import type { CopyApplier } from './copy-applier.ts'
+import type { Pull, Want } from './pull-queue.ts'
+import type { Throttle } from './throttle.ts'
+
+/** First pause after a request that failed; it doubles up to the deadline of a request. */
+const pauseMsMin = 50
+/** Deadlines of a request after which a source that never answers is given up. */
+const patience = 10
+/**
+ * A page is as long as the source hands it out at once: what took longer came from a node that has other things to do, or that is new
+ * to this, as all are at a change of the ring. The next one is half as long then, and asked for only after as long again.
+ */
+const pageBytesMin = 16_384
+/** Lists are short beside copies: a page of one is a fraction of a page of the other. */
+const listShare = 1 / 4
+
+export interface BatchHost {
+  readonly core: Core
+  readonly holdings: Pick<Holdings, 'holds'>
+  readonly applier: CopyApplier
+  readonly throttle: Throttle
+  /** The size of the last page that was requested. The next batch begins with it. */
+  pageBytes: number | undefined
+  /** Whether this version of a key is to be fetched from the source. */
+  readonly lacks: (place: Place, keyVersion: KeyVersion, pull: Pull) => boolean
+  /** Whether a copy that came may be taken over. */
+  readonly accepts: (place: Place, copy: Copy, pull: Pull) => boolean
+  readonly ended: (batch: Batch, how: 'pulled' | 'lost') => void
+}
+
+export class Batch implements Pull {
+  readonly source: string
+  readonly purpose: Want['purpose']
+  readonly by: Want['by']
+  /** About how many entries are still to come. */
+  entriesLeft = 0
+  /** Whatever the source held by then comes. */
+  startedAt: number
+  #tokens: TokenSet
+  #cursor: number | undefined
+  /** What the present page of a list lacks. */
+  #references: KeyVersion[] = []
+  /** The keys that the source has listed, and the floors that came with the last page. */
+  readonly #listed = new Set<string>()
+  #floors: readonly TokenFloor[] = []
+  /** The clock when the pull began. Local entries above it were written since. */
+  readonly #startClock: number
+  #isLast = false
+  #isUnderWay = false
+  #hasEnded = false
+  #incarnation: number | undefined
+  #failingSince: number | undefined
+  #pauseMs = 0
+  #resumeAt = 0
+  #askedAt = 0
+  #bytesMax: number
+  readonly #host: BatchHost
+
+  /** `wants` are of one source and one kind, at least one. */
+  constructor(wants: readonly Want[], host: BatchHost) {
+    const { source, purpose, by } = wants[0] as Want
+    this.source = source
+    this.purpose = purpose
+    this.by = by
+    this.#tokens = TokenSet.of(wants.map(({ digest }) => digest.token))
+    for (const { digest } of wants) this.entriesLeft += digest.entries
+    this.#host = host
+    this.startedAt = host.core.now
+    this.#startClock = host.core.clock.last
+    this.#incarnation = this.#incarnationNow()
+    this.#bytesMax = host.pageBytes ?? Math.min(pageBytesMin, host.core.settings.pageBytesMax)
+  }
+
+  get tokens(): TokenSet {
+    return this.#tokens
+  }
+
+  /** step goes on if it may now. */
+  step(): void {
+    const { core, throttle } = this.#host
+    if (this.#hasEnded || this.#isUnderWay || core.now < this.#resumeAt || !throttle.allows(core.now)) return
+    if (this.#incarnation !== this.#incarnationNow()) this.#restart()
+    this.#isUnderWay = true
+    this.#askedAt = core.now
+    const { request, references } = this.#next()
+    core.ask(this.source, request, (outcome) => this.#settled(outcome, references))
+  }
+
+  /** narrow leaves out tokens that are not wanted any more. */
+  narrow(keep: (token: number) => boolean): void {
+    const kept = TokenSet.of([...this.#tokens].filter(keep))
+    if (kept.size === this.#tokens.size) return
+    this.#tokens = kept
+    if (kept.size === 0) this.#end('lost')
+  }
+
+  /** abandon ends it; an answer that is still to come changes nothing. */
+  abandon(): void {
+    this.#hasEnded = true
+  }
+
+  #incarnationNow(): number | undefined {
+    return this.#host.core.view.get(this.source)?.incarnation
+  }
+
+  #restart(): void {
+    this.#incarnation = this.#incarnationNow()
+    this.startedAt = this.#host.core.now
+    this.#cursor = undefined
+    this.#references = []
+    this.#listed.clear()
+    this.#floors = []
+    this.#isLast = false
+  }
+
+  #next(): { request: PeerRequest; references: number } {
+    const { pageBytesMax } = this.#host.core.settings
+    if (this.#references.length > 0) {
+      const references = this.#references.slice(
+        0,
+        countWithin(this.#references, Math.min(this.#bytesMax, pageBytesMax) * listShare),
+      )
+      return { request: { type: 'fetch', references }, references: references.length }
+    }
+    const [type, bytesMax] =
+      this.by === 'pages' ? ['pull' as const, this.#bytesMax] : ['list' as const, pageBytesMax * listShare]
+    return { request: { type, tokens: this.#tokens, cursor: this.#cursor, bytesMax }, references: 0 }
+  }
+
+  #settled(outcome: AskSettled, references: number): void {
+    this.#isUnderWay = false
+    if (this.#hasEnded) return
+    if (outcome.type !== 'reply' || !this.#accept(outcome.reply, references)) {
+      this.#failed()
+      return
+    }
+    this.#failingSince = undefined
+    this.#pauseMs = 0
+    this.#pace()
+    if (!this.#isLast || this.#references.length > 0) {
+      this.step()
+      return
+    }
+    const { core, holdings } = this.#host
+    for (const floor of this.#floors) {
+      if (!this.#tokens.has(floor.token)) continue
+      if (holdings.holds(floor.token)) core.floors.merge(floor)
+      else core.floors.adopt(floor)
+    }
+    this.#end('pulled')
+  }
+
+  #pace(): void {
+    const { now, settings, asks } = this.#host.core
+    const tookMs = now - this.#askedAt
+    const isQuick = asks.roundTrips.isQuick(tookMs)
+    if (!isQuick) this.#resumeAt = now + tookMs
+    const bytes = isQuick ? this.#bytesMax * 2 : Math.max(pageBytesMin, this.#bytesMax / 2)
+    this.#bytesMax = Math.min(pulledPageFactor * settings.pageBytesMax, bytes)
+    this.#host.pageBytes = this.#bytesMax
+  }
+
+  /** accept takes in what the source says; false when that is no answer to what it was asked. */
+  #accept(reply: PeerReply, references: number): boolean {
+    if (reply.type === 'keyVersions' && references === 0 && this.by === 'keys') {
+      this.#references = reply.keyVersions.filter((keyVersion) => {
+        const place = this.#host.applier.placeOf(keyVersion)
+        this.#listed.add(keyReferenceText(keyVersion))
+        return this.#host.lacks(place, keyVersion, this)
+      })
+      this.#host.throttle.spend(reply.keyVersions.reduce((sum, keyVersion) => sum + keyReferenceBytes(keyVersion), 0))
+      this.entriesLeft = Math.max(0, this.entriesLeft - reply.keyVersions.length + this.#references.length)
+      this.#turn(reply)
+      if (this.#isLast) this.#addUnlisted()
+      return true
+    }
+    if (reply.type !== 'copies') return false
+    if (references > 0) {
+      const looked = reply.cursor ?? references
+      if (!(looked > 0)) return false
+      this.#references = this.#references.slice(looked)
+    } else if (this.by === 'pages') this.#turn(reply)
+    else return false
+    this.entriesLeft = Math.max(0, this.entriesLeft - reply.copies.length)
+    const { throttle, applier, accepts } = this.#host
+    throttle.spend(applier.take(reply.copies, (place, copy) => accepts(place, copy, this)))
+    return true
+  }
+
+  #turn({ cursor, floors = [] }: PageEnd): void {
+    this.#cursor = cursor
+    this.#floors = floors
+    this.#isLast = cursor === undefined
+  }
+
+  /** Adds the local entries that the source may have deleted to the keys that are fetched. */
+  #addUnlisted(): void {
+    const { core, holdings } = this.#host
+    const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
+    // A coordinator may also have missed a write that has since expired or been evicted at the source.
+    if (this.purpose === 'sync' || core.absences.isMerging) {
+      for (const token of this.#tokens) if (holdings.holds(token)) checked.add(token)
+    }
+    if (checked.size === 0) return
+    const all = { changesMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }
+    const { keyVersions } = core.store.list(
+      { tokens: (token) => checked.has(token), omitsTombstones: () => true, ...all },
+      core.now,
+    )
+    for (const { place, version } of keyVersions) {
+      if (version > this.#startClock) continue
+      if (!this.#listed.has(keyReferenceText(place)))
+        this.#references.push({ cache: place.cache, key: place.key, version })
+    }
+  }
+
+  #failed(): void {
+    const { now, settings } = this.#host.core
+    this.#failingSince ??= now
+    this.#pauseMs = Math.min(settings.askTimeoutMs, Math.max(pauseMsMin, this.#pauseMs * 2))
+    this.#resumeAt = now + this.#pauseMs
+    if (now - this.#failingSince >= patience * settings.askTimeoutMs) this.#end('lost')
+  }
+
+  #end(how: 'pulled' | 'lost'): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.#host.ended(this, how)
+  }
+}
+
+/** How many of these fit into a message; at least one. */
+function countWithin(keyVersions: readonly KeyVersion[], bytesMax: number): number {
+  let bytes = 0
+  let count = 0
+  while (count < keyVersions.length && (count === 0 || bytes < bytesMax))
+    bytes += keyReferenceBytes(keyVersions[count++] as KeyVersion)
+  return count
+}

@@ -1,0 +1,134 @@
+/** PullFilter: whether a version of a key that a peer lists is to come here. */
+import type { Place } from '../../store/store.ts'
+import type { Core } from '../context.ts'
+import type { Holdings } from '../parts.ts'
+import type { Copy, KeyVersion } from '../wire/messages.ts'
+import { expiryMarginMs } from './copy-applier.ts'
+import type { Differences } from './differences.ts'
+import type { Evictions } from './evictions.ts'
+import type { FetchedKeys } from './fetched-keys.ts'
+import type { Pull, Want } from './pull-queue.ts'
+
+export interface PullFilterOptions {
+  readonly core: Core
+  readonly holdings: Holdings
+  readonly differences: Differences
+  readonly evictions: Evictions
+  readonly fetched: FetchedKeys
+}
+
+export class PullFilter {
+  readonly #core: Core
+  readonly #holdings: Holdings
+  readonly #differences: Differences
+  readonly #evictions: Evictions
+  readonly #fetched: FetchedKeys
+
+  constructor({ core, holdings, differences, evictions, fetched }: PullFilterOptions) {
+    this.#core = core
+    this.#holdings = holdings
+    this.#differences = differences
+    this.#evictions = evictions
+    this.#fetched = fetched
+  }
+
+  /**
+   * lacks is false for what was evicted here, in this version or a later one: a coordinator has it gone at the source too;
+   * a replica does not take back what it had to let go by itself. Later versions come: the other side of a split has
+   * written what had expired, or was evicted, on this one. A sync takes everything.
+   */
+  lacks(place: Place, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
+    if (keyVersion.version <= this.#core.store.cutOf(place.cache)) return false
+    const here = this.#core.store.version(place, this.#core.now)
+    if (here !== undefined) {
+      if (here > keyVersion.version && !keyVersion.isTombstone) this.#tellOfDelete(source, place, keyVersion)
+      return here < keyVersion.version
+    }
+    const isTombstone = keyVersion.isTombstone === true
+    // A tombstone that was dropped here is not fetched again.
+    if (isTombstone && keyVersion.version <= this.#core.store.floors.floor(place.token, place.cache)) return false
+    if (!isTombstone && this.#isDeleted(source, place, keyVersion)) return false
+    if (purpose === 'sync') return true
+    if (!this.#holdings.holds(place.token)) return !this.#evictions.hasLetGo(place, keyVersion.version)
+    const isGone = this.#evictions.hasOutlived(place, keyVersion.version)
+    if (isGone) this.#tell(source, place, keyVersion)
+    return !isGone
+  }
+
+  /**
+   * accepts says the same of a copy that has come: the key may have come and gone since it was asked for. A copy that
+   * expires soon may be the one that has expired here, by a clock that is ahead of the other.
+   */
+  accepts(place: Place, copy: Copy, { source, purpose }: Pull): boolean {
+    if (copy.type === 'entry' && this.#isDeleted(source, place, copy)) return false
+    // The source has missed an invalidation. The store takes the entry only to remove its older versions.
+    if (
+      copy.type === 'entry' &&
+      this.#holdings.holds(place.token) &&
+      this.#core.store.isInvalidated(place.cache, copy)
+    ) {
+      this.#tell(source, place, copy)
+    }
+    if (purpose === 'sync') {
+      if (this.acceptsFetched(place, copy)) return true
+      if (this.#holdings.holds(place.token) && this.#isOverwritten(place, copy)) this.#tell(source, place, copy)
+      return false
+    }
+    if (copy.ttlMs !== undefined && copy.ttlMs <= expiryMarginMs) return false
+    const { ring } = this.#core
+    const holds = this.#holdings.holds(place.token)
+    // Replicas follow their coordinator.
+    if (copy.type === 'tombstone' || (!holds && ring.coordinator(place.token) === source)) return true
+    if (this.#isOverwritten(place, copy)) {
+      if (holds) this.#tell(source, place, copy)
+      return false
+    }
+    if (!holds) return true
+    const { store, now } = this.#core
+    return store.version(place, now) !== undefined || !this.#evictions.hasOutlived(place, copy.version)
+  }
+
+  /** acceptsFetched says the same of a copy that a source of a sync handed out. */
+  acceptsFetched(place: Place, copy: Copy): boolean {
+    if (copy.type === 'entry' && this.#core.floors.isBelowFloor(place, copy.version)) return false
+    if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
+    if (copy.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(place)) return true
+    // The filter can be wrong, so it never keeps a newer copy from replacing what the store holds.
+    return this.#core.store.version(place, this.#core.now) !== undefined
+  }
+
+  /** A coordinator has a peer drop an entry for which it has a tombstone, if its pages leave that tombstone out. */
+  #tellOfDelete(source: string, place: Place, keyVersion: KeyVersion): void {
+    const { floors, store, now } = this.#core
+    if (!this.#holdings.holds(place.token) || !floors.isInUse(place.token)) return
+    if (store.missReason(place, now) === 'deleted') this.#tell(source, place, keyVersion)
+  }
+
+  /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
+  #isDeleted(source: string, place: Place, keyVersion: KeyVersion): boolean {
+    if (!this.#core.floors.isBelowFloor(place, keyVersion.version)) return false
+    if (this.#holdings.holds(place.token)) this.#tell(source, place, keyVersion)
+    return true
+  }
+
+  /** Has a source let go of what is gone here. */
+  #tell(source: string, { token }: Place, keyVersion: KeyVersion): void {
+    this.#evictions.tell(source, keyVersion)
+    this.#differences.toldToLetGo(source, token)
+  }
+
+  /** Whether a value was followed by one that has expired or was evicted here since: it must not come back. */
+  #isOverwritten(place: Place, { type, version }: Copy): boolean {
+    const { store } = this.#core
+    return type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 0) - 1)
+  }
+
+  /** by tells how a token is pulled for repair: in whole pages where nothing of it was ever let go. */
+  by(token: number): Want['by'] {
+    const { store } = this.#core
+    const isBlank = !this.#holdings.holds(token) && !this.#evictions.hasEvictedAlone
+    // Pages would repeat the tombstones that are here, unless a version floor leaves them out.
+    const { entries } = this.#core.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
+    return isBlank && entries === 0 ? 'pages' : 'keys'
+  }
+}

@@ -1,0 +1,294 @@
+/**
+ * A peer reader finds requests and replies in the chunks of a stream. What it returns has been checked as far as it can be
+ * without knowing the node: sizes, numbers, names. Copies are views of the chunk, good until next(); all else has memory of
+ * its own.
+ * What cannot be read throws a RingholdError of the given code, and the reader is of no use then.
+ */
+import {
+  type ByteCommand,
+  CommandView,
+  type ErrorCode,
+  FrameReader,
+  type FrameRoom,
+  isCommand,
+  type Limits,
+  Names,
+  RingholdError,
+  readAnswer,
+  readCommand,
+  type Version,
+} from '@ringhold/sdk/protocol'
+import { tokenCount } from '@ringhold/sdk/ring'
+import { Fields } from './fields.ts'
+import { frameFlags, messageBytesMax, peerFrames, results } from './layout.ts'
+import type {
+  BucketSum,
+  Copy,
+  Cut,
+  Envelope,
+  KeyVersion,
+  PageEnd,
+  PeerReply,
+  PeerRequest,
+  TokenFloor,
+} from './messages.ts'
+
+export interface PeerReaderOptions {
+  readonly limits: Limits
+  /** Code of the errors: whose fault a bad frame is depends on the side. */
+  readonly fault: ErrorCode
+  /** Lends the memory for messages across chunks. Default: each gets memory of its own. */
+  readonly room?: FrameRoom
+}
+
+/** The requests that name keys which are looked at again when they are answered. */
+const naming: ReadonlySet<number> = new Set([peerFrames.command, peerFrames.fetch, peerFrames.evict, peerFrames.scan])
+/** The replies that are done with when they are taken: copies are in the store then. */
+const settled: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.copies])
+
+export class PeerReader extends FrameReader {
+  readonly #fields: Fields
+  /** For the frames within frames. */
+  readonly #inner: FrameReader
+  readonly #names = new Names()
+  /** Copies to apply, and results of that, read since the last chunk was fed. */
+  copiesRead = 0
+
+  constructor({ limits, fault, room }: PeerReaderOptions) {
+    super({ frameBytesMax: messageBytesMax, fault, ...(room && { room }) })
+    this.#inner = new FrameReader({ frameBytesMax: messageBytesMax, fault })
+    this.#fields = new Fields(this, limits)
+  }
+
+  /** feed adds a chunk. The one before must be used up: next() has returned false. */
+  override feed(chunk: Uint8Array): void {
+    super.feed(chunk)
+    this.copiesRead = 0
+  }
+
+  /** request reads the request in which the reader stands. */
+  request(): { readonly envelope: Envelope; readonly request: PeerRequest } {
+    if (naming.has(this.type)) this.keep()
+    const envelope = this.#fields.envelope()
+    const request = this.#request(envelope)
+    this.done()
+    return { envelope, request }
+  }
+
+  /** reply reads the reply in which the reader stands. */
+  reply(): { readonly envelope: Envelope; readonly reply: PeerReply } {
+    if (!settled.has(this.type)) this.keep()
+    const envelope = this.#fields.envelope()
+    const reply = this.#reply()
+    this.done()
+    return { envelope, reply }
+  }
+
+  #request({ clock }: Envelope): PeerRequest {
+    const fields = this.#fields
+    switch (this.type) {
+      case peerFrames.apply:
+        return { type: 'apply', copies: this.#copies() }
+      case peerFrames.command:
+        return {
+          type: 'command',
+          command: this.#command(clock),
+          ...(this.#has(frameFlags.failover) && { failover: true }),
+        }
+      case peerFrames.claim:
+        return {
+          type: 'claim',
+          ring: fields.text(),
+          tokens: fields.tokenSet(),
+          ...(this.#has(frameFlags.missedCuts) && { fetchesMissedCuts: true }),
+        }
+      case peerFrames.reclaim:
+        return { type: 'reclaim', tokens: fields.tokenSet() }
+      case peerFrames.compare:
+        return { type: 'compare', digests: fields.digests(this.#floors()) }
+      case peerFrames['compare-buckets']:
+        return this.#compareBlocks()
+      case peerFrames.list:
+        return this.#page('list')
+      case peerFrames.pull:
+        return this.#page('pull')
+      case peerFrames.fetch:
+        return { type: 'fetch', references: this.#keyVersions().map(({ cache, key }) => ({ cache, key })) }
+      case peerFrames.evict:
+        return { type: 'evict', keyVersions: this.#keyVersions() }
+      case peerFrames.cut: {
+        const ring = this.#has(frameFlags.ring) && { ring: fields.text() }
+        return { type: 'cut', cuts: this.#cuts(), ...ring }
+      }
+      case peerFrames['missed-cuts']:
+        return { type: 'missed-cuts', from: fields.number(), isWholeLog: fields.number() === 1 }
+      case peerFrames.scan:
+        return this.#scan()
+      default:
+        throw this.bad('it is no request')
+    }
+  }
+
+  #reply(): PeerReply {
+    const fields = this.#fields
+    switch (this.type) {
+      case peerFrames.applied:
+        return this.#applied()
+      case peerFrames.answer:
+        return this.#answer()
+      case peerFrames.released:
+        return this.#released()
+      case peerFrames['other-ring']:
+        return { type: 'other-ring', ring: fields.text() }
+      case peerFrames.compared:
+        return this.#compared()
+      case peerFrames['compared-buckets']:
+        return this.#comparedBlocks()
+      case peerFrames.keyVersions: {
+        const end = this.#pageEnd()
+        return { type: 'keyVersions', keyVersions: this.#keyVersions(), ...end }
+      }
+      case peerFrames.copies: {
+        const end = this.#pageEnd()
+        return { type: 'copies', copies: this.#copies(), ...end }
+      }
+      case peerFrames.cuts:
+        return { type: 'cuts', position: fields.number(), cuts: this.#cuts() }
+      case peerFrames.scanned:
+        return this.#scanned()
+      case peerFrames.noted:
+        return { type: 'noted' }
+      default:
+        throw this.bad('it is no reply')
+    }
+  }
+
+  #command(clock: Version): ByteCommand {
+    const client = this.#has(frameFlags.identity) ? this.#fields.number() : 0
+    const inner = this.#innerFrame()
+    if (!isCommand(inner.type)) throw this.bad('it holds no command')
+    if (client === 0) return readCommand(inner, this.#names)
+    const command = new CommandView().read(inner, this.#names)
+    command.client = client
+    if (command.sentMs > 0) command.reserved = clock - command.sentMs
+    return command
+  }
+
+  #released(): PeerReply {
+    const fields = this.#fields
+    const floors = this.#floors()
+    const missed = this.#has(frameFlags.missedCuts) && { missedCutsEnd: fields.number() }
+    const cuts = this.#has(frameFlags.cuts) && { cuts: Array.from({ length: this.u16() }, () => fields.cut()) }
+    const held = fields.tokenSet()
+    const learnt = this.#has(frameFlags.identity) && { outcomes: fields.outcomes() }
+    return { type: 'released', held, digests: fields.digests(floors), ...learnt, ...cuts, ...missed }
+  }
+
+  #answer(): PeerReply {
+    const answer = readAnswer(this.#innerFrame())
+    return answer instanceof RingholdError ? { type: 'refused', error: answer } : { type: 'outcome', outcome: answer }
+  }
+
+  #innerFrame(): FrameReader {
+    const inner = this.#inner
+    inner.feed(this.rest())
+    if (!inner.next() || inner.unread > 0) throw this.bad('it does not hold one whole frame')
+    return inner
+  }
+
+  #applied(): PeerReply {
+    const numbers = this.rest()
+    const applied = new Array<(typeof results)[number]>(numbers.length)
+    for (let at = 0; at < numbers.length; at++) {
+      const result = results[numbers[at] as number]
+      if (result === undefined) throw this.bad('there is no such result')
+      applied[at] = result
+    }
+    this.copiesRead += applied.length
+    return { type: 'applied', results: applied }
+  }
+
+  #page(type: 'list' | 'pull'): PeerRequest {
+    const cursor = this.#cursor()
+    const bytesMax = this.u32()
+    return { type, tokens: this.#fields.tokenSet(), cursor, bytesMax }
+  }
+
+  #compareBlocks(): PeerRequest {
+    const ring = this.#fields.text()
+    const width = this.u16()
+    if (width === 0 || tokenCount % width !== 0) throw this.bad('blocks have no such width')
+    const sums: BucketSum[] = []
+    while (this.#fields.more) sums.push({ block: this.u16(), low: this.u32(), high: this.u32() })
+    return { type: 'compare-buckets', ring, width, sums }
+  }
+
+  #compared(): PeerReply {
+    const floors = this.#floors()
+    const count = this.u16()
+    const digests = this.#fields.digests(floors)
+    if (count > digests.length) throw this.bad('digests are missing')
+    return { type: 'compared', differing: digests.slice(0, count), known: digests.slice(count) }
+  }
+
+  #comparedBlocks(): PeerReply {
+    const differing: number[] = []
+    while (this.#fields.more) differing.push(this.u16())
+    return { type: 'compared-buckets', differing }
+  }
+
+  #scan(): PeerRequest {
+    const fields = this.#fields
+    const ring = fields.text()
+    const token = this.u16()
+    const keysMax = this.u32()
+    const cache = fields.cache()
+    const prefix = this.view(this.u16())
+    const after = this.view(this.u16())
+    return { type: 'scan', ring, cache, prefix, from: { token, after: after.length > 0 ? after : undefined }, keysMax }
+  }
+
+  #scanned(): PeerReply {
+    const to = this.u16()
+    const keys: Uint8Array[] = []
+    while (this.#fields.more) keys.push(this.#fields.key())
+    return { type: 'scanned', keys, to }
+  }
+
+  #copies(): Copy[] {
+    const copies: Copy[] = []
+    while (this.#fields.more) copies.push(this.#fields.copy())
+    this.copiesRead += copies.length
+    return copies
+  }
+
+  #keyVersions(): KeyVersion[] {
+    const keyVersions: KeyVersion[] = []
+    while (this.#fields.more) keyVersions.push(this.#fields.keyVersion())
+    return keyVersions
+  }
+
+  #cuts(): Cut[] {
+    const cuts: Cut[] = []
+    while (this.#fields.more) cuts.push(this.#fields.cut())
+    return cuts
+  }
+
+  #floors(): TokenFloor[] | undefined {
+    return this.#has(frameFlags.floors) ? this.#fields.floors() : undefined
+  }
+
+  #pageEnd(): PageEnd {
+    const cursor = this.#cursor()
+    const floors = this.#floors()
+    return floors === undefined ? { cursor } : { cursor, floors }
+  }
+
+  #cursor(): number | undefined {
+    return this.#has(frameFlags.cursor) ? this.#fields.number() : undefined
+  }
+
+  #has(flag: number): boolean {
+    return (this.flags & flag) !== 0
+  }
+}

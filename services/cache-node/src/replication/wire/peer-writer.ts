@@ -1,0 +1,365 @@
+/** A peer writer puts requests and replies one behind the other, for one write to the socket. */
+import {
+  type ByteCommand,
+  CommandView,
+  capabilities,
+  FrameWriter,
+  type WriterMemory,
+  writeCommand,
+  writeError,
+  writeOutcome,
+} from '@ringhold/sdk/protocol'
+import { halved, readableBy } from '../dedup/dedup-table.ts'
+import type { TokenSet } from '../token-set.ts'
+import {
+  answerBytes,
+  copyBytes,
+  cutsBytes,
+  digestsBytes,
+  envelopeBytes,
+  keyVersionBytes,
+  tokenSetBytes,
+  writeCopy,
+  writeCuts,
+  writeDigests,
+  writeEnvelope,
+  writeFloors,
+  writeKeyVersion,
+  writeOutcomes,
+} from './fields.ts'
+import {
+  bucketBytes,
+  bucketSumBytes,
+  floorBytes,
+  frameFlags,
+  messageBytesMax,
+  outcomeBytes,
+  peerFrames,
+  results,
+  u53Bytes,
+} from './layout.ts'
+import type { Copy, Envelope, KeyReference, PeerReply, PeerRequest, TokenDigest, TokenFloor } from './messages.ts'
+
+/** What the number of digests that differ takes: there are no more than tokens. */
+const countBytes = 2
+
+type Kind = keyof typeof peerFrames
+type Versioned = KeyReference & { readonly version?: number; readonly isTombstone?: boolean }
+
+/** Extras is what only some frames have. */
+interface Extras {
+  readonly cursor?: number | undefined
+  readonly flags?: number
+  readonly floors?: readonly TokenFloor[] | undefined
+}
+
+const none: Extras = {}
+const nothing = new Uint8Array(0)
+/** Of a command without an identity, or for who does not read it. */
+const nameless = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
+const nobody: Envelope = { from: '', incarnation: 0, clock: 0 }
+
+export class PeerWriter extends FrameWriter {
+  /** For the frames within frames. */
+  readonly #inner = new FrameWriter()
+  /** What the other side knows, see capabilities.ts; nothing else is written. */
+  knows = 0
+  /** Of the message at hand. */
+  #id = 0
+  #envelope = nobody
+
+  /** `memory` lends what is needed beyond 16 KiB. Default: it gets memory of its own. */
+  constructor(memory?: WriterMemory) {
+    super(undefined, memory)
+  }
+
+  /** request appends a request; false, and nothing is written, when it is longer than messageBytesMax. */
+  request(id: number, { envelope, request }: { readonly envelope: Envelope; readonly request: PeerRequest }): boolean {
+    this.#id = id
+    this.#envelope = envelope
+    switch (request.type) {
+      case 'apply':
+        return this.#copies('apply', request.copies)
+      case 'command':
+        return this.#command(request.command, request.failover ? frameFlags.failover : 0)
+      case 'claim':
+        return this.#claim(request)
+      case 'reclaim':
+        return this.#reclaim(request.tokens)
+      case 'compare':
+        return this.#digests('compare', request.digests)
+      case 'compare-buckets':
+        return this.#compareBlocks(request)
+      case 'list':
+      case 'pull':
+        return this.#page(request)
+      case 'fetch':
+        return this.#keyVersions('fetch', request.references)
+      case 'evict':
+        return this.#keyVersions('evict', request.keyVersions)
+      case 'cut':
+        return this.#cut(request)
+      case 'missed-cuts':
+        return this.#missedCuts(request)
+      case 'scan':
+        return this.#scan(request)
+    }
+  }
+
+  /** reply appends the reply to the request of this id; false, and nothing is written, when it is longer than messageBytesMax. */
+  reply(id: number, { envelope, reply }: { readonly envelope: Envelope; readonly reply: PeerReply }): boolean {
+    this.#id = id
+    this.#envelope = envelope
+    switch (reply.type) {
+      case 'applied':
+        return this.#applied(reply.results)
+      case 'outcome':
+        writeOutcome(this.#inner, 0, reply.outcome)
+        return this.#whole('answer')
+      case 'refused':
+        writeError(this.#inner, 0, reply.error)
+        return this.#whole('answer')
+      case 'released':
+        return this.#released(reply)
+      case 'other-ring':
+        return this.#otherRing(reply.ring)
+      case 'compared':
+        return this.#compared(reply.differing, reply.known)
+      case 'compared-buckets':
+        return this.#comparedBlocks(reply.differing)
+      case 'keyVersions':
+        return this.#keyVersions('keyVersions', reply.keyVersions, reply)
+      case 'copies':
+        return this.#copies('copies', reply.copies, reply)
+      case 'cuts':
+        return this.#cuts(reply)
+      case 'scanned':
+        return this.#scanned(reply)
+      case 'noted':
+        return this.#begin('noted', 0) && this.#end()
+    }
+  }
+
+  get #mayIdentify(): boolean {
+    return (this.knows & capabilities.identity) !== 0
+  }
+
+  get #knowsFloors(): boolean {
+    return (this.knows & capabilities.floors) !== 0
+  }
+
+  #command(command: ByteCommand, flags: number): boolean {
+    const view = command instanceof CommandView && this.#mayIdentify ? command : nameless
+    const { client, sequence, leftMs, reserved } = view
+    const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
+    const hasValueLimit = (this.knows & capabilities.exactReplies) !== 0
+    writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit })
+    return this.#whole('command', client > 0 ? flags | frameFlags.identity : flags, client)
+  }
+
+  /** Appends what the inner writer has. */
+  #whole(kind: Kind, flags = 0, client = 0): boolean {
+    const { bytes } = this.#inner
+    const fits = this.#begin(kind, bytes.length + u53Bytes, { flags })
+    if (fits) {
+      if (client > 0) this.u53(client)
+      this.raw(bytes)
+      this.#end()
+    }
+    this.#inner.clear()
+    return fits
+  }
+
+  #applied(applied: readonly (typeof results)[number][]): boolean {
+    if (!this.#begin('applied', applied.length)) return false
+    for (const result of applied) this.u8(results.indexOf(result))
+    return this.#end()
+  }
+
+  #copies(kind: Kind, copies: readonly Copy[], extras = none): boolean {
+    let bytes = 0
+    for (const copy of copies) bytes += copyBytes(copy)
+    if (!this.#begin(kind, bytes, extras)) return false
+    for (const copy of copies) writeCopy(this, copy, this.knows)
+    return this.#end()
+  }
+
+  #keyVersions(kind: Kind, keyVersions: readonly Versioned[], extras = none): boolean {
+    let bytes = 0
+    for (const keyVersion of keyVersions) bytes += keyVersionBytes(keyVersion)
+    if (!this.#begin(kind, bytes, extras)) return false
+    const marksTombstones = kind === 'keyVersions' && this.#knowsFloors
+    for (const keyVersion of keyVersions) {
+      writeKeyVersion(this, keyVersion, keyVersion.version ?? 0, marksTombstones && keyVersion.isTombstone)
+    }
+    return this.#end()
+  }
+
+  #reclaim(tokens: TokenSet): boolean {
+    if (!this.#begin('reclaim', tokenSetBytes)) return false
+    this.raw(tokens.bits)
+    return this.#end()
+  }
+
+  /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
+  #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
+    const { held, digests, outcomes = [], cuts = [], missedCutsEnd } = reply
+    const told = this.#mayIdentify ? readableBy(this.knows, outcomes) : []
+    const known = (this.knows & capabilities.cuts) === 0 ? [] : cuts
+    const outcomesBytes = told.reduce((sum, noted) => sum + outcomeBytes + answerBytes(noted), told.length > 0 ? 4 : 0)
+    const bytes = tokenSetBytes + digestsBytes(digests) + outcomesBytes + countBytes + cutsBytes(known) + u53Bytes
+    const flags = (told.length > 0 ? frameFlags.identity : 0) | (known.length > 0 ? frameFlags.cuts : 0)
+    const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedCuts
+    if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
+      const newer = halved(told)
+      return told.length > 0 && this.#released({ ...reply, outcomes: newer })
+    }
+    if (missedCutsEnd !== undefined) this.u53(missedCutsEnd)
+    if (known.length > 0) {
+      this.u16(known.length)
+      writeCuts(this, known)
+    }
+    this.raw(held.bits)
+    if (told.length > 0) writeOutcomes(this, told)
+    writeDigests(this, digests)
+    return this.#end()
+  }
+
+  #cut({ cuts, ring }: Extract<PeerRequest, { type: 'cut' }>): boolean {
+    const hasRing = ring !== undefined && this.#knowsFloors
+    const bytes = cutsBytes(cuts) + (hasRing ? 1 + ring.length : 0)
+    if (!this.#begin('cut', bytes, { flags: hasRing ? frameFlags.ring : 0 })) return false
+    if (hasRing) this.#text(ring)
+    writeCuts(this, cuts)
+    return this.#end()
+  }
+
+  #missedCuts({ from, isWholeLog }: Extract<PeerRequest, { type: 'missed-cuts' }>): boolean {
+    if (!this.#begin('missed-cuts', 2 * u53Bytes)) return false
+    this.u53(from)
+    this.u53(Number(isWholeLog))
+    return this.#end()
+  }
+
+  #cuts({ cuts, position }: Extract<PeerReply, { type: 'cuts' }>): boolean {
+    if (!this.#begin('cuts', u53Bytes + cutsBytes(cuts))) return false
+    this.u53(position)
+    writeCuts(this, cuts)
+    return this.#end()
+  }
+
+  #digests(kind: Kind, digests: readonly TokenDigest[]): boolean {
+    if (!this.#begin(kind, digestsBytes(digests), { floors: floorsIn(digests) })) return false
+    writeDigests(this, digests)
+    return this.#end()
+  }
+
+  #compared(differing: readonly TokenDigest[], known: readonly TokenDigest[]): boolean {
+    if (
+      !this.#begin('compared', countBytes + digestsBytes(differing) + digestsBytes(known), {
+        floors: floorsIn([...differing, ...known]),
+      })
+    )
+      return false
+    this.u16(differing.length)
+    writeDigests(this, differing)
+    writeDigests(this, known)
+    return this.#end()
+  }
+
+  #compareBlocks({ ring, width, sums }: Extract<PeerRequest, { type: 'compare-buckets' }>): boolean {
+    if (!this.#begin('compare-buckets', 3 + ring.length + sums.length * bucketSumBytes)) return false
+    this.#text(ring)
+    this.u16(width)
+    for (const { block, low, high } of sums) {
+      this.u16(block)
+      this.u32(low)
+      this.u32(high)
+    }
+    return this.#end()
+  }
+
+  #comparedBlocks(buckets: readonly number[]): boolean {
+    if (!this.#begin('compared-buckets', buckets.length * bucketBytes)) return false
+    for (const block of buckets) this.u16(block)
+    return this.#end()
+  }
+
+  #claim({ ring, tokens, fetchesMissedCuts }: Extract<PeerRequest, { type: 'claim' }>): boolean {
+    const flags = fetchesMissedCuts && this.#knowsFloors ? frameFlags.missedCuts : 0
+    if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
+    this.#text(ring)
+    this.raw(tokens.bits)
+    return this.#end()
+  }
+
+  #otherRing(ring: string): boolean {
+    if (!this.#begin('other-ring', 1 + ring.length)) return false
+    this.#text(ring)
+    return this.#end()
+  }
+
+  #page({ type, cursor, bytesMax, tokens }: Extract<PeerRequest, { type: 'list' | 'pull' }>): boolean {
+    if (!this.#begin(type, 4 + tokenSetBytes, { cursor })) return false
+    this.u32(bytesMax)
+    this.raw(tokens.bits)
+    return this.#end()
+  }
+
+  #scan({ ring, cache, prefix, from, keysMax }: Extract<PeerRequest, { type: 'scan' }>): boolean {
+    const { token, after = nothing } = from
+    if (!this.#begin('scan', 12 + ring.length + cache.length + prefix.length + after.length)) return false
+    this.#text(ring)
+    this.u16(token)
+    this.u32(keysMax)
+    this.#text(cache)
+    this.#key(prefix)
+    this.#key(after)
+    return this.#end()
+  }
+
+  #scanned({ keys, to }: Extract<PeerReply, { type: 'scanned' }>): boolean {
+    if (
+      !this.#begin(
+        'scanned',
+        keys.reduce((bytes, key) => bytes + 2 + key.length, 2),
+      )
+    )
+      return false
+    this.u16(to)
+    for (const key of keys) this.#key(key)
+    return this.#end()
+  }
+
+  #key(key: Uint8Array): void {
+    this.u16(key.length)
+    this.raw(key)
+  }
+
+  #text(text: string): void {
+    this.u8(text.length)
+    this.latin1(text)
+  }
+
+  #begin(kind: Kind, bytes: number, { cursor, flags = 0, floors }: Extras = none): boolean {
+    const hasFloors = floors !== undefined && floors.length > 0 && this.#knowsFloors
+    const envelope = this.#envelope
+    const whole = envelopeBytes(envelope) + u53Bytes + bytes + (hasFloors ? countBytes + floors.length * floorBytes : 0)
+    if (whole > messageBytesMax) return false
+    const optional = (cursor === undefined ? 0 : frameFlags.cursor) | (hasFloors ? frameFlags.floors : 0)
+    this.begin(peerFrames[kind], this.#id, flags | optional, whole)
+    writeEnvelope(this, envelope)
+    if (cursor !== undefined) this.u53(cursor)
+    if (hasFloors) writeFloors(this, floors)
+    return true
+  }
+
+  #end(): true {
+    this.end()
+    return true
+  }
+}
+
+function floorsIn(digests: readonly TokenDigest[]): TokenFloor[] {
+  return digests.flatMap(({ floor }) => floor ?? [])
+}

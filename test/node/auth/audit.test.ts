@@ -1,0 +1,48 @@
+import { test } from 'tap'
+import { Audit, auditEveryMs } from '#node/auth/audit.js'
+import { Quotas } from '#node/auth/quotas.js'
+
+test('the first refusal of a kind is logged at once, the others once a minute', async (t) => {
+  const lines: object[] = []
+  let now = 0
+  const log = (line: object) => lines.push(line)
+  const audit = new Audit({ logger: { info: log, warn: log } as never, now: () => now })
+  for (; now < 2.5 * auditEveryMs; now += 1_000) audit.refused('RINGHOLD_UNAUTHORIZED', { address: 'a' })
+  audit.refused('RINGHOLD_FORBIDDEN', { by: 'shop' })
+  audit.done('clear', 'stock', 'shop')
+  audit.done('clear', 'stock', 'shop')
+  t.match(lines, [
+    { code: 'RINGHOLD_UNAUTHORIZED', count: 1, address: 'a' },
+    { code: 'RINGHOLD_UNAUTHORIZED', count: 60 },
+    { code: 'RINGHOLD_UNAUTHORIZED', count: 60 },
+    { code: 'RINGHOLD_FORBIDDEN', count: 1, by: 'shop' },
+    { command: 'clear', cache: 'stock', by: 'shop', count: 1 },
+  ])
+  t.equal(lines.length, 5)
+})
+
+test('a token is good for its commands a second, and hears when there are more', async (t) => {
+  let now = 0
+  const quotas = new Quotas(() => now)
+  const pass = { name: 'shop', scope: 'read', caches: new Map(), perSecond: 10 } as const
+  let taken = 0
+  for (; now < 10_000; now += 20) {
+    try {
+      quotas.take(pass)
+      taken++
+    } catch (error) {
+      t.match(error, { code: 'RINGHOLD_QUOTA_EXCEEDED', status: 429 })
+      const { retryAfterMs } = (error as { facts: { retryAfterMs: number } }).facts
+      if (!(retryAfterMs > 0 && retryAfterMs <= 100)) t.fail(`retry after ${retryAfterMs} ms`)
+    }
+  }
+  t.ok(taken >= 105 && taken <= 110, `${taken} in ten seconds, and what was saved up`)
+})
+
+test('kinds of audit lines beyond the limit are counted as one kind', async (t) => {
+  let lines = 0
+  const log = () => lines++
+  const audit = new Audit({ logger: { info: log, warn: log } as never, now: () => 0 })
+  for (let at = 0; at < 2_000; at++) audit.done('clear', `cache-${at}`, 'shop')
+  t.equal(lines, 1_001)
+})

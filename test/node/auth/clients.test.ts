@@ -1,0 +1,168 @@
+/** What clients of the SDK meet at nodes that ask for tokens, and speak TLS. */
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { type IncomingMessage, request } from 'node:http'
+import type { Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pino } from 'pino'
+import { type Test, test } from 'tap'
+import { makeCertificates } from '#cli/fleet/certificates.js'
+import { lineOf } from '#node/auth/token-list.js'
+import { startNode } from '#node/index.js'
+import type { Cache, RingholdOptions } from '#sdk/index.js'
+import { Ringhold } from '#sdk/index.js'
+import { framesContentType } from '#sdk/protocol/index.js'
+import { until } from '#support/until.js'
+import { bytesOf, commands, helloBytes, Listener } from '../session/frames.ts'
+
+const silent = pino({ level: 'silent' })
+const alone = { name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', secrets: ['a secret of this very test'] } as const
+
+function folderOf(t: Test): string {
+  const folder = mkdtempSync(join(tmpdir(), 'ringhold-access-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+async function connect(t: Test, options: RingholdOptions): Promise<Ringhold> {
+  const client = await Ringhold.connect({ timeoutMs: 20_000, connectTimeoutMs: 20_000, ...options })
+  t.teardown(() => client.destroy())
+  return client
+}
+
+/** What each method needs, by itself and in a stream with others. */
+const methods: readonly [scope: 'read' | 'write' | 'admin', call: (cache: Cache) => Promise<unknown>][] = [
+  ['read', (cache) => cache.get('k')],
+  ['read', (cache) => cache.getMany(['k', 'l'])],
+  ['read', (cache) => cache.count()],
+  ['write', (cache) => cache.set('k', 1)],
+  ['write', (cache) => cache.increment('n')],
+  ['write', (cache) => cache.touch('k', { ttlMs: 60_000 })],
+  ['write', (cache) => cache.getAndTouch('k', { ttlMs: 60_000 })],
+  ['write', (cache) => cache.take('n')],
+  ['write', (cache) => cache.delete('n')],
+  ['write', (cache) => cache.invalidateTag('tag')],
+  ['admin', (cache) => cache.clear()],
+]
+
+test('each command of a stream and of a request with frames is judged by itself', async (t) => {
+  const tokens = join(folderOf(t), 'tokens')
+  const scopes = ['none', 'read', 'write', 'admin']
+  writeFileSync(tokens, scopes.map((scope) => lineOf(scope, `token-${scope}`, ['admin', `k:${scope}`])).join('\n'))
+  const node = await startNode({ ...alone, tokens })
+  t.teardown(() => node.cut())
+  for (const transport of ['stream', 'post'] as const) {
+    for (const [at, scope] of scopes.entries()) {
+      const client = await connect(t, { nodes: node.clientUrl, transport, token: `token-${scope}` })
+      const calls = methods.map(async ([needed, call]) => {
+        const isAllowed = scopes.indexOf(needed) <= at
+        const code = await call(client.cache('k')).then(
+          () => undefined,
+          (error) => error.failures?.values().next().value?.code ?? error.code,
+        )
+        t.equal(code, isAllowed ? undefined : 'RINGHOLD_FORBIDDEN', `${transport}: ${call} with ${scope}`)
+      })
+      await Promise.all(calls)
+      await client.set('other', 1)
+      t.equal(await client.get('other'), 1, 'the stream goes on')
+    }
+    const wrong = { nodes: node.clientUrl, transport, timeoutMs: 20_000, connectTimeoutMs: 20_000 }
+    await t.rejects(Ringhold.connect(wrong), { code: 'RINGHOLD_UNAUTHORIZED' })
+    await t.rejects(Ringhold.connect({ ...wrong, token: 'token-nobody' }), { code: 'RINGHOLD_UNAUTHORIZED' })
+  }
+})
+
+test('a token is replaced under load without a failed call, and a removed one ends its streams', async (t) => {
+  const tokens = join(folderOf(t), 'tokens')
+  const [before, after] = [lineOf('before', 'token-1', ['write']), lineOf('after', 'token-2', ['write'])]
+  writeFileSync(tokens, before)
+  const node = await startNode({ ...alone, tokens })
+  t.teardown(() => node.cut())
+  let token = 'token-1'
+  const client = await connect(t, { nodes: node.clientUrl, token: async () => token })
+  const old = await connect(t, { nodes: node.clientUrl, token: 'token-1' })
+  await old.set('old', 1)
+  let calls = 0
+  let isOver = false
+  const load = (async () => {
+    while (!isOver) await Promise.all(Array.from({ length: 20 }, () => client.set(`k${calls++ % 100}`, calls)))
+  })()
+  const read = () => node.gate.files?.look(silent)
+  writeFileSync(tokens, `${before}\n${after}`)
+  await read()
+  token = 'token-2'
+  writeFileSync(tokens, after)
+  await read()
+  await until(() => node.streams === 1, 'the end of the streams with the removed token')
+  const enough = calls + 1_000
+  await until(() => calls > enough, 'calls with the new token')
+  isOver = true
+  await load
+  await t.rejects(old.set('old', 2), { code: 'RINGHOLD_UNAUTHORIZED' })
+})
+
+test('a removed token ends whatever goes on with it, and nothing else', async (t) => {
+  const tokens = join(folderOf(t), 'tokens')
+  const lines = ['gone', 'kept'].map((name) => lineOf(name, `token-${name}`, ['read']))
+  writeFileSync(tokens, lines.join('\n'))
+  const node = await startNode({ ...alone, tokens })
+  t.teardown(() => node.cut())
+  const ask = (name: string, path: string, headers: Record<string, string> = {}) =>
+    fetch(`${node.clientUrl}${path}`, { headers: { authorization: `Bearer token-${name}`, ...headers } })
+  const events = await ask('gone', '/v1/events')
+  const kept = (await ask('kept', '/v1/events')).body?.getReader()
+  await kept?.read()
+  const { etag } = node.feed.current()
+  const [wait] = ['gone', 'kept'].map((name) => ask(name, '/v1/topology', { 'if-none-match': etag, prefer: 'wait=30' }))
+  const headers = { authorization: 'Bearer token-gone' }
+  const stream = new Promise((ended) => {
+    const upgrade = { ...headers, connection: 'Upgrade', upgrade: 'ringhold/1' }
+    const asked = request(`${node.clientUrl}/v1/stream`, { headers: upgrade }).end()
+    asked.once('upgrade', (_reply, socket: Socket) => socket.resume().once('close', ended))
+  })
+  const slow = request(`${node.clientUrl}/v1/commands`, {
+    method: 'POST',
+    headers: { ...headers, 'content-type': framesContentType },
+  })
+  slow.write(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
+  await until(() => node.feed.waiting === 2 && node.streams === 1, 'all of them are there')
+
+  writeFileSync(tokens, lines[1] as string)
+  await node.gate.files?.look(silent)
+  await events.text()
+  t.equal((await wait)?.status, 304)
+  await stream
+  slow.end(bytesOf([commands.get('k')]))
+  const [reply] = (await once(slow, 'response')) as [IncomingMessage]
+  const listener = new Listener()
+  for await (const chunk of reply) listener.receive(chunk)
+  t.match(listener.heard, [{ said: /^hello/ }, { said: 'miss' }, { said: 'RINGHOLD_UNAUTHORIZED' }])
+
+  t.equal(node.feed.waiting, 1)
+  node.events.add({ type: 'cut', cache: 'pages' })
+  t.match(Buffer.from((await kept?.read())?.value ?? []).toString(), /pages/)
+})
+
+test('a client speaks TLS with nodes whose authority it trusts', async (t) => {
+  const folder = folderOf(t)
+  await makeCertificates(folder, [['n1']])
+  const [cert, key, ca] = ['n1.pem', 'n1-key.pem', 'ca.pem'].map((name) => join(folder, name)) as [
+    string,
+    string,
+    string,
+  ]
+  const node = await startNode({ ...alone, tls: { cert, key, ca, isMutual: true, isOptional: false } })
+  t.teardown(() => node.cut())
+  t.match(node.clientUrl, /^https:/)
+  const tls = { ca: readFileSync(ca), cert: readFileSync(cert), key: readFileSync(key) }
+  for (const transport of ['stream', 'post'] as const) {
+    const client = await connect(t, { nodes: node.clientUrl, transport, tls })
+    const value = 'x'.repeat(200_000)
+    await Promise.all(Array.from({ length: 50 }, (_, at) => client.set(`${transport}-${at}`, `${at}${value}`)))
+    const values = await Promise.all(Array.from({ length: 50 }, (_, at) => client.get(`${transport}-${at}`)))
+    t.ok(values.every((read, at) => read === `${at}${value}`))
+    if (transport === 'stream') t.equal(node.streams, 1)
+  }
+  await t.rejects(Ringhold.connect({ nodes: node.clientUrl, tls: { ca: tls.ca } }), { code: 'RINGHOLD_NO_NODES' })
+})

@@ -1,0 +1,25 @@
+import { test } from 'tap'
+import { isForeign, isServed } from '#node/auth/hosts.js'
+
+test('a node serves under addresses, names that nobody else can have, and those it was given', async (t) => {
+  const names = new Set(['cache.example.com'])
+  const own = ['127.0.0.1:7001', '10.0.0.5', '[::1]:7001', 'localhost:7001', 'LOCALHOST', 'ringhold-1:7000', 'ringhold']
+  const given = ['cache.example.com:7001', 'Cache.Example.com.', 'ringhold.shop.svc.cluster.local', 'a.b.internal:1']
+  for (const host of [...own, ...given]) t.ok(isServed(host, names), host)
+  const foreign = [
+    'evil.example',
+    'evil.example:7001',
+    '127.0.0.1.evil.example',
+    'localhost.evil.example',
+    'x.cache.example.com',
+  ]
+  for (const host of [...foreign, '', 'evil.example:7001:', '[evil.example]']) t.notOk(isServed(host, names), host)
+})
+
+test('only pages of the node itself have its origin', async (t) => {
+  const host = '127.0.0.1:7001'
+  t.notOk(isForeign('http://127.0.0.1:7001', host))
+  t.notOk(isForeign('https://127.0.0.1:7001', host))
+  for (const origin of ['null', 'http://127.0.0.1:7002', 'http://evil.example', 'file://', 'http://127.0.0.1'])
+    t.ok(isForeign(origin, host), origin)
+})

@@ -1,0 +1,64 @@
+import { test } from 'tap'
+import { beatEveryMs, lateMsMax, Overload, requestsMin, takingMsMax } from '#node/net/load-shedding.js'
+
+/** Node is an event loop in virtual time. */
+class Node {
+  now = 5
+  readonly turns = { turn: 0 }
+  readonly overload = new Overload({ turns: this.turns, now: () => this.now })
+  #nextBeatAt = this.now + beatEveryMs
+
+  /** take has so many requests come at once, each of which takes so long unless it is sent away, and returns how many were taken. */
+  take(requests: number, workMs: number, refusalMs = 0): number {
+    let taken = 0
+    this.turns.turn++
+    for (let at = 0; at < requests; at++) {
+      const isShed = this.overload.sheds()
+      this.now += isShed ? refusalMs : workMs
+      if (!isShed) taken++
+    }
+    if (this.now >= this.#nextBeatAt) {
+      this.overload.beat()
+      this.#nextBeatAt = this.now + beatEveryMs
+    }
+    return taken
+  }
+}
+
+test('requests are shed once the event loop stays behind, not for one pause', async (t) => {
+  const late = beatEveryMs + lateMsMax + 1
+  const rows: [turnsMs: number[], sheds: boolean, requests?: number][] = [
+    [[], false],
+    [[beatEveryMs, beatEveryMs + lateMsMax, beatEveryMs + lateMsMax], false],
+    [[60_000], false],
+    [[late, beatEveryMs, late], false],
+    [[late, late], true],
+    [[late, late, late], false, requestsMin - 1],
+    [[late, late, ...Array.from({ length: 10 }, () => beatEveryMs)], false],
+  ]
+  for (const [turnsMs, sheds, requests = requestsMin] of rows) {
+    const node = new Node()
+    for (const ms of turnsMs) node.take(requests, ms / requests)
+    const taken = node.take(1_000, 1)
+    t.equal(taken, sheds ? takingMsMax : 1_000, `${requests} requests in each of ${turnsMs}`)
+  }
+})
+
+test('with three times as many requests as it has time for, a node goes on answering what it can, and soon', async (t) => {
+  const [workMs, refusalMs, durationMs, patienceMs] = [6, 0.5, 60_000, 2_000]
+  const node = new Node()
+  let [served, longestMs, arrived] = [0, 0, 0]
+  while (node.now < durationMs) {
+    const begunAt = node.now
+    const come = Math.floor((3 * node.now) / workMs) - arrived
+    arrived += come
+    const taken = node.take(come, workMs, refusalMs)
+    if (come === 0) node.now++
+    // Who is taken waited for the turn before, and for those in front.
+    const ms = node.now - begunAt
+    if (ms < patienceMs / 2) served += taken
+    if (begunAt > durationMs / 2) longestMs = Math.max(longestMs, ms)
+  }
+  t.ok(served > (0.7 * durationMs) / workMs, `${served} of ${durationMs / workMs}`)
+  t.ok(longestMs < patienceMs / 2, `turns of ${Math.round(longestMs)} ms`)
+})

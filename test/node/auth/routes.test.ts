@@ -1,0 +1,154 @@
+/** Every route that a node has, asked with every kind of token. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pino } from 'pino'
+import { type Test, test } from 'tap'
+import { openPaths } from '#node/auth/gate.js'
+import { lineOf } from '#node/auth/token-list.js'
+import type { CacheNode } from '#node/index.js'
+import { startNode } from '#node/index.js'
+import { clientListener } from '#node/listeners.js'
+import { send } from '../http/wire.ts'
+
+const silent = pino({ level: 'silent' })
+const secrets = ['a secret of this very test']
+
+async function guarded(t: Test, extra: readonly string[] = []): Promise<{ node: CacheNode; tokens: string }> {
+  const folder = mkdtempSync(join(tmpdir(), 'ringhold-tokens-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const tokens = join(folder, 'tokens')
+  const scopes = ['none', 'read', 'write', 'admin']
+  writeFileSync(tokens, [...scopes.map((scope) => lineOf(scope, `token-${scope}`, [scope])), ...extra].join('\n'))
+  const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', secrets, tokens })
+  t.teardown(() => node.cut())
+  return { node, tokens }
+}
+
+interface Need {
+  /** The least scope that is enough; 'none': any token is. */
+  readonly scope: 'none' | 'read' | 'write' | 'admin'
+  readonly body?: object
+}
+
+const key = '/v1/caches/:cache/keys/:key'
+const any: Need = { scope: 'none' }
+
+/** What each route needs. A route that is missing here fails the test: say what it needs, and whether the node sees to it. */
+const needs: Readonly<Record<string, Need>> = {
+  [`GET ${key}`]: { scope: 'read' },
+  [`HEAD ${key}`]: { scope: 'read' },
+  [`PUT ${key}`]: { scope: 'write' },
+  [`DELETE ${key}`]: { scope: 'write' },
+  [`PATCH ${key}`]: { scope: 'write', body: { ttlMs: 60_000 } },
+  [`POST ${key}/increment`]: { scope: 'write', body: {} },
+  [`POST ${key}/get-and-touch`]: { scope: 'write', body: { ttlMs: 60_000 } },
+  [`POST ${key}/take`]: { scope: 'write' },
+  'GET /v1/caches/:cache/keys': { scope: 'read' },
+  'GET /v1/caches/:cache/count': { scope: 'read' },
+  'DELETE /v1/caches/:cache/keys': { scope: 'admin' },
+  'POST /v1/caches/:cache/tags/:tags/invalidate': { scope: 'write' },
+  // Each command in it is judged by itself.
+  'POST /v1/caches/:cache/batch': { scope: 'none', body: { commands: [{ type: 'delete', key: 'k' }] } },
+  'POST /v1/commands': any,
+  'GET /v1/stream': any,
+  'GET /v1/topology': any,
+  'GET /v1/stats': any,
+  'GET /v1/caches': any,
+  'GET /v1/events': any,
+  'GET /v1/explain/:cache/:key': any,
+  'GET /metrics': any,
+}
+
+async function routesOf(node: CacheNode): Promise<{ method: string; url: string }[]> {
+  const { app } = clientListener(node, silent)
+  const routes = [
+    { method: 'GET', url: key },
+    { method: 'HEAD', url: key },
+  ]
+  app.addHook('onRoute', ({ method, url }) => {
+    for (const each of [method].flat()) routes.push({ method: each, url })
+  })
+  await app.ready()
+  await app.close()
+  return routes
+}
+
+test('every route refuses who has no token, a wrong one, or too few rights, and changes nothing then', async (t) => {
+  const { node } = await guarded(t)
+  const routes = await routesOf(node)
+  t.ok(routes.length > 25)
+  const path = '/v1/caches/default/keys/k'
+  const headers = { authorization: 'Bearer token-write' }
+  for (const { method, url } of routes) {
+    const name = `${method} ${url}`
+    if (openPaths.has(url)) {
+      const { status } = await send(node.clientUrl, { method, path: url, headers: { host: 'evil.example' } })
+      t.ok(status === 200 || status === 404, name)
+      continue
+    }
+    const need = needs[name] ?? needs[name.replace(/^HEAD/, 'GET')]
+    if (need === undefined) {
+      t.fail(`${name} is not in the table of this test`)
+      continue
+    }
+    t.equal((await send(node.clientUrl, { method: 'PUT', path, headers, body: '1' })).status < 300, true)
+    const body = need.body && JSON.stringify(need.body)
+    const ask = async (authorization?: string) => {
+      const fields = { ...(authorization && { authorization }), ...(body && { 'content-type': 'application/json' }) }
+      const target = url.replace(':cache', 'default').replace(':key', 'k').replace(':tags', 'tag')
+      const { status, headers } = await send(node.clientUrl, {
+        method,
+        path: target,
+        headers: fields,
+        ...(body && { body }),
+      })
+      return status === 401 && headers['www-authenticate'] !== 'Bearer' ? 'a 401 without a challenge' : status
+    }
+    for (const wrong of [undefined, 'Bearer token-nobody', 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
+      t.equal(await ask(wrong), 401, `${name} with ${wrong}`)
+    // What goes on for ever says who it takes by the same gate.
+    if (url === '/v1/events') continue
+    const scopes = ['none', 'read', 'write', 'admin']
+    for (const scope of scopes.slice(0, scopes.indexOf(need.scope)))
+      t.equal(await ask(`Bearer token-${scope}`), 403, `${name} with ${scope}`)
+    t.equal((await send(node.clientUrl, { path, headers })).body.toString(), '1', `nothing has changed by ${name}`)
+    const status = await ask(`Bearer token-${need.scope}`)
+    t.ok(status !== 401 && status !== 403, `${name} with ${need.scope}: ${status}`)
+  }
+})
+
+test('each command of a batch is judged by itself', async (t) => {
+  const { node } = await guarded(t, [lineOf('shop', 'token-shop', ['read', 'stock:write', '1000/s'])])
+  const types = ['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take']
+  const commands = types.map((type) => ({
+    type,
+    key: type,
+    ...(type === 'set' && { value: 1 }),
+    ...(type.endsWith('touch') && { ttlMs: 1_000 }),
+  }))
+  const ask = async (cache: string) => {
+    const headers = { authorization: 'Bearer token-shop', 'content-type': 'application/json' }
+    const path = `/v1/caches/${cache}/batch`
+    const reply = await send(node.clientUrl, { method: 'POST', path, headers, body: JSON.stringify({ commands }) })
+    return (JSON.parse(reply.body.toString()) as { outcomes: { status: number }[] }).outcomes.map(
+      ({ status }) => status,
+    )
+  }
+  t.strictSame(await ask('default'), [404, 403, 403, 403, 403, 403, 403])
+  t.strictSame(await ask('stock'), [404, 201, 404, 201, 404, 404, 404])
+})
+
+test('no web page can talk to a node, by a name of its own or from another origin', async (t) => {
+  const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', hosts: ['cache.example.com'] })
+  t.teardown(() => node.cut())
+  const ask = async (headers: Record<string, string>, path = '/v1/caches/default/keys/k') =>
+    JSON.parse((await send(node.clientUrl, { path, headers })).body.toString())
+  t.match(await ask({ host: 'evil.example' }), { status: 421, code: 'RINGHOLD_WRONG_HOST' })
+  t.match(await ask({ host: 'cache.example.com:80' }), { status: 404 })
+  t.match(await ask({ origin: 'http://evil.example' }), { status: 403, code: 'RINGHOLD_FORBIDDEN' })
+  t.match(await ask({ origin: node.clientUrl }), { status: 404 })
+  t.match(await ask({ host: 'evil.example', origin: 'null' }, '/readyz'), { status: 'ready' })
+  const upgrade = { connection: 'Upgrade', upgrade: 'ringhold/1', host: 'evil.example' }
+  t.match(await ask(upgrade, '/v1/stream'), { status: 421 })
+})

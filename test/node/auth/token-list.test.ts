@@ -1,0 +1,67 @@
+import { test } from 'tap'
+import { type Asked, allowed, everybody, type Pass, type Scope } from '#node/auth/pass.js'
+import { lineOf, TokenList } from '#node/auth/token-list.js'
+
+const list = new TokenList(
+  [
+    '# who may do what',
+    '',
+    lineOf('shop', 'token-of-shop', ['write', 'stock:read', 'secret:none']),
+    `${lineOf('reports', 'token-of-reports', ['stock:admin', '500/s'])}   # behind it`,
+    'anonymous default:read',
+  ].join('\r\n'),
+)
+
+test('a line gives a token its rights, and what it says of a cache holds there', async (t) => {
+  const may = (pass: Pass | undefined, type: Asked['type'], cache: string) =>
+    pass !== undefined && allowed(pass, { type, cache })
+  const rows: [pass: Pass | undefined, cache: string, scope: Scope][] = [
+    [list.passOf('token-of-shop'), 'default', 'write'],
+    [list.passOf('token-of-shop'), 'stock', 'read'],
+    [list.passOf('token-of-shop'), 'secret', 'none'],
+    [list.passOf('token-of-reports'), 'stock', 'admin'],
+    [list.passOf('token-of-reports'), 'default', 'none'],
+    [list.anonymous, 'default', 'read'],
+    [list.anonymous, 'stock', 'none'],
+    [list.passOf('token-of-nobody'), 'default', 'none'],
+    [everybody, 'default', 'admin'],
+  ]
+  for (const [pass, cache, scope] of rows) {
+    const can = { read: may(pass, 'get', cache), write: may(pass, 'set', cache), admin: may(pass, 'clear', cache) }
+    const expected = { read: scope !== 'none', write: scope === 'write' || scope === 'admin', admin: scope === 'admin' }
+    t.strictSame(can, expected, `${pass?.name} in ${cache}`)
+  }
+  t.equal(list.passOf('token-of-reports')?.perSecond, 500)
+})
+
+test('a pass outlives the reading of the file as long as its line stands there', async (t) => {
+  const [shop, reports] = [lineOf('shop', 's', ['write']), lineOf('reports', 'r', ['read'])]
+  const before = new TokenList(`${shop}\n${reports}`)
+  const after = new TokenList(`${lineOf('reports', 'r', ['admin'])}\n${shop}`, before)
+  const passes = ['s', 'r'].map((token) => before.passOf(token) as Pass)
+  t.strictSame(
+    passes.map((pass) => after.has(pass)),
+    [true, false],
+  )
+})
+
+test('a line that is not usable is named', async (t) => {
+  const hash = `sha256:${'0'.repeat(64)}`
+  const rows: [text: string, message: RegExp][] = [
+    ['shop write', /line 1: behind shop/],
+    [`\nshop ${hash} wirte`, /line 2: wirte is no right/],
+    [`shop ${hash} Stock:read`, /Stock is no name/],
+    [`shop ${hash} a:b:read`, /no right/],
+    [`shop ${hash}\nshop ${hash}`, /shop is there twice/],
+    [`-shop ${hash}`, /begins with a name/],
+  ]
+  for (const [text, message] of rows)
+    t.throws(() => new TokenList(text), { code: 'RINGHOLD_BAD_CONFIG', message }, JSON.stringify(text))
+})
+
+test('a file with too many access tokens is refused', async (t) => {
+  const fileOf = (length: number) =>
+    Array.from({ length }, (_, at) => `app-${at} sha256:${'0'.repeat(64)} read`).join('\n')
+  t.doesNotThrow(() => new TokenList(fileOf(1_000)))
+  t.throws(() => new TokenList(fileOf(1_001)), { code: 'RINGHOLD_BAD_CONFIG', message: /line 1001/ })
+})

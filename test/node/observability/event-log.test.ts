@@ -1,0 +1,45 @@
+import fc from 'fast-check'
+import { test } from 'tap'
+import { EventLog, keptMax } from '#node/observability/event-log.js'
+import type { NodeEvent } from '#node/observability/node-event.js'
+import { holds } from '../../property.ts'
+
+const ring: NodeEvent = { type: 'ring', ring: 'r', members: 1, tokens: 1 }
+const cut: NodeEvent = { type: 'cut', cache: 'c' }
+
+const newLog = (start = 'a') => new EventLog({ node: 'n', start, time: () => 'noon' })
+
+test('whoever names the last event it heard is told what came later, in order', async (t) => {
+  const batches = fc.array(fc.boolean(), { maxLength: keptMax })
+  holds(
+    t,
+    'heard and later are all',
+    fc.property(batches, batches, (before, later) => {
+      const log = newLog()
+      for (const isCut of before) log.add(isCut ? cut : ring)
+      const heard = log.since(undefined)
+      for (const isCut of later) log.add(isCut ? cut : ring)
+      const types = log.since(heard.at(-1)?.id).map(({ type }) => type)
+      const wanted = later.map((isCut) => (isCut ? 'cut' : 'ring'))
+      return types.join() === [...(heard.length === 0 ? before.map(() => '') : []), ...wanted].join()
+    }),
+    200,
+  )
+})
+
+test('a burst of one type leaves the others, and is itself bounded', async (t) => {
+  const log = newLog()
+  log.add(ring)
+  for (let at = 0; at < 3 * keptMax; at++) log.add(cut)
+  const kept = log.since(undefined)
+  t.equal(kept.length, keptMax + 1)
+  t.match(kept[0], { type: 'ring', id: 'a-1', node: 'n', time: 'noon' })
+})
+
+test('an id of another start, or none at all, leads to all that is kept', async (t) => {
+  const log = newLog('b')
+  log.add(ring)
+  log.add(cut)
+  for (const id of [undefined, '', 'a-1', 'b', 'b-x', 'nonsense']) t.equal(log.since(id).length, 2, String(id))
+  t.equal(log.since('b-2').length, 0)
+})

@@ -1,0 +1,81 @@
+import fc from 'fast-check'
+import { test } from 'tap'
+import { HotKeys, hotKeysMax } from '#node/observability/hot-keys.js'
+import { holds } from '../../property.ts'
+
+/** load sends so many commands a second for some seconds; `keyOf` names the key of each. Returns how many were noted. */
+function load(
+  hotKeys: HotKeys,
+  from: number,
+  seconds: number,
+  perSecond: number,
+  keyOf: (at: number) => string,
+): number {
+  let noted = 0
+  for (let at = 0; at < seconds * perSecond; at++) {
+    const weight = hotKeys.next()
+    if (weight > 0) {
+      noted++
+      hotKeys.note('default', keyOf(at), weight)
+    }
+    if ((at + 1) % (perSecond / 2) === 0) hotKeys.look(from + ((at + 1) * 1_000) / perSecond)
+  }
+  return noted
+}
+
+/** A generator of the same numbers each time (mulberry32). */
+function randomOf(seed: number): () => number {
+  let state = seed
+  return () => {
+    state = (state + 0x6d2b79f5) | 0
+    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
+  }
+}
+
+test('a key with a large share of the commands is found, with its rate, and no other', async (t) => {
+  const runs = fc.record({ seed: fc.integer(), share: fc.integer({ min: 5, max: 90 }) })
+  holds(
+    t,
+    'hot keys are found',
+    fc.property(runs, ({ seed, share }) => {
+      const random = randomOf(seed)
+      const hotKeys = new HotKeys(random, 0)
+      const perSecond = 20_000
+      load(hotKeys, 0, 10, perSecond, (at) => (random() * 100 < share ? 'hot' : `key-${at}`))
+      const [hot, ...others] = hotKeys.top(10_000)
+      const wanted = (perSecond * share) / 100
+      return hot?.key === 'hot' && others.length === 0 && Math.abs(hot.perSecond - wanted) < 0.35 * wanted
+    }),
+    20,
+    // The rate is an estimate from samples: among ever new ones, one in some thousands is further off.
+    { seed: 1 },
+  )
+})
+
+test('few commands are all noted, and many cost no more than some hundreds a second', async (t) => {
+  const hotKeys = new HotKeys(randomOf(1), 0)
+  t.equal(
+    load(hotKeys, 0, 4, 10, () => 'rare'),
+    40,
+  )
+  t.match(hotKeys.top(4_000), [{ cache: 'default', key: 'rare' }])
+  load(hotKeys, 4_000, 2, 400_000, () => 'often')
+  t.ok(load(hotKeys, 6_000, 2, 400_000, () => 'often') < 1_500)
+  load(hotKeys, 8_000, 20, 10, () => 'rare')
+  t.equal(
+    load(hotKeys, 28_000, 2, 10, () => 'rare'),
+    20,
+    'and all again when it is quiet',
+  )
+})
+
+test('what was hot fades, and the list is bounded', async (t) => {
+  const hotKeys = new HotKeys(randomOf(2), 0)
+  load(hotKeys, 0, 10, 1_000, () => 'old')
+  load(hotKeys, 10_000, 80, 1_000, (at) => `new-${at % 20}`)
+  const top = hotKeys.top(90_000)
+  t.equal(top.length, hotKeysMax)
+  t.notOk(top.some(({ key }) => key === 'old'))
+})

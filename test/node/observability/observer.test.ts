@@ -1,0 +1,54 @@
+import type { Member, Status } from '@ringhold/sdk/membership'
+import { test } from 'tap'
+import type { NodeEvent } from '#node/observability/node-event.js'
+import { Observer } from '#node/observability/observer.js'
+
+function observed() {
+  const events: NodeEvent[] = []
+  return { events, observer: new Observer((event) => events.push(event)) }
+}
+
+function viewOf(statuses: Record<string, Status>): Map<string, Member> {
+  const urls = { client: 'http://c', peer: 'http://p' }
+  const memberOf = (name: string, status: Status): Member => {
+    return { name, status, urls, incarnation: 1, zone: '', weight: 1, instance: name }
+  }
+  return new Map(Object.entries(statuses).map(([name, status]) => [name, memberOf(name, status)]))
+}
+
+test('a member is told of when its status changes, and when it is forgotten', async (t) => {
+  const { events, observer } = observed()
+  observer.viewChanged(viewOf({ a: 'alive', b: 'joining' }))
+  observer.viewChanged(viewOf({ a: 'alive', b: 'alive' }))
+  observer.viewChanged(viewOf({ a: 'alive' }))
+  const told = events.map((event) => event.type === 'member' && `${event.name} ${event.status}`)
+  t.strictSame(told, ['a alive', 'b joining', 'b alive', 'b forgotten'])
+})
+
+test('evictions and moves are two events each, however long they go on', async (t) => {
+  const { events, observer } = observed()
+  const quiet = { pulledEntries: 0, isPulling: false, evictions: 0 }
+  for (let now = 0; now <= 60_000; now += 500) {
+    observer.look({ ...quiet, evictions: now < 30_000 ? now : 29_500, isPulling: now === 1_000 }, now)
+  }
+  t.strictSame(events, [
+    { type: 'evictions', state: 'begun' },
+    { type: 'move', state: 'begun' },
+    { type: 'move', state: 'done', entries: 0, ms: 0 },
+    { type: 'evictions', state: 'done', entries: 29_500, ms: 29_000 },
+  ])
+})
+
+test('cuts are one event for each cache in a while', async (t) => {
+  const { events, observer } = observed()
+  for (let at = 0; at < 1_000; at++) observer.cut('pages', true)
+  observer.cut('users', false)
+  observer.cut('users', true)
+  for (let at = 0; at < 1_000; at++) observer.cut(`cache-${at}`, false)
+  observer.look({ pulledEntries: 0, isPulling: false, evictions: 0 }, 0)
+  t.strictSame(events.slice(0, 2), [
+    { type: 'cut', cache: 'pages', tags: 1_000 },
+    { type: 'cut', cache: 'users' },
+  ])
+  t.equal(events.length, 32)
+})

@@ -1,0 +1,162 @@
+import { test } from 'tap'
+import { type Answer, Leases } from '#node/replication/commands/leases.js'
+import { tagHash } from '#node/store/tag-hash.js'
+import { encodeTag, packTags } from '#sdk/protocol/index.js'
+
+const place = (key: string, cache = 'default', token = 1) => ({ token, cache, key: new TextEncoder().encode(key) })
+const a = place('a')
+
+/** Asks for a lease of 1,000 ms, and waits for 300 at most; returns what it was told, at once or later. */
+function asker(leases: Leases) {
+  return (lease: number, { now = 0, key = a, waitMs = 300 } = {}): Answer[] => {
+    const told: Answer[] = []
+    const answer = leases.ask(key, { lease, ttlMs: 1000, waitMs, now }, (later) => told.push(later))
+    if (answer !== undefined) told.push(answer)
+    return told
+  }
+}
+
+test('the first that asks has the lease, and all others wait until its key is written to', async (t) => {
+  const leases = new Leases()
+  const ask = asker(leases)
+  t.strictSame(ask(1), ['given'])
+  t.strictSame(ask(1), ['given'], 'whoever asks again still has it')
+  const waiting = [ask(2), ask(3)]
+  t.strictSame(waiting, [[], []])
+  t.strictSame(ask(4, { waitMs: 0 }), ['held'])
+  t.strictSame(ask(5, { key: place('b') }), ['given'])
+  t.strictSame(ask(6, { key: place('a', 'other') }), ['given'])
+  t.ok(leases.isHeld(a, 1, 999))
+  t.notOk(leases.isHeld(a, 2, 0))
+  leases.changed(a)
+  t.strictSame(waiting, [['changed'], ['changed']])
+  t.notOk(leases.isHeld(a, 1, 0))
+  t.strictSame(ask(2), ['given'])
+})
+
+test('a lease that is not prolonged goes to the first who waits, and one that is given up frees all', async (t) => {
+  const leases = new Leases()
+  const ask = asker(leases)
+  ask(1)
+  ask(1, { now: 500 })
+  const [second, third, late] = [ask(2, { now: 1300 }), ask(3, { now: 1300 }), ask(4, { now: 1100 })]
+  leases.tick(1400)
+  t.strictSame([second, third, late], [[], [], ['held']], 'whoever has waited long enough may ask again')
+  leases.tick(1500)
+  t.strictSame([second, third], [['given'], []])
+  t.notOk(leases.isHeld(a, 1, 1500))
+  leases.end(a, 1)
+  t.ok(leases.isHeld(a, 2, 1500), 'only its holder can end it')
+  leases.end(a, 2)
+  t.strictSame(third, ['free'])
+  t.equal(leases.size, 0)
+})
+
+test('a lease that is over is as good as none', async (t) => {
+  const leases = new Leases()
+  const ask = asker(leases)
+  ask(1)
+  t.notOk(leases.isHeld(a, 1, 1000))
+  t.strictSame(ask(2, { now: 1000 }), ['given'])
+})
+
+test('leases of tokens that go elsewhere, and of a cache that is cleared, are gone', async (t) => {
+  const leases = new Leases()
+  const ask = asker(leases)
+  const [moved, cleared, kept] = [place('a', 'default', 7), place('b', 'sessions'), place('c')]
+  const waiting = [moved, cleared, kept].map((key) => {
+    ask(1, { key })
+    return ask(2, { key })
+  })
+  leases.keep((token) => token !== 7)
+  leases.cut('sessions')
+  t.strictSame(waiting, [['held'], ['changed'], []])
+  t.strictSame(
+    [moved, cleared, kept].map((key) => leases.isHeld(key, 1, 0)),
+    [false, false, true],
+  )
+})
+
+test('leases and those who wait are bounded: the oldest lease gives way, and whoever comes last asks again', async (t) => {
+  const leases = new Leases({ leasesMax: 2, waitersMax: 1 })
+  const ask = asker(leases)
+  const [first, second, third] = ['a', 'b', 'c'].map((key) => place(key)) as [typeof a, typeof a, typeof a]
+  ask(1, { key: first })
+  const waiting = ask(2, { key: first })
+  t.strictSame(ask(3, { key: first }), ['held'])
+  ask(1, { key: second })
+  ask(1, { key: third })
+  t.strictSame(waiting, ['held'])
+  t.equal(leases.size, 2)
+  t.ok(leases.isHeld(third, 1, 0))
+  t.strictSame(ask(2, { key: third }), [], 'there is room again')
+})
+
+test('what was loaded is refused when one of its tags was invalidated since, and who waits asks again', async (t) => {
+  const leases = new Leases()
+  const ask = asker(leases)
+  const [shop, list] = [packTags(['shop']), packTags(['shop', 'list'])]
+  leases.cut('default', tagHash(encodeTag('list')))
+  ask(1)
+  t.ok(leases.isHeld(a, 1, 0, list), 'that was before the load')
+  leases.cut('default', tagHash(encodeTag('list')))
+  leases.cut('other', tagHash(encodeTag('shop')))
+  ask(1, { now: 500 })
+  const waiting = ask(2, { now: 500 })
+  t.ok(leases.isHeld(a, 1, 500, shop))
+  t.notOk(leases.isHeld(a, 1, 500, list))
+  t.strictSame(waiting, ['changed'])
+})
+
+test('a client that fills the lease table loses its own leases, not those of other clients or caches', async (t) => {
+  const leases = new Leases({ leasesMax: 10 })
+  const grant = (key: typeof a, client: number) =>
+    leases.ask(key, { lease: 1, ttlMs: 1_000, waitMs: 0, now: 0, client }, () => {})
+  const elsewhere = place('a', 'other')
+  grant(a, 1)
+  grant(elsewhere, 2)
+  const flood = Array.from({ length: 100 }, (_, at) => place(`key-${at}`))
+  for (const key of flood) t.equal(grant(key, 2), 'given')
+  t.equal(grant(place('late'), 3), 'given')
+  t.equal(leases.size, 10)
+  t.ok([a, elsewhere, place('late')].every((key) => leases.isHeld(key, 1, 0)))
+  t.strictSame(
+    flood.filter((key) => leases.isHeld(key, 1, 0)),
+    flood.slice(-7),
+  )
+})
+
+test('a lease and a wait for it are shortened to their limits', async (t) => {
+  const leases = new Leases()
+  leases.ask(a, { lease: 1, ttlMs: 3_600_000, waitMs: 0, now: 0 }, () => {})
+  const told = asker(leases)(2, { waitMs: 10_000 })
+  leases.tick(499)
+  t.strictSame(told, [])
+  leases.tick(500)
+  t.strictSame(told, ['held'])
+  t.strictSame([leases.isHeld(a, 1, 59_999), leases.isHeld(a, 1, 60_000)], [true, false])
+})
+
+test('a load outlasts thousands of invalidations of other tags', async (t) => {
+  const leases = new Leases()
+  asker(leases)(1)
+  for (let tag = 0; tag < 30_000; tag++) leases.cut('default', tag)
+  t.ok(leases.isHeld(a, 1, 0, packTags(['shop'])))
+})
+
+test('when invalidations are forgotten, only older loads of tagged values in that cache are refused', async (t) => {
+  const leases = new Leases({ invalidatedTagsMax: 10 })
+  const ask = asker(leases)
+  const tags = packTags(['shop'])
+  const [untagged, elsewhere, recent] = [place('untagged'), place('a', 'other'), place('recent')]
+  for (const key of [a, untagged, elsewhere]) ask(1, { key })
+  leases.cut('other', 1)
+  leases.cut('default', tagHash(encodeTag('shop')))
+  for (let tag = 0; tag < 100; tag++) leases.cut('default', tag)
+  ask(1, { key: recent })
+  leases.cut('default', 100)
+  t.notOk(leases.isHeld(a, 1, 0, tags), 'its invalidation was forgotten, and still counts')
+  t.ok(leases.isHeld(untagged, 1, 0))
+  t.ok(leases.isHeld(elsewhere, 1, 0, tags))
+  t.ok(leases.isHeld(recent, 1, 0, tags))
+})
