@@ -8,7 +8,7 @@
 import { defaultLimits, FrameWriter, writeCommand, writeHello } from '@ringhold/sdk/protocol'
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { TurnClock } from '#node/net/turn-clock.js'
+import { TurnClock } from '#node/net/slice.js'
 import { newCounters } from '#node/replication/commands/counters.js'
 import { Executor } from '#node/replication/commands/executor.js'
 import { Copies } from '#node/replication/engine.js'

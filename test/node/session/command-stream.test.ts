@@ -1,7 +1,7 @@
 import { Duplex } from 'node:stream'
 import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { TurnClock } from '#node/net/turn-clock.js'
+import { TurnClock } from '#node/net/slice.js'
 import { CommandStream, outputBytesMax } from '#node/session/command-stream.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { loneHandler } from './lone-handler.ts'

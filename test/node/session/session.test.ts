@@ -1,7 +1,6 @@
 import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { sliceMs } from '#node/net/slice.js'
-import { TurnClock } from '#node/net/turn-clock.js'
+import { sliceMs, TurnClock } from '#node/net/slice.js'
 import type { Executed } from '#node/replication/commands/executor.js'
 import { Later } from '#node/replication/commands/later.js'
 import type { SessionHandler } from '#node/session/handler.js'

@@ -10,7 +10,7 @@
  * then. So it goes on doing what it can, and those that it takes are answered soon. One late beat may be a pause of the whole
  * machine; with few requests it is the fault of others on it, and to refuse those few would help nobody.
  */
-import type { TurnClock } from './turn-clock.ts'
+import type { TurnClock } from './slice.ts'
 
 /** Between two looks. */
 export const beatEveryMs = 100

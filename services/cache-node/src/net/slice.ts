@@ -1,34 +1,58 @@
-/** A slice is what one of many may use of a turn of the event loop, whatever is sent to it, so that all others have theirs. */
-import type { TurnClock } from './turn-clock.ts'
+/**
+ * Limits how much of one event-loop iteration a single connection may use, however much it sends, so that the other
+ * connections are served too.
+ */
 
-/** sliceMs is how long it is. */
+/** The length of a time slice. */
 export const sliceMs = 5
 
-export interface SliceOptions {
+export interface TimeSliceOptions {
   readonly turns: TurnClock
   /** Milliseconds on the monotonic clock. */
   readonly now: () => number
 }
 
-export class Slice {
+export class TimeSlice {
   readonly #turns: TurnClock
   readonly #now: () => number
-  #turn = -1
+  #iteration = -1
   #usedMs = 0
 
-  constructor({ turns, now }: SliceOptions) {
+  constructor({ turns, now }: TimeSliceOptions) {
     this.#turns = turns
     this.#now = now
   }
 
-  /** isUsed counts the time since `begunMs` to what was used of the present turn, and tells whether that is all. */
-  isUsed(begunMs: number): boolean {
+  /** Adds the time since `startedMs` to this iteration's usage, and returns whether the slice is used up. */
+  isExhausted(startedMs: number): boolean {
     const { turn } = this.#turns
-    if (turn !== this.#turn) {
-      this.#turn = turn
+    if (turn !== this.#iteration) {
+      this.#iteration = turn
       this.#usedMs = 0
     }
-    this.#usedMs += this.#now() - begunMs
+    this.#usedMs += this.#now() - startedMs
     return this.#usedMs >= sliceMs
+  }
+}
+
+/**
+ * A turn clock tells the turns of the event loop apart, so that work can be shared out fairly: whoever had its slice of
+ * this turn goes on in the next, after everybody else had a chance.
+ */
+export class TurnClock {
+  #turn = 0
+  #isArmed = false
+  readonly #next = (): void => {
+    this.#isArmed = false
+    this.#turn++
+  }
+
+  /** turn is a number that is another one after the loop has gone on. */
+  get turn(): number {
+    if (!this.#isArmed) {
+      this.#isArmed = true
+      setImmediate(this.#next)
+    }
+    return this.#turn
   }
 }

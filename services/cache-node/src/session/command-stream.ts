@@ -1,6 +1,6 @@
 /** A command stream is a session over a socket that was upgraded. */
 import type { Duplex } from 'node:stream'
-import type { TurnClock } from '../net/turn-clock.ts'
+import type { TurnClock } from '../net/slice.ts'
 import { lendReads } from '../runtime/tuning/lent-reads.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Port } from './port.ts'

@@ -15,7 +15,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 import { cut, whenOver } from '../net/connection-end.ts'
-import { TurnClock } from '../net/turn-clock.ts'
+import { TurnClock } from '../net/slice.ts'
 import { isFromWire } from '../runtime/tuning/free.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Port } from './port.ts'

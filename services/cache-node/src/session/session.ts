@@ -27,8 +27,8 @@ import {
   writeSignal,
 } from '@ringhold/sdk/protocol'
 import { AnswerBuffers, CommandBuffers } from '../net/buffer-pools.ts'
-import { Slice } from '../net/slice.ts'
-import type { TurnClock } from '../net/turn-clock.ts'
+import type { TurnClock } from '../net/slice.ts'
+import { TimeSlice } from '../net/slice.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Port } from './port.ts'
@@ -61,7 +61,7 @@ export class Session {
   readonly #reader: FrameReader
   readonly #names: Names
   readonly #frameBuffer: FrameBuffer
-  readonly #slice: Slice
+  readonly #slice: TimeSlice
   readonly #room: CommandBuffers
   readonly #answers: AnswerBuffers
   readonly #writer: FrameWriter
@@ -94,7 +94,7 @@ export class Session {
     this.#writer = writer
     this.#reader = reader
     this.#frameBuffer = new FrameBuffer(reader)
-    this.#slice = new Slice(options)
+    this.#slice = new TimeSlice(options)
     const mayWait = options.commandsMax === undefined
     const onAnswer = () => this.#workSoon()
     const hasRoom = () => writer.length < outputBytes && !port.isFull(outputBytes)
@@ -206,7 +206,7 @@ export class Session {
       this.#takeFrame(keys[taken++] as CommandView)
       this.#reader.release()
       if (--left > 0 && bytes < bytesBetweenLooks) continue
-      if (this.#slice.isUsed(this.#lookedAt)) return true
+      if (this.#slice.isExhausted(this.#lookedAt)) return true
       if (++looks >= portionLooks && this.#maySendPortion(bytes)) {
         this.#flush()
         looks = 0

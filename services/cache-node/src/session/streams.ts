@@ -3,7 +3,7 @@
  * without having closed: nothing heard (clients ping when they have nothing to say), no greeting, answers not read.
  */
 import type { Duplex } from 'node:stream'
-import { TurnClock } from '../net/turn-clock.ts'
+import { TurnClock } from '../net/slice.ts'
 import { CommandStream } from './command-stream.ts'
 import type { SessionHandler } from './handler.ts'
 
