@@ -62,8 +62,11 @@ test('a batch takes every command, and tells which fields one does not have', as
     { status: 200, ttlMs: undefined },
     { status: 200 },
     { status: 404 },
-    { status: 400, detail: /needs ttlMs/ },
-    { status: 400, detail: 'a take has no ttlMs' },
+    { status: 400, detail: /"ttlMs" is missing/ },
+    {
+      status: 400,
+      detail: 'field "ttlMs" does not apply to take commands, which take type, key, ifMatch, ifNoneMatch',
+    },
   ])
 })
 
@@ -128,10 +131,10 @@ test('a batch has bounds: commands, bytes that come, and values that go', async 
 test('what is no batch is refused as a whole, and nothing is done', async (t) => {
   const rest = restApp(t)
   const set = { type: 'set', key: 'k', value: 1 }
-  await refuses(t, rest, { commands: [set, { type: 'put', key: 'k' }] }, /commands\/1\/type/)
-  await refuses(t, rest, { commands: [set, { ...set, ttl: 1 }] }, /commands\/1/)
-  await refuses(t, rest, { commands: set }, /commands must be array/)
-  await refuses(t, rest, [set], /must be object/)
+  await refuses(t, rest, { commands: [set, { type: 'put', key: 'k' }] }, /"commands\[1\]\.type"/)
+  await refuses(t, rest, { commands: [set, { ...set, ttl: 1 }] }, /"commands\[1\]\.ttl"/)
+  await refuses(t, rest, { commands: set }, /"commands" must be an array/)
+  await refuses(t, rest, [set], /must be a JSON object/)
   const post = (payload: string, headers = json) => rest.app.inject({ method: 'POST', url, headers, payload })
   t.match(await post('{'), { statusCode: 400 })
   t.match(await post('{}', { 'content-type': 'text/plain' }), { statusCode: 415 })

@@ -72,8 +72,9 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     logController: new LogController({ disableRequestLogging: true }),
     childLoggerFactory: (parent) => parent,
     routerOptions: { maxParamLength: paramCharsMax },
-    // Schemas are typed. To check them against the schema of schemas takes longer than all else at the start of a node.
-    ajv: { customOptions: { removeAdditional: false, coerceTypes: false, validateSchema: false } },
+    // The schemas are already type-checked, and validating them against the meta-schema would be the slowest step of a
+    // node's startup. `verbose` adds the offending value and its schema to each error, for validation-errors.ts.
+    ajv: { customOptions: { removeAdditional: false, coerceTypes: false, validateSchema: false, verbose: true } },
     serverFactory: (routes) => newServer(routes, options),
     forceCloseConnections: 'idle',
     // While it closes a node still answers what comes over connections that stand; it has announced its leave before.

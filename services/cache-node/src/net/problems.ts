@@ -3,6 +3,7 @@ import { STATUS_CODES } from 'node:http'
 import { etagOf, headerNames, problemOf, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyError, FastifyInstance, FastifyReply } from 'fastify'
 import { traceOf } from './traces.ts'
+import { validationDetail } from './validation-errors.ts'
 
 /** ProblemReply is the reply that carries an error. */
 export interface ProblemReply {
@@ -55,7 +56,7 @@ export function answerProblems(app: FastifyInstance, self: string): void {
 /** codedError gives any error its code: errors of ours as they are, client errors of Fastify by what they mean. */
 export function codedError(raised: Error, url: string): RingholdError {
   if (raised instanceof RingholdError) return raised
-  const { code, statusCode = 500, message, validation } = raised as Partial<FastifyError> & Error
+  const { code, statusCode = 500, message, validation, validationContext } = raised as Partial<FastifyError> & Error
   switch (code) {
     case 'FST_ERR_CTP_BODY_TOO_LARGE':
       return new RingholdError('RINGHOLD_VALUE_TOO_LARGE')
@@ -66,8 +67,10 @@ export function codedError(raised: Error, url: string): RingholdError {
         ? new RingholdError('RINGHOLD_BAD_KEY', { detail: 'the key is not percent-encoded UTF-8' })
         : new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the path is not percent-encoded UTF-8' })
   }
-  if (validation !== undefined || statusCode < 500)
-    return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: message })
+  if (validation !== undefined) {
+    return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: validationDetail(validation, validationContext) })
+  }
+  if (statusCode < 500) return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: message })
   return new RingholdError('RINGHOLD_INTERNAL', { cause: raised })
 }
 

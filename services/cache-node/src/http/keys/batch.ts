@@ -20,6 +20,7 @@ import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
 import { checkCoding } from '../../net/strictness.ts'
+import { quoted } from '../../net/validation-errors.ts'
 import type { Executed } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import { ackOf, strict, WriteQuery } from '../schema.ts'
@@ -248,7 +249,10 @@ const fields: Readonly<Record<BatchCommand['type'], readonly string[]>> = {
 function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | undefined): ByteCommand {
   const { type, by = 1, initial, min, max } = command
   const odd = Object.keys(command).find((name) => name !== 'type' && name !== 'key' && !fields[type].includes(name))
-  if (odd !== undefined) throw bad(`a ${type} has no ${odd}`)
+  if (odd !== undefined) {
+    const allowed = ['type', 'key', ...fields[type]].join(', ')
+    throw bad(`field ${quoted(odd)} does not apply to ${type} commands, which take ${allowed}`)
+  }
   checkKey(command.key)
   const key = Buffer.from(command.key)
   const ttlMs = command.ttlMs ?? undefined
@@ -276,7 +280,8 @@ function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | u
     case 'take':
       return { type, cache, key, condition, ack }
     default:
-      if (command.ttlMs === undefined) throw bad(`a ${type} needs ttlMs; null is for ever`)
+      if (command.ttlMs === undefined)
+        throw bad(`field "ttlMs" is missing; ${type} commands need a number of milliseconds, or null for no expiry`)
       return { type, cache, key, ttlMs, condition, ack }
   }
 }

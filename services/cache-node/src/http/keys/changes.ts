@@ -19,7 +19,7 @@ const bodyBytesMax = 4_096
 /** Numbers beyond 2^53 are texts, since JSON readers would round them. */
 export const Whole = Type.Union([
   Type.Integer({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER }),
-  Type.String({ pattern: '^-?\\d{1,19}$' }),
+  Type.String({ pattern: '^-?\\d{1,19}$', title: 'a string with an integer of up to 19 digits' }),
 ])
 export type Whole = Static<typeof Whole>
 

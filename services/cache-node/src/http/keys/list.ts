@@ -17,7 +17,13 @@ export interface KeysRoutesOptions {
 const params = Type.Object({ cache: Type.String() })
 const prefix = Type.Optional(Type.String({ description: 'What the keys begin with.' }))
 
-const limit = Type.Optional(Type.String({ pattern: '^\\d{1,5}$', description: 'Keys of a page at most, 1 to 10000.' }))
+const limit = Type.Optional(
+  Type.String({
+    pattern: '^\\d{1,5}$',
+    title: 'an integer from 1 to 10000',
+    description: 'Keys of a page at most, 1 to 10000.',
+  }),
+)
 
 const listSchema = {
   summary: 'Keys of the whole fleet, page by page',

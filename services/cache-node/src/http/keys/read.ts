@@ -24,6 +24,7 @@ import { cut, endSeen, isCut } from '../../net/connection-end.ts'
 import type { Shortcut } from '../../net/listener.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
+import { quoted } from '../../net/validation-errors.ts'
 import type { Executed } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import {
@@ -124,7 +125,10 @@ export class KeyReads implements Shortcut {
       this.#replyOwn(cache, key, response)
       return
     }
-    if (query !== '') throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'a read takes no query but copy=own' })
+    if (query !== '') {
+      const detail = `the query of a read must be empty or "copy=own", but is ${quoted(query)}`
+      throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+    }
     const read = this.#readOf({ type: 'get', cache, key: Buffer.from(key) }, response)
     const { order, backlog } = this.#options
     const place = `${cache}/${key}`
