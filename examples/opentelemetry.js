@@ -57,7 +57,7 @@ await tracer.startActiveSpan('GET /products', async (request) => {
 })
 
 // What a collector does with the line.
-const { traceparent, command, time, ms } = await logged('a command')
+const { traceparent, command, time, ms } = await logged('command completed')
 const [, traceId, spanId] = traceparent.split('-')
 const parent = trace.setSpanContext(context.active(), { traceId, spanId, traceFlags: 1, isRemote: true })
 tracer.startSpan(`node ${command}`, { kind: SpanKind.SERVER, startTime: time - ms }, parent).end(time)

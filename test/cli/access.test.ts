@@ -16,8 +16,8 @@ test('a new token opens the nodes that have its line, by the option and by the e
   t.notOk(readFileSync(tokens, 'utf8').includes(token))
   t.equal(statSync(tokens).mode & 0o077, 0)
   const again = await called(['token', 'shop', 'read', '--file', tokens], {})
-  t.match(again, { code: 2, stderr: /RINGHOLD_BAD_OPTION.*shop is there twice/ })
-  t.match(await called(['token', 'shop', 'all'], {}), { code: 2, stderr: /all is no right/ })
+  t.match(again, { code: 2, stderr: /RINGHOLD_BAD_OPTION.*"shop" is used twice/ })
+  t.match(await called(['token', 'shop', 'all'], {}), { code: 2, stderr: /"all" is not a permission/ })
 
   const secrets = ['a secret of this very test']
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', secrets, tokens })

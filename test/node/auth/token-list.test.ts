@@ -48,12 +48,12 @@ test('a pass outlives the reading of the file as long as its line stands there',
 test('a line that is not usable is named', async (t) => {
   const hash = `sha256:${'0'.repeat(64)}`
   const rows: [text: string, message: RegExp][] = [
-    ['shop write', /line 1: behind shop/],
-    [`\nshop ${hash} wirte`, /line 2: wirte is no right/],
-    [`shop ${hash} Stock:read`, /Stock is no name/],
-    [`shop ${hash} a:b:read`, /no right/],
-    [`shop ${hash}\nshop ${hash}`, /shop is there twice/],
-    [`-shop ${hash}`, /begins with a name/],
+    ['shop write', /line 1: "shop" must be followed by/],
+    [`\nshop ${hash} wirte`, /line 2: "wirte" is not a permission/],
+    [`shop ${hash} Stock:read`, /"Stock" is not a valid cache name/],
+    [`shop ${hash} a:b:read`, /not a permission/],
+    [`shop ${hash}\nshop ${hash}`, /"shop" is used twice/],
+    [`-shop ${hash}`, /the name must have/],
   ]
   for (const [text, message] of rows)
     t.throws(() => new TokenList(text), { code: 'RINGHOLD_BAD_CONFIG', message }, JSON.stringify(text))

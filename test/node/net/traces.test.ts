@@ -36,8 +36,8 @@ test('with the level debug there is a line for each request of a trace, without 
   const path = '/v1/caches/sessions/keys/secret?copy=secret'
   await send(url, { path })
   await send(url, { path, headers: { traceparent } })
-  const line = await until(() => lines.find(({ msg }) => msg === 'a request'), 'it is logged')
+  const line = await until(() => lines.find(({ msg }) => msg === 'request completed'), 'it is logged')
   t.match(line, { traceparent, method: 'GET', path: '/v1/caches/sessions', status: 404, ms: Number })
-  t.equal(lines.filter(({ msg }) => msg === 'a request').length, 1)
+  t.equal(lines.filter(({ msg }) => msg === 'request completed').length, 1)
   t.notMatch(JSON.stringify(lines), 'secret')
 })

@@ -34,13 +34,13 @@ export class Audit {
   /** refused notes that somebody was sent away, and why. */
   refused(code: string, facts: Readonly<Record<string, unknown>>): void {
     const count = this.#count(code)
-    if (count > 0) this.#logger.warn({ code, count, ...facts }, 'refused')
+    if (count > 0) this.#logger.warn({ code, count, ...facts }, 'client request refused')
   }
 
   /** done notes a command that concerns many keys. */
   done(type: string, cache: string, by: string): void {
     const count = this.#count(`${type} ${cache} ${by}`)
-    if (count > 0) this.#logger.info({ command: type, cache, by, count }, `${type} of a cache`)
+    if (count > 0) this.#logger.info({ command: type, cache, by, count }, `${type} requested for a cache`)
   }
 
   /** Returns how many of a kind the next line is for; 0: none is due. */

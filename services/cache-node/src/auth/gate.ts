@@ -12,6 +12,7 @@ import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
 import { beatEveryMs, Overload } from '../net/load-shedding.ts'
 import { TurnClock } from '../net/slice.ts'
+import { quoted } from '../net/validation-errors.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Audit } from './audit.ts'
 import { isForeign, isServed } from './hosts.ts'
@@ -113,7 +114,10 @@ export class Gate {
     if (known?.list === list && known.authorization === authorization) return known.pass
     const pass = passIn(list, authorization)
     if (pass === undefined) {
-      const detail = authorization === undefined ? 'the request has no token' : 'the node does not know this token'
+      const detail =
+        authorization === undefined
+          ? 'the request has no access token; send one as "Authorization: Bearer <token>"'
+          : 'the Authorization header does not contain an access token that this node accepts'
       throw new RingholdError('RINGHOLD_UNAUTHORIZED', { detail })
     }
     this.#known.set(socket, { authorization, list, pass })
@@ -141,7 +145,9 @@ export class Gate {
 
   #checkNames({ headers: { host, origin } }: IncomingMessage): void {
     if (origin !== undefined && isForeign(origin, host)) {
-      throw new RingholdError('RINGHOLD_FORBIDDEN', { detail: 'web pages of other origins may not use the node' })
+      throw new RingholdError('RINGHOLD_FORBIDDEN', {
+        detail: `cross-origin requests are not allowed: Origin ${quoted(origin)} does not match the Host header`,
+      })
     }
     // Programs that speak HTTP/1.0 may leave it out; browsers never do.
     if (host === undefined || this.#knownHosts.has(host)) return

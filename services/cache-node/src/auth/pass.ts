@@ -7,6 +7,7 @@
  *      admin      clear a cache, or all keys with a prefix
  */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { quoted } from '../net/validation-errors.ts'
 
 export const scopes = ['none', 'read', 'write', 'admin'] as const
 export type Scope = (typeof scopes)[number]
@@ -55,6 +56,6 @@ export function allowed(pass: Pass, asked: Asked): boolean {
 
 /** forbidden is the error of who has a pass that is not good for a command. */
 export function forbidden({ name }: Pass, { type, cache }: Asked): RingholdError {
-  const detail = `${name} has no right to ${needed[type]} in the cache ${cache}`
+  const detail = `"${name}" does not have ${needed[type]} permission for the cache ${quoted(cache)}`
   return new RingholdError('RINGHOLD_FORBIDDEN', { detail })
 }

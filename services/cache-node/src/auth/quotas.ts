@@ -26,7 +26,7 @@ export class Quotas {
     left.commands = Math.min(perSecond, left.commands + ((now - left.at) / 1_000) * perSecond)
     left.at = now
     if (left.commands < 1) {
-      const detail = `${name} is good for ${perSecond} commands a second`
+      const detail = `"${name}" is limited to ${perSecond} commands per second`
       throw new RingholdError('RINGHOLD_QUOTA_EXCEEDED', {
         detail,
         retryAfterMs: ((1 - left.commands) / perSecond) * 1_000,

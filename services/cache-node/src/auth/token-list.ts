@@ -44,11 +44,15 @@ export class TokenList {
       const [name = '', ...rest] = words
       const bad = (what: string) =>
         new RingholdError('RINGHOLD_BAD_CONFIG', { detail: `RINGHOLD_TOKENS: line ${at + 1}: ${what}` })
-      if (!namePattern.test(name)) throw bad('it begins with a name: letters, digits, . _ -')
-      if (names.has(name)) throw bad(`${name} is there twice`)
-      if (names.add(name).size > tokensMax) throw bad(`there are more than ${tokensMax} tokens`)
+      if (!namePattern.test(name))
+        throw bad(
+          'the name must have 1 to 64 letters, digits, dots, underscores or hyphens, and start with a letter or digit',
+        )
+      if (names.has(name)) throw bad(`the name "${name}" is used twice`)
+      if (names.add(name).size > tokensMax) throw bad(`at most ${tokensMax} access tokens are allowed`)
       const [, hash] = name === anonymous ? [] : (hashPattern.exec(rest.shift() ?? '') ?? [])
-      if (hash === undefined && name !== anonymous) throw bad(`behind ${name} stands sha256: and 64 hexadecimal digits`)
+      if (hash === undefined && name !== anonymous)
+        throw bad(`"${name}" must be followed by "sha256:" and 64 lower-case hexadecimal digits`)
       const whole = words.join(' ')
       const known = before === undefined ? undefined : before.#passes.get(whole)
       const pass = known ?? passOf(name, rest, bad)
@@ -94,13 +98,15 @@ function passOf(name: string, rights: readonly string[], bad: (what: string) => 
     const given = scopes.find((known) => known === word)
     if (quota !== undefined) perSecond = Number(quota)
     else if (given === undefined || right.split(':').length > 2)
-      throw bad(`${right} is no right; there are read, write, admin, CACHE:read and so on, and 500/s`)
+      throw bad(
+        `"${right}" is not a permission; use none, read, write or admin, CACHE:read for one cache, or a rate limit such as 500/s`,
+      )
     else if (cache === undefined) scope = given
     else {
       try {
         checkCacheName(cache)
       } catch {
-        throw bad(`${cache} is no name of a cache`)
+        throw bad(`"${cache}" is not a valid cache name`)
       }
       caches.set(cache, given)
     }

@@ -2,9 +2,9 @@ import { RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
 
 const schema = {
-  summary: 'Binary frames over an upgraded connection, for the SDK',
+  summary: 'Upgrade the connection to the binary protocol that the SDK uses',
   fields: { upgrade: upgradeProtocol },
-  replies: { 101: 'The connection speaks frames from now on.' },
+  replies: { 101: 'The connection now uses the binary protocol.' },
 }
 
 /** GET /v1/stream is for clients that upgrade their connection; who comes without that wish hears what it takes. */

@@ -117,7 +117,7 @@ export class BufferPool {
   /** give takes back what was lent. */
   give(bytes: Uint8Array): void {
     const lent = this.owns(bytes) ? this.#lent.get(bytes.byteOffset) : undefined
-    if (lent === undefined) throw new TypeError('these bytes are not lent')
+    if (lent === undefined) throw new TypeError('the buffer is not currently borrowed from this pool')
     this.#lent.delete(lent.at)
     this.#lentBytes -= lent.bytes
     this.#insert(lent)
@@ -148,7 +148,8 @@ export class BufferPool {
   }
 
   #check(bytes: number): void {
-    if (!(bytes > 0 && bytes <= this.bytes)) throw new TypeError(`${bytes} of ${this.bytes} bytes cannot be lent`)
+    if (!(bytes > 0 && bytes <= this.bytes))
+      throw new TypeError(`cannot borrow ${bytes} bytes: the size must be from 1 to ${this.bytes}`)
   }
 
   #rangeOf(bytes: number): Range | undefined {

@@ -74,7 +74,7 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
     else if (this.#own.delete(bytes.buffer)) {
       this.#ownBytes -= bytes.buffer.byteLength
       free(bytes)
-    } else throw new TypeError('these bytes are not lent')
+    } else throw new TypeError('the buffer is not currently borrowed from this pool')
   }
 
   /** copy makes a copy of a value. */

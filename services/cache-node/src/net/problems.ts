@@ -61,11 +61,13 @@ export function codedError(raised: Error, url: string): RingholdError {
     case 'FST_ERR_CTP_BODY_TOO_LARGE':
       return new RingholdError('RINGHOLD_VALUE_TOO_LARGE')
     case 'FST_ERR_CTP_INVALID_MEDIA_TYPE':
-      return new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'Content-Type is no media type' })
+      return new RingholdError('RINGHOLD_BAD_CONTENT', {
+        detail: 'the Content-Type header is not a valid media type, such as text/plain',
+      })
     case 'FST_ERR_BAD_URL':
       return hasKey(url)
-        ? new RingholdError('RINGHOLD_BAD_KEY', { detail: 'the key is not percent-encoded UTF-8' })
-        : new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the path is not percent-encoded UTF-8' })
+        ? new RingholdError('RINGHOLD_BAD_KEY', { detail: 'the key is not valid percent-encoded UTF-8' })
+        : new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the path is not valid percent-encoded UTF-8' })
   }
   if (validation !== undefined) {
     return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: validationDetail(validation, validationContext) })
@@ -76,7 +78,7 @@ export function codedError(raised: Error, url: string): RingholdError {
 
 /** unreadable is the error of a request that Node's parser gave up, with the status that Node has for it. */
 export function unreadable({ code }: NodeJS.ErrnoException): RingholdError {
-  const detail = `the request cannot be read (${code})`
+  const detail = `the request is not valid HTTP (${code})`
   switch (code) {
     case 'ERR_HTTP_REQUEST_TIMEOUT':
       return new RingholdError('RINGHOLD_REQUEST_TIMEOUT')

@@ -84,5 +84,7 @@ export function serve(server: Server | SecureServer, socket: Socket): void {
 }
 
 function noTls(): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'this port takes TLS only: the URL begins with https://' })
+  return new RingholdError('RINGHOLD_BAD_REQUEST', {
+    detail: 'this port requires TLS; use a URL that starts with https://',
+  })
 }

@@ -29,7 +29,7 @@ export function requestLog(
     const path = url.split('?', 1)[0]?.split('/', partsShown).join('/')
     response.once('close', () => {
       const ms = Math.round(performance.now() - begunAt)
-      logger.debug({ ...trace, method, path, status: response.statusCode, ms }, 'a request')
+      logger.debug({ ...trace, method, path, status: response.statusCode, ms }, 'request completed')
     })
   }
 }
@@ -41,7 +41,7 @@ export function commandLog(logger: FastifyBaseLogger): SessionHandler['trace'] {
     const begunAt = performance.now()
     return () => {
       const ms = Math.round((performance.now() - begunAt) * 1000) / 1000
-      if (wellFormed.test(traceparent)) logger.debug({ traceparent, command, cache, ms }, 'a command')
+      if (wellFormed.test(traceparent)) logger.debug({ traceparent, command, cache, ms }, 'command completed')
     }
   }
 }

@@ -27,7 +27,7 @@ export interface CommandsRouteOptions {
 }
 
 const schema = {
-  summary: 'Binary frames in a request, for the SDK behind proxies',
+  summary: 'Execute binary protocol frames in one request, for SDK clients behind proxies',
   takes: framesContentType,
   replies: { 200: framesContentType },
 }
@@ -37,7 +37,11 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(framesContentType, (_request, _body, parsed) => parsed(null))
   app.addContentTypeParser('*', (_request, _body, parsed) => {
-    parsed(new RingholdError('RINGHOLD_BAD_CONTENT', { detail: `this route takes ${framesContentType} only` }))
+    parsed(
+      new RingholdError('RINGHOLD_BAD_CONTENT', {
+        detail: `the Content-Type for this route must be ${framesContentType}`,
+      }),
+    )
   })
   app.post('/v1/commands', { schema }, ({ raw: request, headers }, reply) => {
     const handler = handlerOf(request)

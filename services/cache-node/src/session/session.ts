@@ -253,22 +253,25 @@ export class Session {
     const reader = this.#reader
     const { type } = reader
     if (this.#client === undefined) {
-      if (type !== frameTypes.hello) throw reader.bad('the first frame must be a hello')
+      if (type !== frameTypes.hello) throw reader.bad('the first frame must be a hello frame')
       this.#client = readHello(reader)
       this.#responder.greeted(this.#client)
-      if (this.#client.release < protocolRelease) throw reader.bad(`release ${this.#client.release} is not supported`)
+      if (this.#client.release < protocolRelease)
+        throw reader.bad(
+          `protocol version ${this.#client.release} is not supported; this node requires at least ${protocolRelease}`,
+        )
     } else if (isCommand(type)) this.#takeCommand(view)
     else if (type === frameTypes.ping) {
       if ((reader.flags & frameFlags.watch) === 0) writeSignal(this.#writer, 'pong')
       else this.#responder.confirm(reader.id)
     } else if (type === frameTypes.trace) this.#responder.trace(readTrace(reader))
-    else throw reader.bad('it is not one that a node takes')
+    else throw reader.bad('nodes do not accept this frame type from clients')
   }
 
   #takeCommand(view: CommandView): void {
     const { commandsMax = Number.POSITIVE_INFINITY } = this.#options
     if (++this.#frameBuffer.commands > commandsMax)
-      throw this.#reader.bad(`at most ${commandsMax} commands are taken at a time`)
+      throw this.#reader.bad(`a request may contain at most ${commandsMax} commands`)
     this.#responder.respond(view, this.#lookedAt)
   }
 

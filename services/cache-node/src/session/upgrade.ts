@@ -81,7 +81,7 @@ export function upgradeTo(server: Server, offers: readonly Offer[], self: string
     }
     const { protocol, path } = offer
     if (request.method !== 'GET' || request.url !== path) {
-      const detail = `streams are at GET ${path}`
+      const detail = `the upgrade to ${protocol} is available only at GET ${path}`
       return socket.end(rawProblem(new RingholdError('RINGHOLD_BAD_REQUEST', { detail }), self))
     }
     const welcome = offer.welcome(request)

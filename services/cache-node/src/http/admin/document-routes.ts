@@ -9,8 +9,13 @@ export interface DocumentRoutesOptions {
 }
 
 const documents = [
-  { url: '/openapi.json', file: 'openapi.json', type: 'application/json', summary: 'This document' },
-  { url: '/docs', file: 'docs.html', type: 'text/html', summary: 'The same to read' },
+  {
+    url: '/openapi.json',
+    file: 'openapi.json',
+    type: 'application/json',
+    summary: 'Get the OpenAPI description of this API',
+  },
+  { url: '/docs', file: 'docs.html', type: 'text/html', summary: 'Get the API reference as an HTML page' },
 ]
 
 export const documentRoutes: FastifyPluginCallbackTypebox<DocumentRoutesOptions> = (app, { folder }, done) => {

@@ -25,9 +25,9 @@ const pingEveryMs = 15_000
 const retryMs = 1_000
 
 const schema = {
-  summary: 'What happens to the fleet, as server-sent events',
+  summary: 'Stream fleet events as server-sent events',
   querystring: NoQuery,
-  fields: { 'last-event-id': 'The last event that was heard: only later ones are sent.' },
+  fields: { 'last-event-id': 'The ID of the last event received. Only later events are sent.' },
   replies: { 200: 'text/event-stream' },
 }
 
@@ -46,7 +46,7 @@ export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (ap
   app.get('/v1/events', { schema, exposeHeadRoute: false }, async (request, reply) => {
     if (isClosing) throw new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: retryMs })
     if (open.size >= followersMax) {
-      const detail = `${followersMax} clients follow the events of this node already`
+      const detail = `this node already has the maximum of ${followersMax} event subscribers; retry later or use another node`
       throw new RingholdError('RINGHOLD_OVERLOADED', { detail, retryAfterMs: 10 * retryMs })
     }
     const stream = new Readable({ read: () => {} })

@@ -11,17 +11,17 @@ export type Explanation = Static<typeof Explanation>
 const Explanation = Type.Object({
   cache: Type.String(),
   key: Type.String(),
-  hash: Type.Integer({ description: 'Of the key, 32 bits.' }),
+  hash: Type.Integer({ description: 'The 32-bit hash of the key.' }),
   token: Type.Integer(),
   owners: Type.Array(Type.Object({ name: Type.String(), url: Type.String(), status: Type.String() })),
-  coordinator: Type.Optional(Type.String({ description: 'The first owner; absent when the ring has no members.' })),
+  coordinator: Type.Optional(Type.String({ description: 'The first owner. Absent if the ring has no members.' })),
   answeredBy: Type.String(),
   isCoordinator: Type.Boolean(),
   ring: Type.String({ description: 'Checksum of the ring.' }),
 })
 
 const schema = {
-  summary: 'Which nodes own a key, and why; it need not exist',
+  summary: 'Show which nodes own a key, whether or not the key exists',
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: NoQuery,
   response: { 200: Explanation },

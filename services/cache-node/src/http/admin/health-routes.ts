@@ -18,12 +18,17 @@ export interface HealthOptions {
 export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, options, done) => {
   app.get(
     '/livez',
-    { schema: { summary: 'Whether the process answers', response: { 200: Live } } },
+    { schema: { summary: 'Liveness probe: check that the process responds', response: { 200: Live } } },
     async () => ({ status: 'live' }) as const,
   )
   app.get(
     '/readyz',
-    { schema: { summary: 'Whether the node is a member and serves', response: { 200: Ready } } },
+    {
+      schema: {
+        summary: 'Readiness probe: check that the node has joined its fleet and serves requests',
+        response: { 200: Ready },
+      },
+    },
     async () => {
       const why = options.unreadiness()
       const warnings = [...(options.warnings?.() ?? [])]

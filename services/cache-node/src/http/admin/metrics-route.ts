@@ -38,7 +38,7 @@ type Type = 'counter' | 'gauge'
 const cachesMax = 100
 
 const schema = {
-  summary: 'Figures of this node for Prometheus',
+  summary: 'Get the metrics of this node in Prometheus text format',
   querystring: NoQuery,
   replies: { 200: 'text/plain' },
 }
@@ -60,23 +60,32 @@ function textOf({ stats, members, process, durations }: MetricsOptions): string 
   }
   addNode(add, stats(), members())
   lines.push(
-    ...histogram('ringhold_command_duration_seconds', 'How long commands take in this node, of a sample.', [
+    ...histogram('ringhold_command_duration_seconds', 'Latency of commands inside this node, measured on a sample.', [
       [durations.reads, { command: 'read' }],
       [durations.writes, { command: 'write' }],
     ]),
-    ...histogram('ringhold_event_loop_delay_seconds', 'How late the event loop comes to a timer.', [
+    ...histogram('ringhold_event_loop_delay_seconds', 'Event loop delay, measured as how late a timer fires.', [
       [durations.delays, {}],
     ]),
   )
   const { cpuSeconds, residentBytes, heapBytes, startedSeconds, busySeconds } = process()
-  add('process_cpu_seconds_total', 'counter', 'Processor time of the process.', [cpuSeconds])
-  add('process_resident_memory_bytes', 'gauge', 'Memory of the process.', [residentBytes])
-  add('process_start_time_seconds', 'gauge', 'When the process was started, since 1970.', [startedSeconds])
-  add('nodejs_heap_size_used_bytes', 'gauge', 'JavaScript heap in use; entries are outside of it.', [heapBytes])
+  add('process_cpu_seconds_total', 'counter', 'Total user and system CPU time of the process, in seconds.', [
+    cpuSeconds,
+  ])
+  add('process_resident_memory_bytes', 'gauge', 'Resident memory size of the process, in bytes.', [residentBytes])
+  add('process_start_time_seconds', 'gauge', 'Start time of the process, in seconds since the Unix epoch.', [
+    startedSeconds,
+  ])
+  add(
+    'nodejs_heap_size_used_bytes',
+    'gauge',
+    'JavaScript heap in use, in bytes. Cache entries are stored outside the heap.',
+    [heapBytes],
+  )
   add(
     'ringhold_event_loop_busy_seconds_total',
     'counter',
-    'Time that the event loop was at work: a rate near 1 is full load.',
+    'Time that the event loop was busy, in seconds. A rate near 1 means that the node is saturated.',
     [busySeconds],
   )
   return `${lines.join('\n')}\n`
@@ -101,85 +110,93 @@ type Add = (name: string, type: Type, help: string, ...samples: Sample[]) => voi
 function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>): void {
   const { store, copies, gossip } = node
   const reasons = Object.entries(store.misses)
-  add('ringhold_node_info', 'gauge', 'The node, its fleet, status and ring.', [
+  add('ringhold_node_info', 'gauge', 'Always 1. The labels give the node name, fleet, status and ring checksum.', [
     1,
     { node: node.node, fleet: node.fleet, status: node.status, ring: node.ring },
   ])
   add(
     'ringhold_members',
     'gauge',
-    'Members of the fleet as this node sees them.',
+    'Fleet members known to this node, by status.',
     ...[...members].map(([status, count]) => [count, { status }] as const),
   )
   add(
     'ringhold_gets_total',
     'counter',
-    'Reads, by what they found.',
+    'Reads, by result (hit or miss).',
     [node.hits, { result: 'hit' }],
     [node.misses, { result: 'miss' }],
   )
   add(
     'ringhold_misses_total',
     'counter',
-    'Look-ups in the store that found nothing, by why.',
+    'Store lookups that missed, by reason.',
     ...reasons.map(([reason, count]) => [count, { reason }] as const),
   )
   add(
     'ringhold_writes_total',
     'counter',
-    'Writes.',
+    'Writes, by command (set or delete).',
     [node.sets, { command: 'set' }],
     [node.deletes, { command: 'delete' }],
   )
-  add('ringhold_forwarded_total', 'counter', 'Commands that were passed on to the node that has the key.', [
+  add('ringhold_forwarded_total', 'counter', 'Commands forwarded to the node that coordinates their key.', [
     node.forwarded,
   ])
-  add('ringhold_wrong_owner_total', 'counter', 'Commands that were refused since another node has the key.', [
+  add('ringhold_wrong_owner_total', 'counter', 'Commands rejected because another node coordinates their key.', [
     node.wrongOwner,
   ])
-  add('ringhold_evictions_total', 'counter', 'Entries that made room for others.', [node.evictions])
-  add('ringhold_expirations_total', 'counter', 'Entries whose time was over.', [node.expirations])
+  add('ringhold_evictions_total', 'counter', 'Entries evicted to free memory.', [node.evictions])
+  add('ringhold_expirations_total', 'counter', 'Entries removed because their TTL expired.', [node.expirations])
   add(
     'ringhold_entries',
     'gauge',
-    'Entries. The sum of the coordinated ones over the fleet is the number of keys.',
+    'Entries on this node, by role. The sum of role="coordinated" over all nodes is the number of keys.',
     [copies.entries.coordinated, { role: 'coordinated' }],
     [copies.entries.replicas, { role: 'replica' }],
     [copies.entries.strays, { role: 'stray' }],
   )
-  add('ringhold_memory_bytes', 'gauge', 'Memory of entries and their index.', [node.bytes])
-  add('ringhold_memory_limit_bytes', 'gauge', 'What they may take, RINGHOLD_MEMORY.', [node.memoryBytesMax])
+  add('ringhold_memory_bytes', 'gauge', 'Memory used by entries and their index, in bytes.', [node.bytes])
+  add('ringhold_memory_limit_bytes', 'gauge', 'Memory limit for entries and their index (RINGHOLD_MEMORY), in bytes.', [
+    node.memoryBytesMax,
+  ])
   const caches = Object.entries(node.caches)
     .sort(([, a], [, b]) => b.bytes - a.bytes)
     .slice(0, cachesMax)
   add(
     'ringhold_cache_entries',
     'gauge',
-    `Entries that the node coordinates, of the ${cachesMax} largest caches.`,
+    `Entries that this node coordinates, for each of the ${cachesMax} largest caches.`,
     ...caches.map(([cache, held]) => [held.entries, { cache }] as const),
   )
   add(
     'ringhold_cache_bytes',
     'gauge',
-    'Memory of their entries and replicas.',
+    `Memory used by entries, including replicas, for each of the ${cachesMax} largest caches, in bytes.`,
     ...caches.map(([cache, held]) => [held.bytes, { cache }] as const),
   )
-  add('ringhold_tokens', 'gauge', 'Tokens that the node coordinates, of 16,384.', [node.tokens])
+  add('ringhold_tokens', 'gauge', 'Ring tokens that this node coordinates, out of 16,384.', [node.tokens])
   add(
     'ringhold_under_replicated_tokens',
     'gauge',
-    'Tokens of which not all owners are known to hold the same: at 0 everywhere a node may be stopped.',
+    'Ring tokens whose owners are not all known to be in sync. A node is safe to stop when this is 0 on every node.',
     [copies.underReplicatedTokens],
   )
-  add('ringhold_syncing_tokens', 'gauge', 'Tokens whose entries are being pulled.', [copies.syncingTokens])
-  add('ringhold_entries_to_pull', 'gauge', 'Entries that are still to be pulled.', [copies.entriesLeft])
-  add('ringhold_pulled_entries_total', 'counter', 'Entries that were pulled from other nodes.', [copies.pulledEntries])
-  add('ringhold_replicated_bytes_total', 'counter', 'Bytes that were sent to other owners.', [copies.bytesReplicated])
-  add('ringhold_hints', 'gauge', 'Writes that are kept for owners that do not answer.', [copies.hints])
-  add('ringhold_streams', 'gauge', 'Open streams of clients and peers.', [node.streams])
-  add('ringhold_unsent_bytes', 'gauge', 'What lies ready for clients that do not read.', [node.unsentBytes])
-  add('ringhold_suspicions_total', 'counter', 'Members that came under suspicion.', [gossip.suspicions])
-  add('ringhold_deaths_total', 'counter', 'Members that were declared dead.', [gossip.deaths])
+  add('ringhold_syncing_tokens', 'gauge', 'Ring tokens whose entries this node is pulling from other nodes.', [
+    copies.syncingTokens,
+  ])
+  add('ringhold_entries_to_pull', 'gauge', 'Entries that this node still has to pull from other nodes.', [
+    copies.entriesLeft,
+  ])
+  add('ringhold_pulled_entries_total', 'counter', 'Entries pulled from other nodes.', [copies.pulledEntries])
+  add('ringhold_replicated_bytes_total', 'counter', 'Bytes replicated to other nodes.', [copies.bytesReplicated])
+  add('ringhold_hints', 'gauge', 'Writes queued for unreachable replicas (hinted handoff).', [copies.hints])
+  add('ringhold_streams', 'gauge', 'Open binary protocol connections from clients and peers.', [node.streams])
+  add('ringhold_unsent_bytes', 'gauge', 'Bytes waiting in client output buffers.', [node.unsentBytes])
+  add('ringhold_suspicions_total', 'counter', 'Times that a member was suspected of having failed.', [
+    gossip.suspicions,
+  ])
+  add('ringhold_deaths_total', 'counter', 'Times that a member was declared dead.', [gossip.deaths])
 }
 
 function labelsOf(labels: Labels): string {

@@ -8,8 +8,8 @@ export interface RootRouteOptions {
 }
 
 const schema = {
-  summary: 'Where people find the console, if they open a node in a browser',
-  replies: { 200: 'text/plain', 302: 'To the console.' },
+  summary: 'Redirect a browser to the console, or list the main routes',
+  replies: { 200: 'text/plain', 302: 'Redirect to the console.' },
 }
 
 /** GET / is for people who open a node in a browser. For programs there is nothing here, and they are told so. */
@@ -26,12 +26,12 @@ export const rootRoute: FastifyPluginCallbackTypebox<RootRouteOptions> = (app, {
 function textOf(self: string): string {
   return `This is ${self}, a node of a Ringhold fleet.
 
-  /v1/caches/default/keys          the keys of a cache
-  /v1/caches/default/keys/{key}    one value: GET, PUT, DELETE
-  /v1/topology                     who is a member
-  /v1/stats, /metrics              what this node holds and does
-  /livez, /readyz                  how it is
-  /docs                            all routes
+  /v1/caches/default/keys          list the keys of a cache
+  /v1/caches/default/keys/{key}    GET, PUT or DELETE a value
+  /v1/topology                     the members of the fleet
+  /v1/stats, /metrics              statistics of this node
+  /livez, /readyz                  liveness and readiness probes
+  /docs                            the API reference
 
 To see the whole fleet, run: npx ringhold console
 `

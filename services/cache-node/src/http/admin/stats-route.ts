@@ -20,7 +20,7 @@ const CacheStats = Type.Object({
   settings: Type.Optional(
     Type.Object(
       { ttlMs: Type.Optional(Count), valueBytesMax: Type.Optional(Count), memoryShare: Type.Optional(Type.Number()) },
-      { description: 'What RINGHOLD_CACHES says of it.' },
+      { description: 'The settings for this cache from RINGHOLD_CACHES.' },
     ),
   ),
 })
@@ -29,37 +29,45 @@ const CachesReply = Type.Object({ caches: Type.Record(Type.String(), CacheStats)
 const StoreStats = Type.Object({
   bytes: Type.Object(
     { values: Count, keys: Count, headers: Count, tombstones: Count, index: Count },
-    { description: 'Where the bytes are; together they are what counts against the memory.' },
+    { description: 'Memory usage by purpose. The sum counts against the memory limit.' },
   ),
-  tombstones: count('Deleted entries that are remembered for a while.'),
+  tombstones: count('Records of deleted keys, kept temporarily so that stale copies cannot bring the keys back.'),
   misses: Type.Object(
     { evicted: Count, expired: Count, deleted: Count, never: Count },
-    { description: 'Reads that found nothing, by why; never: was not there, or is not remembered.' },
+    {
+      description: 'Misses by reason. "never" means that the key never existed, or that the reason is no longer known.',
+    },
   ),
-  expiryLagMs: Type.Number({ minimum: 0, description: 'How long expired entries may still take memory.' }),
-  indexLoad: share('Share of the slots of the index that are taken.'),
-  fragmentation: share('Share of the segments that is neither entries nor index.'),
+  expiryLagMs: Type.Number({
+    minimum: 0,
+    description: 'How long expired entries may still occupy memory, in milliseconds.',
+  }),
+  indexLoad: share('Load factor of the hash index: the fraction of its slots in use.'),
+  fragmentation: share('Fraction of segment memory that holds neither entries nor the index.'),
   compactedBytes: Count,
-  probationShare: share('Share of the memory that eviction gives to new entries now.'),
+  probationShare: share('Fraction of memory that the eviction policy (S3-FIFO) currently gives to new entries.'),
 })
 
 const CopiesStats = Type.Object({
   tokens: Type.Object(
     { held: Count, claiming: Count, provisional: Count },
-    { description: 'Tokens that the node coordinates, is taking over, or coordinates in the stead of another.' },
+    {
+      description:
+        'Ring tokens that this node coordinates (held), is taking over (claiming), or coordinates after a failover (provisional).',
+    },
   ),
-  underReplicatedTokens: count('Tokens of which not all owners are known to hold the same.'),
-  syncingTokens: count('Tokens whose entries are being pulled.'),
-  strayTokens: count('Tokens of other owners of which the node still holds entries.'),
-  entriesLeft: count('Entries that are still to be pulled.'),
-  pulledEntries: count('Entries that were pulled from other nodes since the start.'),
+  underReplicatedTokens: count('Ring tokens whose owners are not all known to be in sync.'),
+  syncingTokens: count('Ring tokens whose entries this node is pulling from other nodes.'),
+  strayTokens: count('Ring tokens that this node no longer owns but still has entries for.'),
+  entriesLeft: count('Entries that this node still has to pull from other nodes.'),
+  pulledEntries: count('Entries pulled from other nodes since startup.'),
   pulledBytesPerSecond: Type.Number({ minimum: 0 }),
   entries: Type.Object(
     { coordinated: Count, replicas: Count, strays: Count },
-    { description: 'What the node holds: as coordinator, for others, and as no owner any more.' },
+    { description: 'Entries on this node by role: as coordinator, as replica, and as a former owner (strays).' },
   ),
-  hints: count('Writes that are kept for owners that do not answer.'),
-  waiting: count('Commands that wait for another node, or for a claim.'),
+  hints: count('Writes queued for unreachable replicas (hinted handoff).'),
+  waiting: count('Commands that are waiting for another node or for an ownership transfer.'),
   repairBytesSent: Count,
   bytesReplicated: Count,
 })
@@ -69,34 +77,34 @@ const GossipStats = Type.Object({
   exchangesFailed: Count,
   bytesSent: Count,
   bytesReceived: Count,
-  suspicions: count('Members that came under suspicion, whoever accused them.'),
-  deaths: count('Members that were alive to this node and then declared dead.'),
-  refutations: count('How often this node refuted what others said of it.'),
+  suspicions: count('Times that a member was suspected of having failed, by this node or by another.'),
+  deaths: count('Times that a member which this node considered alive was declared dead.'),
+  refutations: count('Times that this node refuted a report that it was suspect or dead.'),
   stretch: Type.Integer({
     minimum: 1,
     description:
-      'What timeouts are multiplied by while the node itself is too late to judge others; 1 when all is well.',
+      'Multiplier for failure detection timeouts, raised while this node is itself slow (Lifeguard). Normally 1.',
   }),
 })
 
 const NodeStats = Type.Object({
   node: Type.String(),
   fleet: Type.String(),
-  release: Type.String({ description: 'Version of the program.' }),
+  release: Type.String({ description: 'The Ringhold version that the node runs.' }),
   status: Type.String(),
   incarnation: Count,
   ring: Type.String({ description: 'Checksum of the ring.' }),
   uptimeMs: Count,
-  entries: count('Entries that the node coordinates. The sum over the fleet is the number of keys.'),
+  entries: count('Entries that this node coordinates. The sum over all nodes is the number of keys.'),
   bytes: Count,
   memoryBytesMax: Count,
   caches: Type.Record(Type.String(), CacheStats, {
-    description: `The same of each cache, the ${listedMax} largest; bytes are those of entries and replicas.`,
+    description: `Statistics for each of the ${listedMax} largest caches. "bytes" includes replicas.`,
   }),
-  cacheCount: count('How many caches there are, listed or not.'),
-  tokens: count('How many tokens the node coordinates.'),
-  streams: count('How many streams are open, of clients and of peers.'),
-  unsentBytes: count('What lies ready for clients that do not read their streams.'),
+  cacheCount: count('Total number of caches, including those that are not listed.'),
+  tokens: count('Number of ring tokens that this node coordinates.'),
+  streams: count('Open binary protocol connections from clients and peers.'),
+  unsentBytes: count('Bytes waiting in client output buffers.'),
   hits: Count,
   misses: Count,
   sets: Count,
@@ -106,24 +114,25 @@ const NodeStats = Type.Object({
   evictions: Count,
   expirations: Count,
   hotKeys: Type.Array(Type.Object({ cache: Type.String(), key: Type.String(), perSecond: Type.Number() }), {
-    description: 'Keys with 1 % or more of the commands that clients send to this node, the hottest first, 10 at most.',
+    description: 'Up to 10 keys that each receive at least 1% of the client commands on this node, hottest first.',
   }),
   store: StoreStats,
   copies: CopiesStats,
   gossip: GossipStats,
 })
 
-const querystring = Type.Object(
-  { cache: Type.Optional(Type.String({ description: 'List this cache alone.' })) },
-  strict,
-)
+const querystring = Type.Object({ cache: Type.Optional(Type.String({ description: 'List only this cache.' })) }, strict)
 
 const statsSchema = {
-  summary: 'What this node holds, and did since its start',
+  summary: 'Get the statistics of this node since it started',
   querystring,
   response: { 200: NodeStats },
 }
-const cachesSchema = { summary: 'Its largest caches', querystring: NoQuery, response: { 200: CachesReply } }
+const cachesSchema = {
+  summary: 'List the largest caches on this node',
+  querystring: NoQuery,
+  response: { 200: CachesReply },
+}
 
 export interface StatsRouteOptions {
   /** Lists the largest caches, or the one that is named, and what of the rest the sender of the request may see. */

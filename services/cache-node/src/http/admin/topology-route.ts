@@ -16,13 +16,13 @@ export interface TopologyRouteOptions {
 export const waitSecondsMax = 30
 
 const schema = {
-  summary: 'The fleet, its members, and all that is needed to compute the ring',
+  summary: 'Get the fleet members and the settings needed to compute the ring',
   querystring: NoQuery,
   fields: {
-    'if-none-match': 'The ETag that is known: 304 if nothing changed.',
-    prefer: `wait=N: answer when something changes, after N seconds at the latest, ${waitSecondsMax} at most.`,
+    'if-none-match': 'The ETag of the topology that the client has. The reply is 304 if it is still current.',
+    prefer: `With If-None-Match, wait=N waits up to N seconds (at most ${waitSecondsMax}) for a change before replying.`,
   },
-  replies: { 200: 'application/json', 304: 'Nothing changed.' },
+  replies: { 200: 'application/json', 304: 'The topology has not changed.' },
 }
 
 /** GET /v1/topology: all that a client needs to compute the ring; with Prefer: wait=N it answers when that changes. */

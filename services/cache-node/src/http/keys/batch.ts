@@ -42,8 +42,10 @@ const BatchCommand = Type.Object(
   {
     type: Type.Enum(['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take']),
     key: Type.String(),
-    value: Type.Optional(Type.Unknown({ description: 'Any JSON. A text is stored as it is, all else as JSON.' })),
-    base64: Type.Optional(Type.String({ description: 'Bytes, instead of a value.' })),
+    value: Type.Optional(
+      Type.Unknown({ description: 'Any JSON value. A string is stored as plain text, anything else as JSON.' }),
+    ),
+    base64: Type.Optional(Type.String({ description: 'A binary value in base64, instead of "value".' })),
     contentType: Type.Optional(Type.String()),
     ttlMs: Type.Optional(Type.Union([Type.Number(), Type.Null()])),
     tags: Type.Optional(Type.Array(Type.String())),
@@ -51,8 +53,8 @@ const BatchCommand = Type.Object(
     initial: Type.Optional(Whole),
     min: Type.Optional(Whole),
     max: Type.Optional(Whole),
-    ifMatch: Type.Optional(Type.String({ description: 'As the header field.' })),
-    ifNoneMatch: Type.Optional(Type.String({ description: 'As the header field.' })),
+    ifMatch: Type.Optional(Type.String({ description: 'Same as the If-Match header.' })),
+    ifNoneMatch: Type.Optional(Type.String({ description: 'Same as the If-None-Match header.' })),
   },
   strict,
 )
@@ -66,15 +68,15 @@ const BatchOutcome = Type.Object(
     copies: Type.Optional(Type.Integer()),
     ttlMs: Type.Optional(Type.Number()),
     contentType: Type.Optional(Type.String()),
-    value: Type.Optional(Type.Unknown({ description: 'A text, or what a value in JSON says.' })),
-    base64: Type.Optional(Type.String({ description: 'The bytes of all other values.' })),
+    value: Type.Optional(Type.Unknown({ description: 'The value, if it is UTF-8 text or JSON.' })),
+    base64: Type.Optional(Type.String({ description: 'The value in base64, if it is neither UTF-8 text nor JSON.' })),
   },
   { additionalProperties: true },
 )
 type BatchOutcome = Static<typeof BatchOutcome>
 
 const schema = {
-  summary: 'Many commands in one request',
+  summary: 'Execute several commands in one request',
   params: Type.Object({ cache: Type.String() }),
   querystring: WriteQuery,
   body: Type.Object({ commands: Type.Array(BatchCommand, { maxItems: batchCommandsMax }) }, strict),
@@ -94,11 +96,15 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
     try {
       return JSON.parse(text)
     } catch (cause) {
-      throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `the body is no JSON: ${(cause as Error).message}` })
+      throw new RingholdError('RINGHOLD_BAD_REQUEST', {
+        detail: `the body is not valid JSON: ${(cause as Error).message}`,
+      })
     }
   })
   app.addContentTypeParser('*', (_request, _payload, parsed) => {
-    parsed(new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'this route takes application/json only' }))
+    parsed(
+      new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'the Content-Type for this route must be application/json' }),
+    )
   })
 
   app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
@@ -287,7 +293,7 @@ function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | u
 }
 
 function tooMuch(): Result {
-  const detail = `the values of one batch are at most ${batchBytesMax} bytes together: read this key by itself`
+  const detail = `the values in one batch reply are limited to ${batchBytesMax} bytes in total; read this key in a separate request`
   return { type: 'error', error: new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail }) }
 }
 

@@ -66,7 +66,11 @@ class Reading implements PoolUser {
     })
     // Nobody hears it: whoever sent the request is gone, which is no fault of ours.
     const brokenOff = () =>
-      this.#fail(new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the request was broken off' }))
+      this.#fail(
+        new RingholdError('RINGHOLD_BAD_REQUEST', {
+          detail: 'the connection closed before the request body was complete',
+        }),
+      )
     request.on('error', brokenOff)
     request.on('close', brokenOff)
   }
@@ -136,5 +140,7 @@ class Reading implements PoolUser {
 }
 
 function tooLarge(bytesMax: number): RingholdError {
-  return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail: `the body has more than ${bytesMax} bytes` })
+  return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+    detail: `the request body exceeds the limit of ${bytesMax} bytes`,
+  })
 }

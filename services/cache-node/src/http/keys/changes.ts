@@ -30,13 +30,17 @@ const Increment = Type.Object(
     min: Type.Optional(Whole),
     max: Type.Optional(Whole),
     ttlMs: Type.Optional(
-      Type.Number({ description: 'Of a number that is created; one that is there keeps its time.' }),
+      Type.Number({ description: 'TTL in milliseconds if the counter is created. An existing counter keeps its TTL.' }),
     ),
   },
   strict,
 )
 const Touch = Type.Object(
-  { ttlMs: Type.Union([Type.Number(), Type.Null()], { description: 'null: for ever.' }) },
+  {
+    ttlMs: Type.Union([Type.Number(), Type.Null()], {
+      description: 'The new TTL in milliseconds, or null for no expiry.',
+    }),
+  },
   strict,
 )
 
@@ -44,7 +48,7 @@ const common = {
   // Cache and key are taken from the request line instead, see key-exchange.ts.
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: WriteQuery,
-  fields: { 'if-match': 'An ETag: change only this version.' },
+  fields: { 'if-match': 'An ETag. The command applies only if the entry has this version.' },
 }
 
 export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app, { writes }, done) => {
@@ -54,11 +58,15 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     try {
       return JSON.parse(text)
     } catch (cause) {
-      throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `the body is no JSON: ${(cause as Error).message}` })
+      throw new RingholdError('RINGHOLD_BAD_REQUEST', {
+        detail: `the body is not valid JSON: ${(cause as Error).message}`,
+      })
     }
   })
   app.addContentTypeParser('*', (_request, _payload, parsed) => {
-    parsed(new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'this route takes application/json only' }))
+    parsed(
+      new RingholdError('RINGHOLD_BAD_CONTENT', { detail: 'the Content-Type for this route must be application/json' }),
+    )
   })
   app.addHook('onRequest', (request, reply, next) => {
     writes.begin(request, reply)
@@ -67,7 +75,7 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
 
   const increment = {
     ...common,
-    summary: 'Add to a number',
+    summary: 'Atomically increment a counter',
     body: Increment,
     replies: { 200: 'application/json', 201: 'application/json' },
   }
@@ -94,18 +102,23 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     return writes.answer(reply, executed, outcome.type === 'counted' ? countedOf(outcome) : undefined)
   })
 
-  const touch = { ...common, summary: 'Give an entry another time to live', body: Touch, replies: { 204: 'Done.' } }
+  const touch = {
+    ...common,
+    summary: 'Change the TTL of an entry',
+    body: Touch,
+    replies: { 204: 'The TTL was changed.' },
+  }
   app.patch(keyUrl, { schema: touch }, async (request, reply) => {
     const executed = await writes.run(request, (target) => touchOf('touch', request, target))
     return writes.answer(reply, executed)
   })
-  const getAndTouch = { ...touch, summary: 'Read a value and give it another time to live', replies: { 200: '*/*' } }
+  const getAndTouch = { ...touch, summary: 'Read a value and change its TTL', replies: { 200: '*/*' } }
   app.post(`${keyUrl}/get-and-touch`, { schema: getAndTouch }, async (request, reply) => {
     const executed = await writes.run(request, (target) => touchOf('get-and-touch', request, target))
     return writes.answer(reply, executed)
   })
 
-  const take = { ...common, summary: 'Read a value and delete it', replies: { 200: '*/*' } }
+  const take = { ...common, summary: 'Atomically read and delete a value', replies: { 200: '*/*' } }
   app.post(`${keyUrl}/take`, { schema: take }, async (request, reply) => {
     const executed = await writes.run(request, (target) => {
       return { type: 'take', ...target, condition: changeConditionOf(request.headers), ack: ackOf(request.query.ack) }

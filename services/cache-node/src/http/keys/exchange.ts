@@ -20,6 +20,7 @@ import {
   type Written,
 } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
+import { quoted } from '../../net/validation-errors.ts'
 import type { Executed } from '../../replication/commands/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
@@ -57,12 +58,17 @@ export function rawKeyOf(requestTarget: string): string {
 
 function decodedKey(segment: string): string {
   if (segment.includes('#'))
-    throw new RingholdError('RINGHOLD_BAD_KEY', { detail: 'the key has a # that is not encoded' })
+    throw new RingholdError('RINGHOLD_BAD_KEY', {
+      detail: `the key ${quoted(segment)} contains "#", which must be encoded as %23`,
+    })
   if (!segment.includes('%')) return segment
   try {
     return decodeURIComponent(segment)
   } catch (cause) {
-    throw new RingholdError('RINGHOLD_BAD_KEY', { detail: 'the key is not percent-encoded UTF-8', cause })
+    throw new RingholdError('RINGHOLD_BAD_KEY', {
+      detail: `the key ${quoted(segment)} is not valid percent-encoded UTF-8`,
+      cause,
+    })
   }
 }
 
@@ -162,7 +168,7 @@ export function ttlMsIn(headers: IncomingHttpHeaders): number | undefined {
 export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdError {
   const { copies } = outcome as Partial<Written>
   if (copies !== undefined && copies < minCopies) {
-    const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
+    const detail = `the write has only ${copies} of the ${minCopies} copies required by the ${headerNames.minCopies} header`
     return new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, copies })
   }
   switch (outcome.type) {

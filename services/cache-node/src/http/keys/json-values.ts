@@ -6,6 +6,7 @@
  *      anything else       "base64": "QWRh"
  */
 import { defaultContentType, isUtf8, RingholdError } from '@ringhold/sdk/protocol'
+import { quoted } from '../../net/validation-errors.ts'
 
 export interface JsonValue {
   readonly value?: unknown
@@ -21,7 +22,8 @@ export interface StoredValue {
 
 /** storedOf returns the bytes of a value that came in JSON. Throws RINGHOLD_BAD_REQUEST where there are none, or both ways. */
 export function storedOf({ value, base64, contentType }: JsonValue): StoredValue {
-  if ((value === undefined) === (base64 === undefined)) throw bad('a set has either a value or base64')
+  if ((value === undefined) === (base64 === undefined))
+    throw bad('a set command needs exactly one of the fields "value" and "base64"')
   if (base64 !== undefined) return { value: bytesOf(base64), contentType: contentType ?? defaultContentType }
   if (typeof value === 'string') {
     return { value: Buffer.from(value), contentType: contentType ?? 'text/plain; charset=utf-8' }
@@ -31,7 +33,8 @@ export function storedOf({ value, base64, contentType }: JsonValue): StoredValue
 
 /** Node skips what is no base64 without a word. */
 function bytesOf(base64: string): Uint8Array {
-  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(base64) || base64.length % 4 !== 0) throw bad('base64 is not of that form')
+  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(base64) || base64.length % 4 !== 0)
+    throw bad(`field "base64" must be standard base64 with padding, but is ${quoted(base64)}`)
   return Buffer.from(base64, 'base64')
 }
 

@@ -7,6 +7,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
+import { quoted } from '../../net/validation-errors.ts'
 import type { Executed } from '../../replication/commands/executor.ts'
 import { conditionOf } from './preconditions.ts'
 
@@ -31,7 +32,7 @@ export interface LeaseAsk {
 export function leaseMsOf(headers: IncomingHttpHeaders): number | undefined {
   const ms = leaseIn(headers)
   if (ms === undefined || (ms > 0 && ms <= leaseMsMax)) return ms
-  throw badLease(`of a read takes 1 to ${leaseMsMax} milliseconds`)
+  throw badLease(`of a read must be from 1 to ${leaseMsMax} milliseconds, but is ${ms}`)
 }
 
 /** leaseConditionOf is the condition that the lease which a writer names is still there. Throws RINGHOLD_BAD_REQUEST. */
@@ -41,7 +42,7 @@ export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { r
   if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) {
     return { type: 'lease', versions: [lease] }
   }
-  throw badLease('goes with no other condition')
+  throw badLease('cannot be combined with If-Match or If-None-Match')
 }
 
 /**
@@ -79,7 +80,7 @@ function leaseIn(headers: IncomingHttpHeaders): number | undefined {
   if (field === undefined) return undefined
   const number = numberIn(field)
   if (Number.isSafeInteger(number)) return number
-  throw badLease('takes a whole number')
+  throw badLease(`must be a non-negative integer below 2^53, but is ${quoted(field)}`)
 }
 
 function numberIn(field: string | string[]): number {
@@ -87,5 +88,5 @@ function numberIn(field: string | string[]): number {
 }
 
 function badLease(what: string): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `${headerNames.lease} ${what}` })
+  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `the ${headerNames.lease} header ${what}` })
 }

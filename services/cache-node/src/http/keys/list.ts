@@ -15,46 +15,46 @@ export interface KeysRoutesOptions {
 }
 
 const params = Type.Object({ cache: Type.String() })
-const prefix = Type.Optional(Type.String({ description: 'What the keys begin with.' }))
+const prefix = Type.Optional(Type.String({ description: 'Include only keys that start with this prefix.' }))
 
 const limit = Type.Optional(
   Type.String({
     pattern: '^\\d{1,5}$',
     title: 'an integer from 1 to 10000',
-    description: 'Keys of a page at most, 1 to 10000.',
+    description: 'Maximum number of keys per page, from 1 to 10000.',
   }),
 )
 
 const listSchema = {
-  summary: 'Keys of the whole fleet, page by page',
+  summary: 'List the keys of a cache across the fleet, one page at a time',
   params,
   querystring: Type.Object({ prefix, limit, cursor: Type.Optional(Type.String()) }, strict),
   response: {
     200: Type.Object({
       keys: Type.Array(Type.String()),
-      cursor: Type.Optional(Type.String({ description: 'Where the next page begins; absent: this was the last.' })),
+      cursor: Type.Optional(Type.String({ description: 'The cursor for the next page. Absent on the last page.' })),
     }),
   },
 }
 const countSchema = {
-  summary: 'How many keys there are',
+  summary: 'Count the keys of a cache across the fleet',
   params,
   querystring: Type.Object({ prefix }, strict),
   response: { 200: Type.Object({ count: Count }) },
 }
 const clearSchema = {
-  summary: 'Delete everything in a cache, or what has the prefix',
+  summary: 'Delete all keys of a cache, or all keys with a prefix',
   params,
   querystring: Type.Object({ prefix }, strict),
-  replies: { 204: 'Done.' },
+  replies: { 204: 'The entries were deleted.' },
 }
 
 const invalidateSchema = {
-  summary: 'Delete everything that has a tag',
-  replies: { 204: 'Done.' },
+  summary: 'Delete all entries that have a tag',
+  replies: { 204: 'The entries were deleted.' },
   params: Type.Object({
     cache: Type.String(),
-    tags: Type.String({ description: 'One tag, or several with commas between them.' }),
+    tags: Type.String({ description: 'One or more tags, separated by commas.' }),
   }),
   querystring: NoQuery,
 }
@@ -78,7 +78,9 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
   app.delete('/v1/caches/:cache/keys', { schema: clearSchema }, async ({ raw, params, query }, reply) => {
     if (query.prefix === '') {
       // A variable that was not set would clear the whole cache.
-      throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'the prefix is empty; to clear all, leave it out' })
+      throw new RingholdError('RINGHOLD_BAD_OPTION', {
+        detail: 'query parameter "prefix" is empty; omit it to clear the whole cache',
+      })
     }
     await enter(raw, { type: 'clear', ...params }).clear({ ...params, ...query }, raw.socket)
     return reply.code(204).send()

@@ -8,6 +8,7 @@ import {
   RingholdError,
   type Version,
 } from '@ringhold/sdk/protocol'
+import { quoted } from '../../net/validation-errors.ts'
 import { holds } from '../../replication/commands/condition.ts'
 import type { Executed } from '../../replication/commands/executor.ts'
 
@@ -35,7 +36,9 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
   // Whatever there is, it matches `*`: nothing can be both present and absent.
   if (noneMatch === '*') return { type: 'version', versions: [] }
   if (match === '*') {
-    throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail: 'If-Match: * goes with no list in If-None-Match' })
+    throw new RingholdError('RINGHOLD_BAD_CONDITION', {
+      detail: '"If-Match: *" cannot be combined with a list of entity tags in If-None-Match',
+    })
   }
   const excluded = new Set(noneMatch)
   return { type: 'version', versions: match.filter((version) => !excluded.has(version)) }
@@ -86,5 +89,7 @@ function etagsOf(headers: ConditionHeaders, name: keyof ConditionHeaders): '*' |
   if (text === undefined) return undefined
   const etags = parseEtags(text, name === 'if-match' ? 'strong' : 'weak')
   if (etags !== undefined) return etags
-  throw new RingholdError('RINGHOLD_BAD_CONDITION', { detail: `${name} is neither * nor a list of entity tags` })
+  throw new RingholdError('RINGHOLD_BAD_CONDITION', {
+    detail: `the ${name} header must be * or a list of quoted entity tags, but is ${quoted(text)}`,
+  })
 }

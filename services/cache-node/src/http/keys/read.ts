@@ -87,13 +87,15 @@ export const readSchema = {
   summary: 'Read a value',
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: Type.Object({
-    copy: Type.Optional(Type.Literal('own', { description: 'What this very node holds of the key.' })),
+    copy: Type.Optional(
+      Type.Literal('own', { description: 'Read the local copy on this node instead of asking the coordinator.' }),
+    ),
   }),
   fields: {
-    'if-none-match': 'An ETag that is known: 304 if it is still the present one.',
-    'if-match': 'An ETag: 412 if it is not the present one.',
+    'if-none-match': 'An ETag. The reply is 304 if the entry still has this version.',
+    'if-match': 'An ETag. The reply is 412 if the entry has another version.',
   },
-  replies: { 200: '*/*', 304: 'The version is known.' },
+  replies: { 200: '*/*', 304: 'The entry still has the version given in If-None-Match.' },
 }
 
 export class KeyReads implements Shortcut {

@@ -8,6 +8,7 @@ import { type Ack, defaultContentType, headerNames, packTags, parseTags, Ringhol
 import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
+import { quoted } from '../../net/validation-errors.ts'
 import { ackOf, WriteQuery } from '../schema.ts'
 import { type Body, readBody } from './body.ts'
 import { keyUrl, minCopiesIn, ttlMsIn } from './exchange.ts'
@@ -31,15 +32,16 @@ const common = {
 
 const putSchema = {
   ...common,
-  summary: 'Store the body as it is',
+  summary: 'Store the request body as the value of a key',
   takes: '*/*',
   fields: {
-    'content-type': 'Kept with the value.',
-    [headerNames.ttl]: 'Milliseconds to live, above 0; without it the entry does not expire.',
-    [headerNames.tags]: 'Tags of the value, with commas between them.',
-    'if-none-match': '*: write only if the key has no value.',
-    'if-match': 'An ETag, or *: write only if the key has this version, or any.',
-    [headerNames.minCopies]: 'Answer 503 if fewer nodes hold the value.',
+    'content-type': 'Stored with the value and returned by reads.',
+    [headerNames.ttl]:
+      'TTL in milliseconds, greater than 0. Without it, the default TTL of the cache applies, if there is one.',
+    [headerNames.tags]: 'Tags for the entry, separated by commas.',
+    'if-none-match': 'With *, write only if the key does not exist.',
+    'if-match': 'With an ETag, write only if the entry has this version. With *, write only if the key exists.',
+    [headerNames.minCopies]: 'The reply is 503 if fewer than this many nodes stored the value.',
   },
   replies: { 201: 'Created.', 202: 'Accepted, with ack=none.', 204: 'Replaced.' },
 }
@@ -47,8 +49,8 @@ const deleteSchema = {
   ...common,
   summary: 'Delete a key',
   fields: {
-    'if-match': 'An ETag: delete only this version.',
-    [headerNames.minCopies]: 'Answer 503 if fewer nodes have recorded the delete.',
+    'if-match': 'An ETag. The key is deleted only if it has this version.',
+    [headerNames.minCopies]: 'The reply is 503 if fewer than this many nodes recorded the delete.',
   },
   replies: { 202: 'Accepted, with ack=none.', 204: 'Deleted.' },
 }
@@ -74,7 +76,9 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
   app.put(keyUrl, { schema: putSchema }, async (request, reply) => {
     const { headers, query } = request
     if (headers['content-range'] !== undefined) {
-      throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'Content-Range: a value is written as a whole' })
+      throw new RingholdError('RINGHOLD_BAD_REQUEST', {
+        detail: 'the Content-Range header is not supported; send the whole value',
+      })
     }
     checkMinCopies(headers, query)
     const value = (request.body as Body | undefined)?.bytes ?? noBytes
@@ -116,7 +120,7 @@ function release(request: FastifyRequest): void {
 /** Nobody waits for copies where the write is acknowledged before it has them. */
 function checkMinCopies(headers: IncomingHttpHeaders, query: { readonly ack?: Ack }): void {
   if (headers[headerNames.minCopies] === undefined || minCopiesIn(headers, query) !== undefined) return
-  const detail = `${headerNames.minCopies} takes a whole number from 1 to 99, and goes with ack=all only`
+  const detail = `the ${headerNames.minCopies} header must be an integer from 1 to 99 and requires ack=all, but is ${quoted(headers[headerNames.minCopies])} with ack=${query.ack ?? 'all'}`
   throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
 }
 
@@ -130,5 +134,7 @@ function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.ttl]
   const ttlMs = ttlMsIn(headers)
   if (field === undefined || ttlMs !== undefined) return ttlMs
-  throw new RingholdError('RINGHOLD_BAD_TTL', { detail: `the time to live ${JSON.stringify(field)} is not usable` })
+  throw new RingholdError('RINGHOLD_BAD_TTL', {
+    detail: `the ${headerNames.ttl} header must be a positive integer of milliseconds, but is ${quoted(field)}`,
+  })
 }
