@@ -25,7 +25,9 @@ export class Admission {
   enter(bytes: number): void {
     if (!this.hasRoomFor(bytes)) {
       const isFull = this.calls >= this.#callsMax
-      throw queueFull(isFull ? `${this.calls} calls are under way` : `${this.bytes} bytes are under way`)
+      throw queueFull(
+        isFull ? `${this.calls} calls are already in flight` : `${this.bytes} bytes are already in flight`,
+      )
     }
     this.calls++
     this.bytes += bytes

@@ -138,8 +138,8 @@ export class Recovery {
     counters.timeouts++
     if (isSent) budget.timedOut()
     const node = peer?.name ?? peer?.url ?? cause?.facts.node ?? 'any node'
-    const before = cause ? `; before that: ${cause.facts.detail ?? cause.code}` : ''
-    const detail = `no answer from ${node} within ${settings.timeoutMs} ms${before}`
+    const before = cause ? `; previous error: ${cause.facts.detail ?? cause.code}` : ''
+    const detail = `no response from ${node} within ${settings.timeoutMs} ms${before}`
     return new RingholdError('RINGHOLD_TIMEOUT', { detail, node, executed: isSent ? 'unknown' : 'no', cause })
   }
 
@@ -255,7 +255,7 @@ export class Recovery {
         reports.push(`${name} (no usable address)`)
         continue
       }
-      const { facts } = fleet.peer(url).lastError ?? { facts: { detail: 'no answer in time' } }
+      const { facts } = fleet.peer(url).lastError ?? { facts: { detail: 'timed out' } }
       reports.push(`${name} ${url} (${facts.detail})`)
     }
     return new RingholdError('RINGHOLD_NO_NODES', {

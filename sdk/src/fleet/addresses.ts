@@ -14,7 +14,9 @@ export function originOf(address: unknown, option: string): string {
   if (url && isOfHttp && url.href === `${url.origin}/`) return url.origin
   // A password must not end up in a log.
   const shown = url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)
-  throw badOption(`\`${option}\` must be a URL like http://127.0.0.1:7001, with nothing behind the port, not ${shown}`)
+  throw badOption(
+    `\`${option}\` must be a URL like http://127.0.0.1:7001, with no path, query or credentials, not ${shown}`,
+  )
 }
 
 export function badOption(detail: string): RingholdError {

@@ -122,7 +122,9 @@ export class Fleet {
     const routes = isSameRing ? { ring: (this.routes as Routes).ring, topology } : routesOf(topology)
     if (routes.ring.members.length === 0) throw badReply(`${topology.node} has no ring yet`)
     if (routes.ring.checksum !== topology.ring) {
-      throw badReply(`${topology.node} has another ring than its members make: its release does not fit this client`)
+      throw badReply(
+        `the ring checksum of ${topology.node} does not match its member list: its version is incompatible with this client`,
+      )
     }
     this.routes = routes
     const problems = this.#readAddresses(topology)

@@ -61,7 +61,7 @@ export async function fetchTopology(urls: readonly string[], options: FetchOptio
   abort.abort()
   if (fetched) return fetched
   if (refusal !== undefined) throw refusal
-  const reports = urls.map((url) => `${url} (${reasons.get(url) ?? `no answer within ${timeoutMs} ms`})`)
+  const reports = urls.map((url) => `${url} (${reasons.get(url) ?? `no response within ${timeoutMs} ms`})`)
   throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}` })
 }
 
@@ -73,15 +73,17 @@ async function ask(
   const { connection, breaker } = fleet.peer(url)
   const etag = source?.url === url ? source.etag : undefined
   const answer = await connection.topology(etag, signal)
-  if (answer.type === 'aborted') return `no answer within ${timeoutMs} ms`
+  if (answer.type === 'aborted') return `no response within ${timeoutMs} ms`
   if (answer.type !== 'topology') {
     const { error } = answer
     return error.code === 'RINGHOLD_UNAUTHORIZED' ? error : (error.facts.detail ?? error.code)
   }
-  if (signal.aborted) return 'too late'
+  if (signal.aborted) return 'responded too late'
   breaker.succeeded()
   if (answer.reply === undefined) {
-    return etag === undefined ? '304 to a request without a condition' : { source: { url, etag }, problems: [] }
+    return etag === undefined
+      ? 'responded with 304 to an unconditional request'
+      : { source: { url, etag }, problems: [] }
   }
   try {
     return { source: { url, etag: answer.reply.etag }, problems: fleet.adopt(answer.reply.topology) }

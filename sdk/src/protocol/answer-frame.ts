@@ -187,7 +187,7 @@ function readPlain(reader: FrameReader): Outcome {
       return { type: 'condition-failed', version: isOfVersion(reader) ? wholeNumber(reader) : undefined }
     }
     default:
-      throw reader.bad('it is no answer')
+      throw reader.bad('expected a response frame')
   }
 }
 
@@ -202,7 +202,7 @@ function isOfVersion({ flags }: FrameReader): boolean {
 
 function wholeNumber(reader: FrameReader): number {
   const number = reader.u53()
-  if (Number.isNaN(number)) throw reader.bad('a number is out of range')
+  if (Number.isNaN(number)) throw reader.bad('an integer exceeds 2^53 - 1')
   return number
 }
 
@@ -210,7 +210,9 @@ function readError(reader: FrameReader): RingholdError {
   const json = readJson(reader)
   const { code, detail, node, ring, owner, version, retryAfterMs, executed } = json
   if (!isErrorCode(code)) {
-    return new RingholdError('RINGHOLD_BAD_REPLY', { detail: `a node answered with the unknown code ${String(code)}` })
+    return new RingholdError('RINGHOLD_BAD_REPLY', {
+      detail: `a node responded with the unknown error code ${String(code)}`,
+    })
   }
   const facts: ErrorFacts = {
     ...(typeof detail === 'string' && { detail }),
@@ -229,8 +231,8 @@ function readJson(reader: FrameReader): Record<string, unknown> {
   try {
     parsed = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(reader.rest()))
   } catch {
-    throw reader.bad('it is not JSON')
+    throw reader.bad('the body is not valid JSON')
   }
-  if (typeof parsed !== 'object' || parsed === null) throw reader.bad('it is not an object')
+  if (typeof parsed !== 'object' || parsed === null) throw reader.bad('the body is not a JSON object')
   return parsed as Record<string, unknown>
 }

@@ -190,7 +190,7 @@ export class CommandView {
   read(reader: FrameReader, names: Names): this {
     const { type, flags, bytes, at, end } = reader
     if (!this.isIn(reader)) this.find(names, bytes, type, at, end)
-    if (this.to === 0) throw reader.bad('it is too short')
+    if (this.to === 0) throw reader.bad('the frame is too short')
     this.id = reader.id
     this.isDirect = (flags & frameFlags.direct) !== 0
     reader.at = this.to
@@ -268,16 +268,17 @@ function readAck(flags: number): 'one' | 'none' | undefined {
 function readCondition(reader: FrameReader): Condition {
   const type = conditionTypes[reader.u8()]
   const count = reader.u16()
-  if (type === undefined) throw reader.bad('there is no such condition')
-  if (count > conditionVersionsMax) throw reader.bad(`a condition has at most ${conditionVersionsMax} versions`)
+  if (type === undefined) throw reader.bad('unknown condition type')
+  if (count > conditionVersionsMax)
+    throw reader.bad(`the condition lists ${count} versions, but at most ${conditionVersionsMax} are allowed`)
   const versions: number[] = []
   for (let index = 0; index < count; index++) versions.push(reader.u53())
   if (type === 'absent' || type === 'present') {
-    if (count > 0) throw reader.bad(`the condition ${type} takes no versions`)
+    if (count > 0) throw reader.bad(`the condition "${type}" must not list versions`)
     return { type }
   }
   if (type !== 'lease') return { type, versions }
   const [lease] = versions
-  if (lease === undefined || count > 1) throw reader.bad('the condition lease takes one number')
+  if (lease === undefined || count > 1) throw reader.bad('the condition "lease" requires exactly one lease id')
   return { type, versions: [lease] }
 }

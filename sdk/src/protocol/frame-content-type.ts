@@ -29,6 +29,6 @@ export function writeContentType(writer: FrameWriter, number: number, contentTyp
 export function readContentType(reader: FrameReader, number: number): string {
   if (number === namedContentType) return reader.latin1(reader.u8())
   const known = knownContentTypes[number]
-  if (known === undefined) throw reader.bad(`there is no content type ${number}`)
+  if (known === undefined) throw reader.bad(`unknown content type code ${number}`)
   return known
 }

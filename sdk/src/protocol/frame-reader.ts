@@ -135,7 +135,7 @@ export class FrameReader {
 
   /** finish tells that the stream is over. Throws when it ended within a frame. */
   finish(): void {
-    if (this.#partial !== undefined || this.unread > 0) throw this.bad('it ends within a frame')
+    if (this.#partial !== undefined || this.unread > 0) throw this.bad('the stream ended in the middle of the frame')
   }
 
   u8(): number {
@@ -196,16 +196,16 @@ export class FrameReader {
 
   /** done checks that the whole frame was read. */
   done(): void {
-    if (this.at !== this.end) throw this.bad(`it has ${this.end - this.at} bytes too many`)
+    if (this.at !== this.end) throw this.bad(`the frame has ${this.end - this.at} unexpected trailing bytes`)
   }
 
   /** bad makes the error of a frame that cannot be read. */
   bad(detail: string): RingholdError {
-    return new RingholdError(this.#options.fault, { detail: `a frame of type ${this.type} cannot be read: ${detail}` })
+    return new RingholdError(this.#options.fault, { detail: `malformed frame of type ${this.type}: ${detail}` })
   }
 
   #need(bytes: number): void {
-    if (this.at + bytes > this.end) throw this.bad('it is too short')
+    if (this.at + bytes > this.end) throw this.bad('the frame is too short')
   }
 
   #open(bytes: Uint8Array, start: number, length: number): void {
@@ -221,7 +221,7 @@ export class FrameReader {
   #lengthAt(bytes: Uint8Array, at: number): number {
     const length = u32At(bytes, at)
     if (length < headBytes - lengthBytes || length > this.#options.frameBytesMax) {
-      const detail = `a frame of ${length} bytes: at least ${headBytes - lengthBytes} and at most ${this.#options.frameBytesMax} are allowed`
+      const detail = `invalid frame length ${length}: must be from ${headBytes - lengthBytes} to ${this.#options.frameBytesMax} bytes`
       throw new RingholdError(this.#options.fault, { detail })
     }
     return length

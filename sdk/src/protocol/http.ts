@@ -44,7 +44,9 @@ export function keyPath(cache: string, key: string): string {
 export function errorOf(reply: HttpReply): RingholdError {
   const problem = readProblem(reply.body)
   if (!isErrorCode(problem?.code)) {
-    return new RingholdError('RINGHOLD_BAD_REPLY', { detail: `a node answered ${reply.status} without a known code` })
+    return new RingholdError('RINGHOLD_BAD_REPLY', {
+      detail: `the server responded with status ${reply.status} and no Ringhold error code`,
+    })
   }
   const retryAfter = Number(header(reply, 'retry-after'))
   const facts: ErrorFacts = {
@@ -96,7 +98,7 @@ export function parseTags(text: string): string[] {
   try {
     return tags.filter((tag) => tag !== '').map(decodeURIComponent)
   } catch (cause) {
-    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'tags are not percent-encoded UTF-8', cause })
+    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'tags must be percent-encoded UTF-8', cause })
   }
 }
 

@@ -15,27 +15,27 @@ const contentTypePattern = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+\/[!#$%&'*+.^_`|~0-9A-Za
 
 /** checkKey throws RINGHOLD_BAD_KEY unless the key is 1 to `keyBytesMax` bytes of UTF-8 without lone surrogates. */
 export function checkKey(key: unknown, limits: Limits = defaultLimits): asserts key is string {
-  if (typeof key !== 'string') throw badKey(`the key is of type ${typeof key}, not a string`)
+  if (typeof key !== 'string') throw badKey(`the key must be a string, not ${typeof key}`)
   if (key.length === 0) throw badKey('the key is empty')
   // Short keys need no counting.
   if (key.length * utf8BytesPerUnit > limits.keyBytesMax) {
     const bytes = key.length > limits.keyBytesMax ? key.length : utf8Length(key)
     if (bytes > limits.keyBytesMax) throw badKey(`the key is longer than ${limits.keyBytesMax} bytes`)
   }
-  if (!isWellFormed(key)) throw badKey('the key has a lone surrogate, which UTF-8 cannot express')
+  if (!isWellFormed(key)) throw badKey('the key contains a lone surrogate, which cannot be encoded as UTF-8')
 }
 
 /** checkKeyBytes throws RINGHOLD_BAD_KEY unless the key is 1 to `keyBytesMax` bytes of well-formed UTF-8. */
 export function checkKeyBytes(key: Uint8Array, limits: Limits = defaultLimits): void {
   if (key.length === 0) throw badKey('the key is empty')
   if (key.length > limits.keyBytesMax) throw badKey(`the key is longer than ${limits.keyBytesMax} bytes`)
-  if (!isUtf8(key)) throw badKey('the key is not well-formed UTF-8')
+  if (!isUtf8(key)) throw badKey('the key is not valid UTF-8')
 }
 
 /** checkCacheName throws RINGHOLD_BAD_CACHE unless the name matches [a-z0-9][a-z0-9_-]{0,63}. */
 export function checkCacheName(name: unknown): asserts name is string {
   if (typeof name !== 'string' || !cacheNamePattern.test(name)) {
-    throw new RingholdError('RINGHOLD_BAD_CACHE', { detail: `the cache name ${quote(name)} is not usable` })
+    throw new RingholdError('RINGHOLD_BAD_CACHE', { detail: `the cache name ${quote(name)} is invalid` })
   }
 }
 
@@ -48,14 +48,14 @@ export function isTtlMs(ttlMs: unknown): ttlMs is number {
 export function checkTtlMs(ttlMs: unknown): asserts ttlMs is number {
   if (isTtlMs(ttlMs)) return
   const isLong = typeof ttlMs === 'number' && ttlMs > ttlMsMax
-  const reason = isLong ? 'more than ten years; it counts in milliseconds from now' : 'not usable'
-  throw new RingholdError('RINGHOLD_BAD_TTL', { detail: `the time to live ${quote(ttlMs)} is ${reason}` })
+  const reason = isLong ? 'more than ten years; a TTL is a duration in milliseconds, not a timestamp' : 'invalid'
+  throw new RingholdError('RINGHOLD_BAD_TTL', { detail: `the TTL ${quote(ttlMs)} is ${reason}` })
 }
 
 /** checkContentType throws RINGHOLD_BAD_CONTENT unless the type looks like `type/subtype; parameter=value` in ASCII and is not too long. */
 export function checkContentType(type: unknown, limits: Limits = defaultLimits): asserts type is string {
   if (typeof type !== 'string' || type.length > limits.contentTypeCharsMax || !contentTypePattern.test(type)) {
-    throw new RingholdError('RINGHOLD_BAD_CONTENT', { detail: `the content type ${quote(type)} is not usable` })
+    throw new RingholdError('RINGHOLD_BAD_CONTENT', { detail: `the content type ${quote(type)} is invalid` })
   }
 }
 

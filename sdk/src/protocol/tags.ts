@@ -15,9 +15,9 @@ const decoder = new TextDecoder()
 
 /** packTags checks a list of tags and puts them together; undefined: there are none. Throws RINGHOLD_BAD_OPTION. */
 export function packTags(tags: unknown): Uint8Array | undefined {
-  if (!Array.isArray(tags)) throw badTags('must be an array of texts')
+  if (!Array.isArray(tags)) throw badTags('must be an array of strings')
   const encoded = [...new Set(tags)].map(encodeTag)
-  if (encoded.length > tagsMax) throw badTags(`of one entry are at most ${tagsMax}`)
+  if (encoded.length > tagsMax) throw badTags(`are limited to ${tagsMax} per entry, but ${encoded.length} were given`)
   if (encoded.length === 0) return undefined
   const packed = new Uint8Array(encoded.reduce((bytes, tag) => bytes + lengthBytes + tag.length, 0))
   let at = 0
@@ -32,9 +32,10 @@ export function packTags(tags: unknown): Uint8Array | undefined {
 
 /** encodeTag returns a tag as its bytes. Throws RINGHOLD_BAD_OPTION. */
 export function encodeTag(tag: unknown): Uint8Array {
-  if (typeof tag !== 'string' || !isWellFormed(tag)) throw badTags('must be texts')
+  if (typeof tag !== 'string' || !isWellFormed(tag)) throw badTags('must be well-formed strings')
   const bytes = encoder.encode(tag)
-  if (bytes.length === 0 || bytes.length > tagBytesMax) throw badTags(`have 1 to ${tagBytesMax} bytes of UTF-8`)
+  if (bytes.length === 0 || bytes.length > tagBytesMax)
+    throw badTags(`must be 1 to ${tagBytesMax} bytes of UTF-8 each, not ${bytes.length}`)
   return bytes
 }
 
@@ -45,8 +46,9 @@ export function tagsIn(packed: Uint8Array): Uint8Array[] {
     const from = at + lengthBytes
     at = from + ((packed[at] as number) | ((packed[at + 1] as number) << 8))
     const tag = packed.subarray(from, at)
-    if (at > packed.length || tag.length === 0 || tag.length > tagBytesMax || !isUtf8(tag)) throw badTags('are broken')
-    if (tags.push(tag) > tagsMax) throw badTags(`of one entry are at most ${tagsMax}`)
+    if (at > packed.length || tag.length === 0 || tag.length > tagBytesMax || !isUtf8(tag))
+      throw badTags('are not encoded correctly')
+    if (tags.push(tag) > tagsMax) throw badTags(`are limited to ${tagsMax} per entry`)
   }
   return tags
 }

@@ -46,9 +46,10 @@ export function readTopology(body: Uint8Array): Topology {
   try {
     parsed = JSON.parse(new TextDecoder().decode(body))
   } catch (cause) {
-    throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the topology is not JSON', cause })
+    throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the topology response is not valid JSON', cause })
   }
-  if (!isTopology(parsed)) throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the reply is not a topology' })
+  if (!isTopology(parsed))
+    throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the response is not a valid topology' })
   return parsed
 }
 

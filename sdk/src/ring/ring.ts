@@ -76,7 +76,8 @@ export class Ring {
   /** Throws a TypeError for a duplicate name, too many members, a weight that is no whole number from 1 to 100, or copies below 1. */
   constructor(input: RingInput) {
     const copies = input.copies ?? 2
-    if (!Number.isInteger(copies) || copies < 1) throw new TypeError('copies must be a whole number of at least 1')
+    if (!Number.isInteger(copies) || copies < 1)
+      throw new TypeError(`copies must be an integer of at least 1, not ${copies}`)
     this.seed = input.seed >>> 0
     this.members = sortedMembers(input.members)
     this.ownersPerToken = Math.min(copies, this.members.length)
@@ -131,14 +132,15 @@ export class Ring {
 }
 
 function sortedMembers(members: readonly RingMember[]): Required<RingMember>[] {
-  if (members.length > maxMembers) throw new TypeError(`a ring has at most ${maxMembers} members`)
+  if (members.length > maxMembers)
+    throw new TypeError(`a ring can have at most ${maxMembers} members, not ${members.length}`)
   const sorted = members
     .map(({ name, zone = '', weight = 1 }) => ({ name, zone, weight }))
     .sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0))
   for (const [index, { name, weight }] of sorted.entries()) {
-    if (name === sorted[index - 1]?.name) throw new TypeError(`two members of the ring are called ${name}`)
+    if (name === sorted[index - 1]?.name) throw new TypeError(`duplicate ring member name ${name}`)
     if (!Number.isInteger(weight) || weight < 1 || weight > maxWeight) {
-      throw new TypeError(`the weight of ${name} must be a whole number from 1 to ${maxWeight}`)
+      throw new TypeError(`the weight of ${name} must be an integer from 1 to ${maxWeight}, not ${weight}`)
     }
   }
   return sorted

@@ -85,7 +85,7 @@ export function writeAttempt(writer: FrameWriter, { command }: Attempt, knows: n
 export function isRefused(attempt: Attempt, knows: number, node: string): boolean {
   const needed = capabilityOf(attempt.command)
   if ((needed & knows) === needed) return false
-  const detail = `the node does not know such a ${attempt.command.type} yet`
+  const detail = `the node does not support this ${attempt.command.type} command`
   const error = new RingholdError('RINGHOLD_UNSUPPORTED', { detail, node })
   soon(() => {
     if (!attempt.isCancelled) attempt.fail({ type: 'reply', error, ring: undefined })

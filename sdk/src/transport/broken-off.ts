@@ -8,7 +8,7 @@ export function brokenOff(
 ): Unanswered {
   const reason = reasonOf(cause)
   const error = new RingholdError('RINGHOLD_CONNECTION_LOST', {
-    detail: isSent ? `the connection broke before the answer came: ${reason}` : `could not connect: ${reason}`,
+    detail: isSent ? `connection lost before the response arrived: ${reason}` : `could not connect: ${reason}`,
     node: url,
     cause,
     ...(!isSent && { executed: 'no' }),
@@ -27,7 +27,7 @@ export function misunderstood(url: string, error: RingholdError): Unanswered {
 
 /** reasonOf names what the system said: ECONNREFUSED and the like, also where several addresses were tried. */
 function reasonOf(error: (Error & { readonly code?: unknown }) | undefined): string {
-  if (error === undefined) return 'the other side closed it'
+  if (error === undefined) return 'closed by the remote side'
   const first = error instanceof AggregateError ? (error.errors[0] as Error | undefined) : undefined
   if (error.message === '' && first) return first.message
   return error.message || String(error.code ?? error.name)

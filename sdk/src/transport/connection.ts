@@ -217,7 +217,7 @@ class NodeConnection implements Connection {
 
   /** A node that cannot read a frame ends the connection, and with it what others have under way there. */
   #refuseLarge(attempt: Attempt, bytes: number): void {
-    const detail = `the value has ${bytes} bytes, and the node takes ${this.#valueBytesMax}`
+    const detail = `the value is ${bytes} bytes, but the node accepts at most ${this.#valueBytesMax}`
     const error = new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail, node: this.url })
     soon(() => {
       if (!attempt.isCancelled) attempt.fail({ type: 'reply', error, ring: undefined })
@@ -269,7 +269,7 @@ class NodeConnection implements Connection {
     }
   }
 
-  #ungreeted(cause = new Error('the node has not said what it takes')): Unanswered {
+  #ungreeted(cause = new Error('the node did not complete the handshake')): Unanswered {
     return brokenOff(this.url, { isSent: false, cause })
   }
 
@@ -297,7 +297,7 @@ function helloOf(reply: HttpReply): Hello {
   const reader = new FrameReader({ frameBytesMax: replyBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   reader.feed(reply.body)
   if (reader.next() && reader.type === frameTypes.hello) return readHello(reader)
-  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the reply has no greeting' })
+  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the response does not start with a hello frame' })
 }
 
 function topologyAnswerOf(exchanged: Exchanged): TopologyAnswer {

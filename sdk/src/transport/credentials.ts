@@ -30,12 +30,13 @@ export class Credentials {
     if (typeof this.#token !== 'function') return this.#headers
     try {
       const token = await this.#token()
-      if (typeof token !== 'string' || !tokenPattern.test(token)) throw new Error('it is no token')
+      if (typeof token !== 'string' || !tokenPattern.test(token))
+        throw new Error('it did not return a valid access token')
       this.#headers = headersOf(token)
       this.#askedMs = now()
       return this.#headers
     } catch (cause) {
-      const detail = `the function \`token\` failed: ${cause instanceof Error ? cause.message : String(cause)}`
+      const detail = `the \`token\` function failed: ${cause instanceof Error ? cause.message : String(cause)}`
       throw new RingholdError('RINGHOLD_UNAUTHORIZED', { detail, cause })
     }
   }

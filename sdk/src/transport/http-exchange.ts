@@ -65,7 +65,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
     if (this.#reply.add(chunk)) return
-    const detail = `the reply has more than ${this.#wire.bytesMax} bytes`
+    const detail = `the response is larger than ${this.#wire.bytesMax} bytes`
     this.#end({ type: 'reply', error: new RingholdError('RINGHOLD_BAD_REPLY', { detail }), ring: undefined })
     controller.abort(aborted)
   }
@@ -85,4 +85,4 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   }
 }
 
-const aborted = new Error('the call is over')
+const aborted = new Error('the request was aborted')

@@ -95,7 +95,7 @@ export class PendingRequests {
       const answer = receiveAnswer(reader, this.#hit)
       const attempt = this.give(id)
       if (attempt === undefined) {
-        throw answer instanceof RingholdError ? unread(answer) : reader.bad(`nothing was asked with id ${id}`)
+        throw answer instanceof RingholdError ? unread(answer) : reader.bad(`no pending request has id ${id}`)
       }
       if (attempt.isCancelled) continue
       // A call whose time is not up came too late by the clock of the node: one of the two stood still. A new connection compares anew.
@@ -114,12 +114,12 @@ export class PendingRequests {
     else if (reader.type === frameTypes.changed || reader.type === frameTypes.cleared)
       this.#options.onNews?.(readNews(reader))
     else if (reader.type === frameTypes.goodbye) this.#options.onGoodbye?.()
-    else if (reader.type !== frameTypes.pong) throw reader.bad('it is not one that a client takes')
+    else if (reader.type !== frameTypes.pong) throw reader.bad('a client does not accept this frame type')
   }
 }
 
 /** An error of id 0: the node could not read what it got, and ends the connection. */
 function unread(cause: RingholdError): RingholdError {
-  const detail = `the node could not read what it got: ${cause.facts.detail ?? cause.code}`
+  const detail = `the node could not parse a frame: ${cause.facts.detail ?? cause.code}`
   return new RingholdError('RINGHOLD_CONNECTION_LOST', { detail, cause })
 }

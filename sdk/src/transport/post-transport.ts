@@ -250,7 +250,12 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
 
   onResponseEnd(): void {
     if (this.#isOfFrames()) {
-      this.#end(brokenOff(this.#options.url, { isSent: true, cause: new Error('answers are missing') }))
+      this.#end(
+        brokenOff(this.#options.url, {
+          isSent: true,
+          cause: new Error('the response ended before all commands were answered'),
+        }),
+      )
     } else {
       const error = errorOf(this.#problem.whole())
       this.#end({ type: 'reply', error, ring: error.facts.ring })
@@ -267,7 +272,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
   }
 
   #unknown(): RingholdError {
-    const detail = `a node answered ${this.#problem.status} without a known code`
+    const detail = `the server responded with status ${this.#problem.status} and no Ringhold error code`
     return new RingholdError('RINGHOLD_BAD_REPLY', { detail })
   }
 
@@ -299,4 +304,4 @@ class PendingOfKeys extends PendingRequests {
   }
 }
 
-const aborted = new Error('nobody waits for the answers any more')
+const aborted = new Error('all commands in the request were cancelled')

@@ -17,7 +17,7 @@ import { type Opened, type TlsOptions, type Upgraded, upgrade } from './upgrade.
 const backoffBaseMs = 25
 const backoffMaxMs = 400
 const closed = new Error('the connection is closed')
-const leaving = new Error('the node takes no more connections')
+const leaving = new Error('the node is not accepting new connections')
 
 export interface StreamTransportOptions {
   readonly url: string

@@ -201,7 +201,7 @@ export class Stream {
     if (sent === queue.length) queue.length = 0
     else if (sent > 0) this.#queue = queue.slice(sent)
     if (pending.size === pendingMax && !pending.isAwaited)
-      this.#break(new Error(`${pendingMax} answers are outstanding`))
+      this.#break(new Error(`${pendingMax} responses are outstanding`))
   }
 
   /** Those under way are bounded by the executor; those that were cancelled are not. */
@@ -269,7 +269,7 @@ export class Stream {
     this.#silentChecks++
     if (this.#isPinged) {
       const allowed = silentChecksMax + this.#unheardBytes / bytesInCheck
-      if (this.#silentChecks > allowed) this.#break(new Error('the node is silent'))
+      if (this.#silentChecks > allowed) this.#break(new Error('the node did not respond to a ping'))
     } else if (this.#silentChecks > (this.load > 0 ? 1 : restingChecksMax)) {
       this.#isPinged = true
       this.#silentChecks = 0

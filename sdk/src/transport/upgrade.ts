@@ -49,7 +49,7 @@ class ConnectTimeout extends Error {
   readonly code = 'ETIMEDOUT'
 
   constructor(timeoutMs: number) {
-    super(`no answer within ${timeoutMs} ms`)
+    super(`no response within ${timeoutMs} ms`)
   }
 }
 
@@ -95,12 +95,18 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
         settle({ type: 'upgraded', socket, head, listen, headers, knows: Number(headers['ringhold-knows'] ?? 0) })
       } else {
         socket.destroy()
-        settle({ type: 'declined', error: new Error(`the other side speaks ${headers.upgrade}`) })
+        settle({
+          type: 'declined',
+          error: new Error(`the server upgraded to the unexpected protocol ${headers.upgrade}`),
+        })
       }
     })
     request.on('response', (response) => {
       response.destroy()
-      settle({ type: 'declined', error: new Error(`the upgrade was answered ${response.statusCode}`) })
+      settle({
+        type: 'declined',
+        error: new Error(`the upgrade request was answered with status ${response.statusCode}`),
+      })
     })
     request.on('error', (error: NodeJS.ErrnoException) => {
       // Some proxies answer an upgrade by closing the connection.

@@ -41,11 +41,11 @@ test('where a command may have been executed is said of exactly the errors where
 
 test('an error says what is wrong and what to do, and facts win over the table', async (t) => {
   const plain = new RingholdError('RINGHOLD_TIMEOUT')
-  t.equal(plain.message, 'The deadline of the call passed. Try again, or raise `timeoutMs`.')
+  t.equal(plain.message, 'The call timed out. Retry, or raise `timeoutMs`.')
   t.same([plain.name, plain.status, plain.retryable, plain.executed], ['RingholdError', 500, true, 'unknown'])
   const cause = new Error('why')
   const error = new RingholdError('RINGHOLD_TIMEOUT', { detail: 'too slow', executed: 'no', cause })
-  t.equal(error.message, 'too slow. Try again, or raise `timeoutMs`.')
+  t.equal(error.message, 'too slow. Retry, or raise `timeoutMs`.')
   t.same([error.executed, error.cause], ['no', cause])
 })
 
