@@ -1,29 +1,32 @@
 /**
- * Waking time: the own time of a process, minus the time in which its event loop stood still.
+ * A clock that excludes the time during which the process's event loop was stalled.
  *
- *   real time      0 ──100──200──────────────────1200──1300──►     ticks due every 100 ms, of which two may pass unheard
- *   waking time    0 ──100──200───────────────────400───500──►     a tick 900 ms late counts for 200 only
+ *    real time     0 ──100──200──────────────────1200──1300──►     ticks are due every 100 ms, with a 200 ms step limit
+ *    awake time    0 ──100──200───────────────────400───500──►     a tick that is 900 ms late adds only 200 ms
  *
- * While a process could not run, it could not read the replies that may lie in its sockets either. Deadlines in waking
- * time move by as much as the process was late, and nobody is accused for it.
+ * A stalled process cannot read the replies waiting in its sockets. Deadlines on this clock are extended by the length
+ * of the stall, so the process does not blame a healthy peer for its own delay.
  */
 export class AwakeClock {
   readonly #stepMaxMs: number
   #asleep = 0
   #ticked: number
 
-  /** Of what is between two ticks, `stepMaxMs` count at most. */
+  /** `stepMaxMs` is the most that the clock can advance between two ticks. */
   constructor(now: number, stepMaxMs: number) {
     this.#ticked = now
     this.#stepMaxMs = stepMaxMs
   }
 
-  /** at turns real into waking time. */
+  /** Converts a real timestamp to awake time, in milliseconds. */
   at(now: number): number {
     return Math.min(now - this.#asleep, this.#ticked + this.#stepMaxMs)
   }
 
-  /** tick returns by how much this tick is late, in milliseconds; 0 when it is in time. */
+  /**
+   * Records a tick, and returns how many milliseconds since the previous tick counted as a stall. Returns 0 if the tick
+   * was on time.
+   */
   tick(now: number): number {
     const awake = this.at(now)
     const late = now - this.#asleep - awake

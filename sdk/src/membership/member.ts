@@ -1,37 +1,46 @@
 /**
- * What membership knows about a node, and the order of what can be said about it.
+ * Member records, and the rules for merging them into a view of the fleet.
  *
- *      joining → alive → suspect → dead          Only the node itself raises its incarnation, to refute what others
- *                  └───→ leaving → left          say of it; within an incarnation a status only moves to the right.
+ *       joining → alive → suspect → dead          Only a node itself raises its incarnation, to refute a rumour about
+ *                   └───→ leaving → left          it. Within one incarnation, a status only moves to the right.
+ *
+ * Merging is commutative, associative and idempotent (views form a join-semilattice). Nodes that receive the same
+ * records, in any order and any number of times, therefore end up with the same view.
  */
 
-/** statuses in the order in which they win over each other within one incarnation. */
+/**
+ * Member statuses in ascending order of precedence. Within one incarnation, a later status overrides an earlier one.
+ */
 export const statuses = ['joining', 'alive', 'suspect', 'leaving', 'dead', 'left'] as const
 
 export type Status = (typeof statuses)[number]
 
-/** Member is one record of a view. */
+/** The gossiped record that describes one node of the fleet. */
 export interface Member {
-  /** Stable and unique in the fleet. */
+  /** The node's name, which is unique in the fleet and stays the same across restarts. */
   readonly name: string
   readonly urls: {
-    /** For clients, e.g. http://127.0.0.1:7001. No trailing slash. */
+    /** The URL for clients, such as http://127.0.0.1:7001, without a trailing slash. */
     readonly client: string
-    /** For peers, e.g. http://127.0.0.1:7101. No trailing slash. */
+    /** The URL for other nodes, such as http://127.0.0.1:7101, without a trailing slash. */
     readonly peer: string
   }
-  /** Raised by the node alone: at every start and to refute. A whole number of at least 1. */
+  /**
+   * SWIM's incarnation number, a positive integer. Only the node itself raises it: at every start, and to refute a
+   * suspicion.
+   */
   readonly incarnation: number
   readonly status: Status
   readonly zone: string
   readonly weight: number
-  /** Drawn at random at every start of the process: tells two processes of one name apart. */
+  /** A random id chosen at every process start, which distinguishes two processes with the same name. */
   readonly instance: string
 }
 
 /**
- * compareMembers orders the records of one name: above 0 when `a` wins over `b`. It is a total order (incarnation, then
- * status, then all the rest), so that the winner of any set of records does not depend on who hears what when.
+ * Compares two records of the same member, and returns a positive number if `a` overrides `b`. The order is total
+ * (incarnation, then status, then the other fields), so the winning record does not depend on the order in which
+ * records arrive.
  */
 export function compareMembers(a: Member, b: Member): number {
   if (a === b) return 0
@@ -46,7 +55,10 @@ export function compareMembers(a: Member, b: Member): number {
   )
 }
 
-/** isGone tells whether a member of this status runs no more: it is remembered, but no party to anything. */
+/**
+ * Returns whether a member with this status has stopped running, because it is dead or has left. Its record is still
+ * kept.
+ */
 export function isGone(status: Status): boolean {
   return status === 'dead' || status === 'left'
 }

@@ -1,18 +1,14 @@
-/**
- * The view: the merged set of members. A join-semilattice, so that nodes which heard the same records in any order and
- * any number of times hold the same view: merging is commutative, associative and idempotent.
- */
 import { compareMembers, type Member } from './member.ts'
 
-/** View maps names to the winning record of each. Treat it as immutable: mergeViews returns a new one. */
+/** A map from each member's name to its winning record. Treat it as immutable; `mergeViews` returns a new map. */
 export type View = ReadonlyMap<string, Member>
 
-/** winner returns the record that wins; the first of two equal ones. Both must be of one name. */
+/** Returns whichever of two records of the same member takes precedence, or the first if they are equal. */
 export function winner(a: Member, b: Member): Member {
   return compareMembers(a, b) >= 0 ? a : b
 }
 
-/** mergeViews returns the join of two views. */
+/** Returns a new view with the winning record of every member in either view. */
 export function mergeViews(a: View, b: View): View {
   const merged = new Map(a)
   for (const record of b.values()) {

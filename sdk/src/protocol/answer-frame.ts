@@ -1,4 +1,4 @@
-/** Outcomes and errors as frames. */
+/** Encodes and decodes response frames: the outcome of a command, or an error. See frame-layout.ts for the format. */
 import { type Hit, type Miss, type MissReason, missReasons, type Outcome } from './command.ts'
 import { type ErrorCode, type ErrorFacts, isErrorCode, RingholdError } from './errors.ts'
 import { contentTypeBytes, contentTypeNumber, readContentType, writeContentType } from './frame-content-type.ts'
@@ -13,15 +13,15 @@ const u53Bytes = 8
 const writtenBytes = 10
 const countedBytes = 27
 
-/** A detail is a sentence or two; what is longer than this is cut off. */
+/** Error details are normally a sentence or two. Longer ones are truncated to this many characters. */
 const detailCharsMax = 1_024
 
-/** isAnswer tells whether a frame of this type answers a command. */
+/** Returns whether a frame of this type is a response to a command. */
 export function isAnswer(type: number): boolean {
   return type >= frameTypes.hit && type <= frameTypes.held
 }
 
-/** writeOutcome appends the outcome of the command of this id. */
+/** Appends a response frame with the outcome of the command that has the given id. */
 export function writeOutcome(writer: FrameWriter, id: number, outcome: Outcome): void {
   switch (outcome.type) {
     case 'hit':
@@ -71,17 +71,20 @@ export function writeOutcome(writer: FrameWriter, id: number, outcome: Outcome):
 function writeHit(writer: FrameWriter, id: number, hit: Hit): void {
   const { value } = hit
   const at = writeHitHead(writer, id, hit, value.length)
-  // An array whose buffer was transferred away has no bytes, and set() would throw.
+  // A typed array whose buffer was detached has length 0, and passing it to `set()` would throw.
   if (value.length > 0) writer.buffer.set(value, at)
 }
 
-/** HitHead is a hit without its value. */
+/** The fields of a cache hit, without its value. */
 export interface HitHead extends Omit<Hit, 'type' | 'value'> {
-  /** Flags besides that of the time to live. Default: none. */
+  /** Extra frame flags. The TTL and tags flags are set automatically. Default: none. */
   readonly flags?: number
 }
 
-/** writeHitHead appends a hit whose value the caller puts into the buffer of the writer, where this returns, before anything else is written. */
+/**
+ * Appends a hit frame with space for the value, and returns the offset of that space in `writer.buffer`. The caller
+ * must copy the value there before it writes anything else.
+ */
 export function writeHitHead(writer: FrameWriter, id: number, head: HitHead, valueBytes: number): number {
   const { contentType, version, ttlMs, tags, flags = 0 } = head
   const number = contentTypeNumber(contentType)
@@ -98,7 +101,10 @@ export function writeHitHead(writer: FrameWriter, id: number, head: HitHead, val
   return at
 }
 
-/** writeError appends an error as the answer to the command of this id; id 0: it concerns the whole connection. */
+/**
+ * Appends an error response to the command that has the given id. Id 0 means that the error applies to the whole
+ * connection.
+ */
 export function writeError(writer: FrameWriter, id: number, error: RingholdError): void {
   const { detail, node, ring, owner, version, retryAfterMs } = error.facts
   const facts = { detail: detail?.slice(0, detailCharsMax), node, ring, owner, version, retryAfterMs }
@@ -123,7 +129,7 @@ const absent: Outcome = { type: 'absent' }
 const accepted: Outcome = { type: 'accepted' }
 const held: Outcome = { type: 'held' }
 
-/** readAnswer reads the answer in which the reader stands. The value of a hit is a view of what was received. */
+/** Decodes the reader's current frame as a response. The value of a hit is a view of the receive buffer, not a copy. */
 export function readAnswer(reader: FrameReader): Outcome | RingholdError {
   const answer = receiveAnswer(reader, new ReceivedHit())
   if (!(answer instanceof ReceivedHit)) return answer
@@ -132,7 +138,10 @@ export function readAnswer(reader: FrameReader): Outcome | RingholdError {
   return tags === undefined ? hit : { ...hit, tags }
 }
 
-/** receiveAnswer is readAnswer that fills `hit` and returns it where the answer is one: without a view of its value until somebody asks for it. */
+/**
+ * Decodes a response like `readAnswer`, but fills in and returns the given `hit` object if the response is a hit. This
+ * avoids allocating a view of the value until the caller needs one.
+ */
 export function receiveAnswer(reader: FrameReader, hit: ReceivedHit): Outcome | RingholdError {
   switch (reader.type) {
     case frameTypes.hit:
@@ -191,7 +200,7 @@ function readPlain(reader: FrameReader): Outcome {
   }
 }
 
-/** A reason of a later release is as good as none. */
+/** Reads the reason for a miss. A reason added by a newer version is treated as no reason. */
 function readReason(reader: FrameReader): MissReason | undefined {
   return missReasons[reader.u8()]
 }

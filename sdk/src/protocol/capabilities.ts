@@ -1,28 +1,29 @@
 /**
- * Who can do what: during an upgrade, nodes and clients of two releases talk to each other, and a party ends the connection
- * on a frame that it cannot read. So each says in one number, of one bit for each, what it knows beyond the first release,
- * and is sent nothing else. Bits never change their meaning.
+ * Capability negotiation. During a rolling upgrade, nodes and clients of different versions talk to each other, and
+ * each side closes the connection if it receives a frame that it cannot parse. Each side therefore announces a bit mask
+ * of the features that it supports beyond the original protocol, and is sent only frames that it understands. The
+ * meaning of a bit never changes.
  */
 import { type Command, conditionOf, isWideIncrement } from './command.ts'
 
 export const capabilities = {
-  /** Writes carry their number and their deadline. */
+  /** Writes carry an idempotency key and a deadline. */
   identity: 1,
-  /** increment, touch, get-and-touch and take. */
+  /** The increment, touch, get-and-touch and take commands are supported. */
   commands: 2,
-  /** Entries have tags, and peers clear whole caches and tags. */
+  /** Entries can have tags, and peers can invalidate a whole cache or a tag. */
   cuts: 4,
-  /** Peers list the keys of what they coordinate. */
+  /** Peers can list the keys of the ring tokens that they coordinate. */
   scans: 8,
-  /** lease, and the condition that it is still there. */
+  /** The lease command, and writes that are conditional on a lease, are supported. */
   leases: 16,
-  /** A get may ask to be told when its key changes. */
+  /** A get can subscribe to invalidation messages for its key. */
   watches: 32,
-  /** Peers take copies of more than 1 MiB. */
+  /** Peers accept replicated values larger than 1 MiB. */
   largeValues: 64,
-  /** Whatever changes a value may have a condition. */
+  /** Every command that changes a value can have a condition. */
   conditions: 128,
-  /** A frame may say to which trace the next command belongs. */
+  /** A trace frame can attach a W3C trace context to the next command. */
   traces: 256,
   /** Peers exchange version floors, and fetch the tag invalidations that they missed. */
   floors: 512,
@@ -33,10 +34,10 @@ export const capabilities = {
   exactReplies: 1_024,
 } as const
 
-/** allCapabilities is what this release knows. */
+/** Bit mask of all capabilities that this version supports. */
 export const allCapabilities: number = Object.values(capabilities).reduce((all, one) => all | one, 0)
 
-/** capabilityOf is what a node must know to execute a command; 0: every node does. */
+/** Returns the capability bits that a node needs to execute the command, or 0 if every version can execute it. */
 export function capabilityOf(command: Command<string | Uint8Array>): number {
   const { type } = command
   const lease = type === 'lease' || conditionOf(command)?.type === 'lease' ? capabilities.leases : 0

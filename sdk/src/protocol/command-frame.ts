@@ -1,4 +1,4 @@
-/** Writing commands as frames: keys are taken as text or as bytes. */
+/** Encodes commands as frames. Keys can be strings or bytes. See frame-layout.ts for the format. */
 import { type Command, type Condition, conditionOf, isWideIncrement } from './command.ts'
 import { contentTypeBytes, contentTypeNumber, writeContentType } from './frame-content-type.ts'
 import {
@@ -17,25 +17,28 @@ const u53Bytes = 8
 const conditionHeadBytes = 3
 const amountsBytes = 65
 
-/** isCommand tells whether a frame of this type is a command. */
+/** Returns whether a frame of this type is a command. */
 export function isCommand(type: number): boolean {
   return type >= frameTypes.get && type <= frameTypes.lease
 }
 
-/** Sending is how a command is sent this time. */
+/** The fields of a command frame that belong to one transmission rather than to the command itself. */
 export interface Sending {
   readonly id: number
   readonly isDirect: boolean
-  /** The number of a write, the same however often it is sent; 0: it has none. */
+  /** Sequence number of a write, which stays the same across retries. 0 means that the write has none. */
   readonly sequence?: number
-  /** When it is sent, and how long it may still be begun from then on. */
+  /** Send time on the sender's clock, in milliseconds. The node must start the write within `leftMs` of this time. */
   readonly sentMs?: number
   readonly leftMs?: number
-  /** Whether to send the `valueBytesMax` of a take or get-and-touch; the receiver must know `exactReplies`. */
+  /** Whether to send the `valueBytesMax` of a take or get-and-touch. The receiver must support `exactReplies`. */
   readonly hasValueLimit?: boolean
 }
 
-/** writeCommand appends a command whose fields have been checked. Only who knows of identities may be sent a `sequence`. */
+/**
+ * Appends a command frame. The command must already be validated. Pass a `sequence` only if the receiver has the
+ * `identity` capability.
+ */
 export function writeCommand(writer: FrameWriter, command: Command<string | Uint8Array>, sending: Sending): void {
   const { id, isDirect, sequence = 0 } = sending
   const direct = isDirect ? frameFlags.direct : 0
@@ -60,7 +63,7 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
   writer.end()
 }
 
-/** What a node executes by what it has. */
+/** Encodes the commands whose effect depends on the current entry: increment, touch, get-and-touch, take and lease. */
 function writeOther(
   writer: FrameWriter,
   command: Exclude<Command<string | Uint8Array>, { type: 'get' | 'set' | 'delete' }>,
@@ -140,7 +143,7 @@ interface KeyFrame {
   readonly type: number
   readonly id: number
   readonly flags: number
-  /** Bytes that follow behind the key. */
+  /** Number of bytes to reserve for the fields after the key. */
   readonly more: number
   readonly contentType?: number
 }

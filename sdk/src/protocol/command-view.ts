@@ -1,6 +1,8 @@
 /**
- * Reading commands from frames. A CommandView is a command where it lies: nothing of it is copied, and a node uses the same few
- * views for all that its clients send. It is good until the next command is read into it; whoever needs one longer makes a copy.
+ * Decodes command frames without copying.
+ *
+ * A `CommandView` points into the receive buffer, and a node reuses a few views for all commands from its clients. A
+ * view is valid only until the next command is read into it. Call `kept()` to get a copy that lives longer.
  */
 import { type ByteCommand, type Condition, commandTypes, conditionOf } from './command.ts'
 import { readContentType } from './frame-content-type.ts'
@@ -10,36 +12,41 @@ import type { FrameReader } from './frame-reader.ts'
 import { conditionVersionsMax } from './limits.ts'
 
 const nothing = new Uint8Array(0)
-/** Behind how many bytes of the body the number of the content type is. */
+/** Offset of the content type code within the body of a command frame. */
 const contentTypeAt = 1
 
-/** Where a frame lies: its body from `at` to `end`. */
+/** The location of a frame's body: `bytes` from offset `at` up to `end`. */
 interface Frame {
   readonly bytes: Uint8Array
   readonly at: number
   readonly end: number
 }
 
+/** A reusable, mutable command whose key and value point into the receive buffer. */
 export class CommandView {
   type: ByteCommand['type'] = 'get'
-  /** Of the frame that it came in, and whether its sender routes itself. */
+  /** The request id of the frame that carried the command. */
   id = 0
+  /** Whether the sender routes commands itself, so that a node must refuse a misrouted one instead of forwarding it. */
   isDirect = false
   cache = ''
-  /** What the key lies in, from `from` to `to`; both are 0 where none was found. */
+  /** The buffer that contains the key, from offset `from` up to `to`. Both offsets are 0 if no key was found. */
   bytes: Uint8Array = nothing
   from = 0
   to = 0
-  /** Of the key, once somebody has computed it; -1 before. */
+  /** The ring token of the key, or -1 if it has not been computed yet. */
   token = -1
-  /** What a store that looks ahead knows the key by; -1: none does. */
+  /** The store's prefetch handle for the key, or -1 if the key was not prefetched. */
   ticket = -1
-  /** Of a get: whether its client wants to hear of changes, and the version that it has the value of; 0: none. */
+  /**
+   * For a get: whether the client wants invalidation messages for the key. `version` is then the version in the
+   * client's near cache, or 0 if it has none.
+   */
   isWatching = false
   version = 0
   value: Uint8Array = nothing
   contentType = ''
-  /** Of a get: whether the tags are wanted, too. */
+  /** For a get: whether the response should include the entry's tags. */
   isWhole = false
   ttlMs: number | undefined = undefined
   /** Whether the caller asked explicitly for no expiry, so that the default TTL of the cache does not apply. */
@@ -49,27 +56,36 @@ export class CommandView {
   ack: 'one' | 'none' | undefined = undefined
   /** The largest value that the caller of a take or get-and-touch accepts, in bytes; undefined: any size. */
   valueBytesMax: number | undefined = undefined
-  /** Of an increment. */
+  /** The amount that an increment adds. */
   by = 0n
   initial: bigint | undefined = undefined
   min: bigint | undefined = undefined
   max: bigint | undefined = undefined
-  /** Of a lease. */
+  /** The lease id of a lease command. */
   lease = 0
   waitMs = 0
-  /** Which write of which client it is; 0: it does not say so. And when it was sent, for how long, by the clock of the sender. */
+  /**
+   * The client id, which together with `sequence` forms a write's idempotency key. Both are 0 if absent. `sentMs` and
+   * `leftMs` are the send time and the remaining time, on the sender's clock.
+   */
   client = 0
   sequence = 0
   sentMs = 0
   leftMs = 0
-  /** When it is too late to begin it, in milliseconds on the monotonic clock of the node. */
+  /** The deadline for starting the command, in milliseconds on the node's monotonic clock. */
   dueAt: number = Number.POSITIVE_INFINITY
-  /** Of a write that another node may have executed: a version below the one that it has then, which it takes here; 0: it takes the next one. */
+  /**
+   * The version to assign to a write that another node may already have executed. It is lower than any version that the
+   * other node could have assigned. 0 means that the write gets the next version as usual.
+   */
   reserved = 0
-  /** Who waits for it, where that may go: nobody begins it then. */
+  /**
+   * The connection that waits for the result, if it can close early. The command is not started once that connection is
+   * destroyed.
+   */
   caller: { readonly destroyed: boolean } | undefined = undefined
 
-  /** of is a view of a command that has bytes of its own, or the command itself where it is a view. */
+  /** Wraps a plain command object in a view. A command that already is a view is returned unchanged. */
   static of(command: ByteCommand): CommandView {
     if (command instanceof CommandView) return command
     const view = new CommandView()
@@ -101,7 +117,7 @@ export class CommandView {
     return view
   }
 
-  /** key is made anew each time that somebody asks for it. */
+  /** The key's bytes. Each access may allocate a new subarray. */
   get key(): Uint8Array {
     return this.from === 0 && this.to === this.bytes.length ? this.bytes : this.bytes.subarray(this.from, this.to)
   }
@@ -110,7 +126,9 @@ export class CommandView {
     return this.type !== 'get'
   }
 
-  /** kept is the command with bytes of its own, for whoever needs it longer than those that it came in. */
+  /**
+   * Returns a copy of the command that owns its key and value, and so stays valid after the receive buffer is reused.
+   */
   kept(): CommandView {
     const kept = new CommandView()
     kept.type = this.type
@@ -121,7 +139,7 @@ export class CommandView {
     kept.to = kept.bytes.length
     kept.token = this.token
     kept.isWhole = this.isWhole
-    // A get, too, waits for the writes of its client.
+    // A get needs the client id too, because it is ordered after that client's earlier writes.
     kept.client = this.client
     kept.caller = this.caller
     if (this.type === 'get') {
@@ -153,7 +171,10 @@ export class CommandView {
     return kept
   }
 
-  /** find takes the key of a frame whose body is here; none where it cannot be made out: read() is what judges. */
+  /**
+   * Locates the cache name and key in a frame body without decoding the rest. If the frame is malformed or is not a
+   * command, the key is left empty; `read()` reports such errors.
+   */
   find(names: Names, bytes: Uint8Array, type: number, body: number, end: number): void {
     this.from = 0
     this.to = 0
@@ -167,25 +188,25 @@ export class CommandView {
     if (from + keyBytes > end) return
     this.type = commandTypes[type - 1] as ByteCommand['type']
     this.cache = names.textOf(bytes, at, cacheChars)
-    // The garbage collector has to be told of each array of a read that a lasting object is given.
+    // Skip redundant assignments: storing a new array in a long-lived object triggers V8's write barrier.
     if (this.bytes !== bytes) this.bytes = bytes
     this.from = from
     this.to = from + keyBytes
   }
 
-  /** isIn tells whether the key is that of the frame at whose body a reader stands. */
+  /** Returns whether this view's key lies inside the given frame body. */
   isIn({ bytes, at, end }: Frame): boolean {
     return this.bytes === bytes && this.from >= at + commandHeadBytes && this.to <= end
   }
 
-  /** isAllOf tells whether there is nothing behind the key in that frame besides. */
+  /** Returns whether this view's key lies inside the given frame and is its last field. */
   isAllOf(frame: Frame): boolean {
     return this.to === frame.end && this.isIn(frame)
   }
 
   /**
-   * read takes the command in which the reader stands. Of its fields it only knows whether they can be read: what they may be
-   * is checked where commands are executed.
+   * Decodes the reader's current frame into this view. Throws if the frame is malformed. Field values are validated
+   * later, when the command is executed.
    */
   read(reader: FrameReader, names: Names): this {
     const { type, flags, bytes, at, end } = reader
@@ -241,7 +262,9 @@ export class CommandView {
   }
 }
 
-/** readCommand reads the command in which the reader stands as a plain value. Key and value are views of what was received. */
+/**
+ * Decodes the reader's current frame into a plain command object. The key and value are views of the receive buffer.
+ */
 export function readCommand(reader: FrameReader, names: Names): ByteCommand {
   const view = new CommandView().read(reader, names)
   const { type, cache, key, isWhole, value, contentType, ttlMs, tags, condition, ack } = view

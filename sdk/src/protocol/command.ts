@@ -1,24 +1,33 @@
-/** Commands and outcomes: one operation and its result, as plain values. A miss is an outcome, never an error. */
+/**
+ * Commands and their outcomes as plain objects, independent of any encoding. A cache miss is an outcome, not an error.
+ */
 
 /**
- * Version orders the writes of a key: a hybrid logical clock in one safe integer, (milliseconds since 2020) × 2,048 +
- * counter. Nodes issue versions, clients only compare them. Good until the year 2159.
+ * A version orders the writes to a key. It is a hybrid logical clock value in one safe integer: (milliseconds since
+ * 2020) × 2,048 + counter, which lasts until the year 2159. Nodes issue versions, and clients only compare them.
  */
 export type Version = number
 
-/** Condition restricts a command to what the key holds now. */
+/** A precondition on the key's current state. The command is executed only if the condition holds. */
 export type Condition =
   | { readonly type: 'absent' }
   | { readonly type: 'present' }
   | { readonly type: 'version'; readonly versions: readonly Version[] }
-  /** Holds when the key is absent, too. */
+  /** Holds if the key has none of the listed versions, or does not exist. */
   | { readonly type: 'not-version'; readonly versions: readonly Version[] }
-  /** Holds while the client has the lease of this number: nobody has written to the key or deleted it since. */
+  /**
+   * Holds while the lease with this id is valid, which means that the key was not written or deleted since the lease
+   * was granted.
+   */
   | { readonly type: 'lease'; readonly versions: readonly [lease: number] }
 
 /**
- * Ack is when a write is acknowledged. 'all': when every owner that is there holds it. 'one': when one node holds it, the
- * copies follow. 'none': when a node has taken the command; it is executed as with 'all', and nobody hears what became of it.
+ * The acknowledgement level of a write.
+ *
+ *  - `'all'`: acknowledged when every available owner has stored it.
+ *  - `'one'`: acknowledged when one node has stored it. Replication continues in the background.
+ *  - `'none'`: acknowledged when a node has accepted the command. It is executed as with `'all'`, but the result is
+ *    not reported.
  */
 export type Ack = 'all' | 'one' | 'none'
 
@@ -26,36 +35,39 @@ export interface GetCommand<Key = string> {
   readonly type: 'get'
   readonly cache: string
   readonly key: Key
-  /** Whether the tags are wanted, too, and a value that is kept beyond its time. */
+  /** Whether to also return the entry's tags, and to return a stale value instead of a miss. */
   readonly isWhole?: boolean | undefined
-  /** Of a client that keeps what it reads. */
+  /** Set by a client with a near cache, to subscribe to changes of the key. */
   readonly watch?: Watching | undefined
 }
 
-/** Watching is what a get says that wants to hear when its key changes. */
+/** The part of a get that subscribes to invalidation messages for its key. */
 export interface Watching {
-  /** The version that its client has the value of; 0: none. */
+  /** The version that the client has in its near cache, or 0 if it has none. */
   readonly version: Version
-  /** Where it will hear of changes; undefined: nowhere, and the get is like any other. Whoever sends it says so. */
+  /**
+   * The invalidation stream that will report changes to the key. The transport sets it when it sends the get. If it is
+   * undefined, the get does not subscribe.
+   */
   heardBy: object | undefined
 }
 
-/** ValueOf is a value as commands with such keys have it: nodes know bytes only, clients texts as well. */
+/** The value type that goes with a key type. Nodes use only bytes, while clients can also use strings. */
 export type ValueOf<Key> = Key extends Uint8Array ? Uint8Array : Uint8Array | string
 
 export interface SetCommand<Key = string> {
   readonly type: 'set'
   readonly cache: string
   readonly key: Key
-  /** A text stands for its bytes in UTF-8, and must be well-formed. */
+  /** The value to store. A string must be well-formed UTF-16, and is stored as UTF-8. */
   readonly value: ValueOf<Key>
   readonly contentType: string
-  /** Milliseconds until the entry expires; undefined: never. */
+  /** Time to live in milliseconds. If undefined, the entry never expires. */
   readonly ttlMs?: number | undefined
-  /** See tags.ts; undefined: it has none. */
+  /** The entry's tags as encoded by `packTags`, or undefined if it has none. */
   readonly tags?: Uint8Array | undefined
   readonly condition?: Condition | undefined
-  /** undefined: 'all'. */
+  /** Acknowledgement level. Default: `'all'`. */
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
@@ -64,33 +76,35 @@ export interface DeleteCommand<Key = string> {
   readonly cache: string
   readonly key: Key
   readonly condition?: Condition | undefined
-  /** undefined: 'all'. */
+  /** Acknowledgement level. Default: `'all'`. */
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
-/** IncrementCommand adds to a number of up to 64 bits, which lies there as decimal text. */
+/** Atomically adds to a signed 64-bit counter, which is stored as a decimal string. */
 export interface IncrementCommand<Key = string> {
   readonly type: 'increment'
   readonly cache: string
   readonly key: Key
   readonly by: bigint
-  /** What an absent key counts as before `by` is added; undefined: 0. */
+  /** The starting value if the key does not exist, before `by` is added. Default: 0. */
   readonly initial?: bigint | undefined
-  /** The least and the most that may come of it; undefined: what 64 bits have room for. */
+  /** `min` and `max` bound the result, inclusively. Default: the range of a signed 64-bit integer. */
   readonly min?: bigint | undefined
   readonly max?: bigint | undefined
-  /** Of a number that is created; undefined: it never expires. One that is there keeps its time. */
+  /**
+   * Time to live of a newly created counter, in milliseconds. Default: no expiry. An existing counter keeps its TTL.
+   */
   readonly ttlMs?: number | undefined
   readonly condition?: Condition | undefined
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
-/** TouchCommand gives an entry another time to live, and perhaps returns it. */
+/** Sets a new TTL on an entry. The `get-and-touch` variant also returns the entry. */
 export interface TouchCommand<Key = string> {
   readonly type: 'touch' | 'get-and-touch'
   readonly cache: string
   readonly key: Key
-  /** undefined: it never expires. */
+  /** The new time to live in milliseconds. If undefined, the expiry is removed. */
   readonly ttlMs?: number | undefined
   /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
   readonly valueBytesMax?: number | undefined
@@ -98,7 +112,7 @@ export interface TouchCommand<Key = string> {
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
-/** TakeCommand reads an entry and deletes it. */
+/** Atomically reads and deletes an entry, like Redis `GETDEL`. */
 export interface TakeCommand<Key = string> {
   readonly type: 'take'
   readonly cache: string
@@ -109,24 +123,27 @@ export interface TakeCommand<Key = string> {
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
-/** LeaseCommand asks to be the only one who loads what a key lacks. */
+/** Requests the exclusive right to load a missing value, which prevents a cache stampede. */
 export interface LeaseCommand<Key = string> {
   readonly type: 'lease'
   readonly cache: string
   readonly key: Key
-  /** The number that the client has chosen for it. */
+  /** The lease id, chosen by the client. */
   readonly lease: number
-  /** What the client has seen of the key. With that of its lease it prolongs or ends that one. */
+  /**
+   * The state in which the client last saw the key. A `lease` condition with the client's own lease id renews or
+   * releases that lease.
+   */
   readonly condition?: Condition | undefined
-  /** Milliseconds for which it is given; undefined: it ends. */
+  /** Duration of the lease in milliseconds. If undefined, the lease is released. */
   readonly ttlMs?: number | undefined
-  /** Milliseconds to wait at most where another client has it. */
+  /** Maximum time to wait if another client holds the lease, in milliseconds. */
   readonly waitMs: number
-  /** Means nothing here: a lease has no copies. */
+  /** Ignored, because leases are not replicated. */
   readonly ack?: Exclude<Ack, 'all'> | undefined
 }
 
-/** Command is one operation. Clients know keys as text; nodes handle them as their UTF-8 bytes and make no text of them. */
+/** One cache operation. Clients use string keys. Nodes handle keys as UTF-8 bytes and never decode them. */
 export type Command<Key = string> =
   | GetCommand<Key>
   | SetCommand<Key>
@@ -136,10 +153,10 @@ export type Command<Key = string> =
   | TakeCommand<Key>
   | LeaseCommand<Key>
 
-/** commandTypes are the numbers of commands on the wire, from 1. They never change their meaning. */
+/** Command names in the order of their wire codes, which start at 1. The codes never change. */
 export const commandTypes = ['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take', 'lease'] as const
 
-/** conditionOf is the condition of a command that may have one. */
+/** Returns the command's condition, or undefined if it has none. */
 export function conditionOf(command: Command<string | Uint8Array>): Condition | undefined {
   return 'condition' in command ? command.condition : undefined
 }
@@ -153,12 +170,12 @@ function isWide(operand: bigint | undefined): boolean {
   return operand !== undefined && BigInt.asIntN(64, operand) !== operand
 }
 
-/** ackOf tells when a command counts as done. */
+/** Returns the command's acknowledgement level. A get counts as `'all'`. */
 export function ackOf(command: Command<string | Uint8Array>): Ack {
   return command.type === 'get' ? 'all' : (command.ack ?? 'all')
 }
 
-/** ByteCommand is a command as a node executes it. */
+/** A command whose key and value are bytes, as a node executes it. */
 export type ByteCommand = Command<Uint8Array>
 
 export interface Hit {
@@ -166,72 +183,77 @@ export interface Hit {
   readonly value: Uint8Array
   readonly contentType: string
   readonly version: Version
-  /** Milliseconds left to live; undefined: no expiry. */
+  /** Remaining time to live in milliseconds, or undefined if the entry never expires. */
   readonly ttlMs?: number | undefined
-  /** See tags.ts; undefined: it has none, or nobody asked for them. */
+  /** The entry's tags as encoded by `packTags`. Undefined if it has none, or if they were not requested. */
   readonly tags?: Uint8Array | undefined
 }
 
-/** missReasons are why a key that was there is missing: room was needed, its time was over, or somebody deleted it. */
+/** The reasons why a key that once existed can be missing. */
 export const missReasons = ['evicted', 'expired', 'deleted'] as const
 export type MissReason = (typeof missReasons)[number]
 
-/** isMissReason tells whether something is one of them. */
+/** Returns whether a value is one of `missReasons`. */
 export function isMissReason(text: unknown): text is MissReason {
   return (missReasons as readonly unknown[]).includes(text)
 }
 
 export interface Miss {
   readonly type: 'miss'
-  /** As far as the node remembers, which is a hint; undefined: it never was there, or that is forgotten. */
+  /**
+   * A best-effort hint at why the key is missing. Undefined if it never existed, or if the node no longer remembers.
+   */
   readonly reason?: MissReason | undefined
 }
 
 export interface Written {
   readonly type: 'created' | 'replaced'
   readonly version: Version
-  /** How many nodes hold the write. */
+  /** Number of nodes that have stored the write. */
   readonly copies: number
 }
 
 export interface Deleted {
   readonly type: 'deleted' | 'absent'
-  /** Of the tombstone, where one was written. */
+  /** Version of the tombstone, if one was written. */
   readonly version?: Version | undefined
-  /** How many nodes hold the tombstone, where one was written. */
+  /** Number of nodes that have stored the tombstone, if one was written. */
   readonly copies?: number | undefined
 }
 
-/** Counted is what a number has become. */
+/** The outcome of an increment, with the counter's new value. */
 export interface Counted {
   readonly type: 'counted'
   readonly value: bigint
-  /** Milliseconds left to live; undefined: no expiry. */
+  /** Remaining time to live in milliseconds, or undefined if the counter never expires. */
   readonly ttlMs?: number | undefined
   readonly created: boolean
   readonly version: Version
   readonly copies: number
 }
 
-/** Accepted answers a write with `ack: 'none'`, and a lease that is given. */
+/** The outcome of a write with `ack: 'none'`, or of a lease request that was granted. */
 export interface Accepted {
   readonly type: 'accepted'
 }
 
-/** Held says that another client has the lease. Where that one gave it up there is a miss: nothing to wait for. */
+/**
+ * The outcome of a lease request while another client holds the lease. If that client releases the lease without
+ * storing a value, the outcome is a miss instead.
+ */
 export interface Held {
   readonly type: 'held'
 }
 
 export interface ConditionFailed {
   readonly type: 'condition-failed'
-  /** The version that the key has now; undefined: it is absent. */
+  /** The key's current version, or undefined if the key does not exist. */
   readonly version?: Version | undefined
 }
 
 export type Outcome = Hit | Miss | Written | Deleted | Counted | Accepted | Held | ConditionFailed
 
-/** OutcomeOf is what a command can come to. */
+/** The outcomes that a given command type can have. */
 export type OutcomeOf<C extends Command<string | Uint8Array>> =
   C extends GetCommand<string | Uint8Array>
     ? Hit | Miss

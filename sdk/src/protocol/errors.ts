@@ -1,17 +1,17 @@
 /**
- * The one table of errors. SDK and nodes take code, status and advice from here; the documentation repeats it and a
- * test proves both equal. Match on `code`, never on the message.
+ * The table of all error codes. The SDK and the nodes take the HTTP status, title and advice of an error from here. The
+ * documentation repeats the table, and a test checks that both agree. Match errors on `code`, never on the message.
  *
- * `retryable` tells whether the same call may succeed a moment later. `executed` tells what a caller may assume of the
- * command when it gets this error: 'no' (nothing happened, safe to send again, also for writes) or 'unknown'.
+ * `retryable` says whether the same call may succeed a moment later. `executed` is `'no'` if the command certainly had
+ * no effect, so that even a write is safe to retry, and `'unknown'` otherwise.
  */
 import type { MissReason } from './command.ts'
 
 export interface ErrorEntry {
-  /** HTTP status of the reply; undefined for errors that only the SDK or a starting node raises. */
+  /** HTTP status of the response. Undefined for errors that only the SDK, the CLI or a starting node raises. */
   readonly status: number | undefined
   readonly title: string
-  /** What the caller can do about it. */
+  /** What the caller can do to resolve the error. */
   readonly advice: string
   readonly retryable: boolean
   readonly executed: 'no' | 'unknown'
@@ -244,7 +244,7 @@ export const errorTable = {
   ),
 } as const satisfies Record<string, ErrorEntry>
 
-/** ErrorCode is one of the stable codes of the table. */
+/** A stable error code: one of the keys of `errorTable`. */
 export type ErrorCode = keyof typeof errorTable
 
 function entry(
@@ -257,32 +257,37 @@ function entry(
   return { status, title, advice, retryable, executed }
 }
 
-/** ErrorFacts is what an error says beyond its code. */
+/** Details of an error, in addition to its code. */
 export interface ErrorFacts {
-  /** Replaces the title of the table in the message: what exactly is wrong, with names and figures. */
+  /**
+   * A specific description of the problem, with names and values. It replaces the generic title in the error message.
+   */
   readonly detail?: string
   readonly cause?: unknown
-  /** Name or address of the node that it concerns. */
+  /** Name or address of the node that the error relates to. */
   readonly node?: string
-  /** The checksum of the ring that the answering node has (wrong owner). */
+  /** For `RINGHOLD_WRONG_OWNER`: the ring checksum of the responding node. */
   readonly ring?: string
-  /** The name of the owner by the ring of the answering node (wrong owner). */
+  /** For `RINGHOLD_WRONG_OWNER`: the name of the key's owner, according to the responding node. */
   readonly owner?: string
-  /** The version that the key has now (condition failed, too few copies). */
+  /** For `RINGHOLD_CONDITION_FAILED` and `RINGHOLD_TOO_FEW_COPIES`: the key's current version. */
   readonly version?: number
-  /** How many nodes hold the write (too few copies). */
+  /** For `RINGHOLD_TOO_FEW_COPIES`: the number of nodes that have stored the write. */
   readonly copies?: number
-  /** Why the key is missing, where that is known (key not found). */
+  /** For `RINGHOLD_KEY_NOT_FOUND`: why the key is missing, if the node knows. */
   readonly reason?: MissReason
-  /** When to try again, in milliseconds. */
+  /** How long to wait before retrying, in milliseconds. */
   readonly retryAfterMs?: number
-  /** Where more is known than the table says: a call that was dropped before anything was sent did not execute. */
+  /**
+   * Overrides the error code's default for `executed`. For example, a call that timed out before it was sent was
+   * certainly not executed.
+   */
   readonly executed?: 'no' | 'unknown'
 }
 
-/** RingholdError is every error that SDK and node raise on purpose. Match on `code`; `instanceof` fails across copies of the package. */
+/** The class of all errors that the SDK and the nodes raise deliberately. Use `code` to tell them apart. */
 export class RingholdError extends Error {
-  /** An application may have the SDK twice, as a module and as CommonJS: each knows the errors of the other. */
+  /** Makes `instanceof` work when an application loads the SDK twice, for example as an ES module and as CommonJS. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this, and has instances of its own
     if (this !== RingholdError) return Function.prototype[Symbol.hasInstance].call(this, value)
@@ -299,7 +304,7 @@ export class RingholdError extends Error {
     this.facts = facts
   }
 
-  /** HTTP status of the reply that carries this error; 500 for codes that never travel. */
+  /** HTTP status of a response with this error. It is 500 for codes that are never sent over the network. */
   get status(): number {
     return (errorTable[this.code] as ErrorEntry).status ?? 500
   }
@@ -309,7 +314,10 @@ export class RingholdError extends Error {
     return errorTable[this.code].retryable
   }
 
-  /** 'no': nothing happened, sending again is safe also for writes. 'unknown': the command may have been executed. */
+  /**
+   * `'no'` if the command had no effect, so that even a write is safe to retry. `'unknown'` if it may have been
+   * executed.
+   */
   get executed(): 'no' | 'unknown' {
     return this.facts.executed ?? errorTable[this.code].executed
   }
@@ -320,32 +328,32 @@ export function withUnknownOutcome(error: RingholdError): RingholdError {
   return error.executed === 'unknown' ? error : new RingholdError(error.code, { ...error.facts, executed: 'unknown' })
 }
 
-/** isErrorCode tells whether a text is one of the codes of the table. */
+/** Returns whether a value is one of the codes in `errorTable`. */
 export function isErrorCode(text: unknown): text is ErrorCode {
   return typeof text === 'string' && Object.hasOwn(errorTable, text)
 }
 
-/** Problem is the body of an error reply: application/problem+json (RFC 9457) with members of ours. */
+/** The body of an HTTP error response: `application/problem+json` (RFC 9457) with Ringhold's extension members. */
 export interface Problem {
   readonly type: string
   readonly title: string
   readonly status: number
-  /** What exactly is wrong. */
+  /** A specific description of this occurrence of the error. */
   readonly detail: string
-  /** What the caller can do about it. */
+  /** What the caller can do to resolve the error. */
   readonly advice: string
   readonly code: ErrorCode
   readonly retryable: boolean
   readonly executed: 'no' | 'unknown'
-  /** The node that answers. */
+  /** Name of the responding node. */
   readonly node?: string
   readonly ring?: string
   readonly owner?: string
-  /** Why the key is missing, where that is known. */
+  /** Why the key is missing, if the node knows. */
   readonly reason?: MissReason
 }
 
-/** problemOf turns an error into the body of its reply. */
+/** Converts an error to the body of an HTTP error response. */
 export function problemOf(error: RingholdError, node?: string): Problem {
   const { title, advice } = errorTable[error.code]
   const { ring, owner, reason } = error.facts

@@ -1,4 +1,4 @@
-/** Content types in frames: one byte for the known ones, text for all others. */
+/** Encodes content types in frames. Common types are a one-byte code, and all others are written out as a string. */
 
 import { knownContentTypes, namedContentType } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
@@ -6,26 +6,26 @@ import type { FrameWriter } from './frame-writer.ts'
 
 const [bytesType, jsonType, textType] = knownContentTypes
 
-/** contentTypeNumber returns the byte that stands for a content type. */
+/** Returns the one-byte code of a content type, or `namedContentType` if it has no code of its own. */
 export function contentTypeNumber(contentType: string): number {
   if (contentType === textType) return 2
   if (contentType === jsonType) return 1
   return contentType === bytesType ? 0 : namedContentType
 }
 
-/** contentTypeBytes returns how many bytes the text of a content type takes, 0 for a known one. */
+/** Returns the number of bytes needed to write out a content type, or 0 if its code is enough. */
 export function contentTypeBytes(number: number, contentType: string): number {
   return number === namedContentType ? 1 + contentType.length : 0
 }
 
-/** writeContentType writes the text of a content type that is not a known one. */
+/** Writes a content type as a length-prefixed string, unless it has a code of its own. */
 export function writeContentType(writer: FrameWriter, number: number, contentType: string): void {
   if (number !== namedContentType) return
   writer.u8(contentType.length)
   writer.latin1(contentType)
 }
 
-/** readContentType reads what the number stands for. */
+/** Returns the content type for a code. If the code is `namedContentType`, the string is read from the frame. */
 export function readContentType(reader: FrameReader, number: number): string {
   if (number === namedContentType) return reader.latin1(reader.u8())
   const known = knownContentTypes[number]

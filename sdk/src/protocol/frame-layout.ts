@@ -1,49 +1,57 @@
 /**
- * Frames: commands, answers and news between two parties, as bytes on a stream. All numbers are little-endian.
+ * The binary wire format. Commands, responses and control messages are sent as length-prefixed frames. All numbers are
+ * little-endian. In the table, ─► is from client to node and ◄─ is from node to client.
  *
- *      0         4         8      9       10
- *      │ length  │ id      │ type │ flags │ body …                 length counts what comes after itself
+ *       0         4         8      9       10
+ *       │ length  │ id      │ type │ flags │ body …                 length counts the bytes after the length field
  *
- *      get       ─►  cache chars u8 · content type u8 · key bytes u16 · cache · key · [version u53]
- *      set       ─►  the same · [identity] · [ttl u53] · [condition] · [tags bytes u16 · tags] · [content type] · value
- *      delete    ─►  the same · [identity] · [condition]
- *      increment ─►  the same · [identity] · [ttl u53] · [condition] · which u8 · by i64 · [initial i64] · [min i64] · [max i64]
- *      touch     ─►  the same · [identity] · [ttl u53] · [condition] · [largest value u32]   (get-and-touch and take likewise)
- *      lease     ─►  the same · [identity] · [ttl u53] · [condition] · lease u53 · wait u32
- *      identity      number of the write u32 · sent u32 · left u32     the latter two in milliseconds, by the clock of the sender
- *      hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags bytes u16 · tags] · [content type] · value, left out where
- *                    it is of the version asked with
- *      created   ◄─  version u53 · copies u16                          (replaced likewise)
- *      deleted   ◄─  [version u53 · copies u16]                        of the tombstone (absent likewise)
- *      counted   ◄─  value i64 · created u8 · version u53 · copies u16 · [ttl u53]
- *      failed    ◄─  [version u53]                                     the condition did not hold
- *      error     ◄─  code and facts as JSON
- *      miss      ◄─  [reason u8]                                       why it is missing, where that is known
- *      accepted, held, ping, pong, goodbye                             no body
- *      hello         release of the protocol u16 · limits u32 × 3 · name · checksum of the ring · capabilities u32 · client u53
- *      ring      ◄─  checksum of the ring, which has changed
- *      changed   ◄─  number u32 · [hash of the key u32]                of what this stream watches; also answers a ping that asks for it
- *      trace     ─►  W3C traceparent of the command in the next frame
- *      cleared   ◄─  number u32 · cache                                (see services/cache-node/src/watches)
+ *       prefix        cache length u8 · content type u8 · key length u16 · cache · key
+ *       identity      sequence number u32 · send time u32 · time left u32    (milliseconds on the sender's clock)
  *
- * What is in brackets is there when its flag is set. Two flags of a write say when it is acknowledged. An id is chosen by the asker and comes back with the answer;
- * answers may come in any order. A u53 is a whole number up to 2^53 − 1 in eight bytes. A content type is one byte
- * where it is one of the known ones, else its length in one byte and its text in Latin-1 come before the value.
+ *       get       ─►  prefix · [version u53]
+ *       set       ─►  prefix · [identity] · [ttl u53] · [condition] · [tags length u16 · tags] · [content type] · value
+ *       delete    ─►  prefix · [identity] · [condition]
+ *       increment ─►  prefix · [identity] · [ttl u53] · [condition] · which u8 · by i64 · [initial i64] · [min i64] ·
+ *                     [max i64]
+ *       touch     ─►  prefix · [identity] · [ttl u53] · [condition] · [value limit u32]   (also get-and-touch, take)
+ *       lease     ─►  prefix · [identity] · [ttl u53] · [condition] · lease u53 · wait u32
+ *       hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags length u16 · tags] · [content type] · value
+ *                     (the value is omitted if the client already has this version)
+ *       created   ◄─  version u53 · copies u16                (also replaced)
+ *       deleted   ◄─  [version u53 · copies u16]              describes the tombstone (also absent)
+ *       counted   ◄─  value i64 · created u8 · version u53 · copies u16 · [ttl u53]
+ *       failed    ◄─  [version u53]                           the condition failed
+ *       error     ◄─  code and facts as JSON
+ *       miss      ◄─  [reason u8]
+ *       accepted, held, ping, pong, goodbye                   no body
+ *       hello         protocol version u16 · limits u32 × 3 · name · ring checksum · capabilities u32 · client id u53
+ *       ring      ◄─  the new ring checksum
+ *       changed   ◄─  sequence u32 · [key hash u32]           a watched key changed, or the reply to a watch ping
+ *       cleared   ◄─  sequence u32 · cache                    many entries of a watched cache were invalidated
+ *       trace     ─►  W3C traceparent of the command in the next frame
  *
- * A party that gets a frame it cannot read says so with an error frame of id 0 and closes that connection: after one
- * wrong length nothing that follows can be trusted.
+ * Fields in brackets are present only if their flag is set. Two more flags give the acknowledgement level of a write.
+ * The sender of a command chooses its id and the response repeats it, so responses can arrive in any order. A u53 is an
+ * unsigned integer up to 2^53 − 1 in eight bytes. A common content type is a one-byte code. Any other is written before
+ * the value, as a length byte and a Latin-1 string.
+ *
+ * A side that receives a malformed frame sends an error frame with id 0 and closes the connection, because frame
+ * boundaries cannot be trusted after one wrong length.
  */
 
-/** protocolRelease is what both sides name in their hello. The number behind `ringhold/` in the upgrade is its first part. */
+/**
+ * The protocol version that both sides send in their hello frame. The major version also appears after `ringhold/` in
+ * the Upgrade header.
+ */
 export const protocolRelease = 1
 
-/** upgradeProtocol is what the Upgrade header names. */
+/** The value of the HTTP Upgrade header that switches a connection to the binary protocol. */
 export const upgradeProtocol = 'ringhold/1'
 
-/** framesContentType is that of frames as the body of a request or a reply. */
+/** The content type of an HTTP request or response whose body consists of frames. */
 export const framesContentType = 'application/vnd.ringhold.frames'
 
-/** frameTypes are the numbers of the types on the wire. They never change their meaning. */
+/** The wire codes of the frame types. A code never changes its meaning. */
 export const frameTypes = {
   get: 1,
   set: 2,
@@ -74,51 +82,64 @@ export const frameTypes = {
   trace: 39,
 } as const
 
-/** frameFlags are the bits of the flags; each type uses some of them. */
+/** The bits of a frame's flags byte. Some bits have different meanings in different frame types. */
 export const frameFlags = {
-  /** The sender routes itself: a node that is not the coordinator refuses instead of forwarding. */
+  /**
+   * The sender routes commands itself, so a node that is not the coordinator refuses the command instead of forwarding
+   * it.
+   */
   direct: 1,
   ttl: 2,
   condition: 4,
-  /** Of a get: its sender has the value of this version. Of a hit: that is the value, so it is left out. */
+  /**
+   * On a get: the client already has the value of the given version. On a hit: that version is current, so the value is
+   * omitted.
+   */
   version: 8,
-  /** A take or get-and-touch says how large a value its caller accepts. */
+  /** A take or get-and-touch includes the largest value size that its caller accepts. */
   valueLimit: 8,
   reason: 16,
-  /** A write is acknowledged when one node holds it, or when it was accepted. Neither: when all owners hold it. */
+  /**
+   * `ackOne` acknowledges a write when one node has stored it, and `ackNone` as soon as it is accepted. With neither
+   * flag, the node waits for all owners.
+   */
   ackOne: 16,
   ackNone: 32,
-  /** A write says which it is, and until when it may be begun. */
+  /** A write includes its idempotency key and its deadline. */
   identity: 64,
-  /** A hit has tags, see tags.ts. A get asks for them: who does not know that leaves them out. */
+  /** On a hit: the frame includes tags. On a get: the client requests tags, which older nodes ignore. */
   hitTags: 64,
-  /** A set has tags. */
+  /** A set includes tags. */
   tags: 128,
-  /** A get wants to hear when its key changes; a hit says that this will be told; a ping asks whether everything was. */
+  /**
+   * On a get: subscribe to changes of the key. On a hit: the subscription is active. On a ping: request the sequence
+   * number of the latest invalidation message.
+   */
   watch: 128,
 } as const
 
-/** lengthBytes is the size of the length field, headBytes that of everything before the body. */
+/** Size of a frame's length field, in bytes. */
 export const lengthBytes = 4
+/** Size of a frame's header (length, id, type and flags), in bytes. */
 export const headBytes = 10
 
-/** commandHeadBytes is what a command has between its head and its cache name. */
+/** Size of the fixed fields between a command's frame header and its cache name, in bytes. */
 export const commandHeadBytes = 4
 
 /** The bit of an increment's `which` byte that makes each of its operands an i128 instead of an i64. */
 export const wideOperands = 8
 
-/** identityBytes is what the identity of a write takes. */
+/** Size of a write's sequence number, send time and remaining time, in bytes. */
 export const identityBytes = 12
 
-/** frameOverheadBytesMax is how much longer a frame can be than the value in it: names, key, condition, tags, content type. */
+/** The most bytes that a frame can contain besides its value: cache name, key, condition, tags and content type. */
 export const frameOverheadBytesMax = 102_912
 
-/** conditionTypes are the numbers of the conditions on the wire. */
+/** Condition types, indexed by their wire code. */
 export const conditionTypes = ['absent', 'present', 'version', 'not-version', 'lease'] as const
 
-/** knownContentTypes travel as their index. */
+/** Common content types, which are sent as their index in this list. */
 export const knownContentTypes = ['application/octet-stream', 'application/json', 'text/plain; charset=utf-8'] as const
 
-/** namedContentType says that the content type follows as text. */
+/** The content type code which means that the type follows as a string. */
 export const namedContentType = 255

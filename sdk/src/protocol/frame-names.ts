@@ -1,12 +1,15 @@
-/** Names turns the bytes of cache names into texts, and remembers some: thousands of commands a second name the same few. */
 import type { FrameReader } from './frame-reader.ts'
 
 const slots = 16
 
+/**
+ * Decodes cache names and caches the resulting strings, because thousands of commands per second use the same few
+ * names.
+ */
 export class Names {
   readonly #texts: string[] = new Array<string>(slots).fill('')
 
-  /** read reads a name of `length` characters. */
+  /** Reads a cache name of `length` characters from the current frame. */
   read(reader: FrameReader, length: number): string {
     const { at } = reader
     if (at + length > reader.end) return reader.latin1(length)
@@ -14,7 +17,7 @@ export class Names {
     return this.textOf(reader.bytes, at, length)
   }
 
-  /** textOf is the name in bytes that are there. */
+  /** Decodes the cache name at the given offset. The caller must have checked the bounds. */
   textOf(bytes: Uint8Array, at: number, length: number): string {
     if (length === 0) return ''
     const slot = (length * 7 + (bytes[at + length - 1] as number)) % slots

@@ -1,37 +1,42 @@
 /**
- * A reader finds the frames in the chunks of a stream, wherever the chunks are cut.
+ * Splits a byte stream into frames, regardless of where the chunk boundaries fall.
  *
- *      chunk   │ frame │ frame │ fra            a frame within one chunk is read where it lies, without a copy;
- *      chunk   me │ frame │ frame │             one across chunks is put together in a buffer of its own
+ *       chunk   │ frame │ frame │ fra            A frame inside one chunk is read in place, without copying.
+ *       chunk   me │ frame │ frame │             A frame that spans chunks is assembled in a separate buffer.
  *
- * After next() the reader stands in the body of a frame, and its fields are read in their order. It keeps at most one
- * frame, in two steps: a small buffer until that is full of what came, then one of the right size. So a length that is only
- * announced costs next to nothing. What is wrong throws one error of the given code; the reader is of no use then.
+ * After `next()` returns true, the caller reads the fields of the current frame in order. The reader buffers at most
+ * one partial frame. It starts with a small buffer and allocates the full size only once the small one has filled up,
+ * so a peer cannot use up memory just by announcing a large frame. Malformed input throws an error with the configured
+ * code, after which the reader must not be used.
  *
- * With `room`, memory is lent instead of allocated, and a frame is good only until the next one, or release().
+ * With the `room` option, large buffers are borrowed from a pool, and a frame is valid only until the next call to
+ * `next()` or `release()`.
  */
 import { type ErrorCode, RingholdError } from './errors.ts'
 import { headBytes, lengthBytes } from './frame-layout.ts'
 
 export interface FrameReaderOptions {
-  /** Longest frame; a longer one is an error as soon as its length is read. */
+  /** Maximum frame size in bytes. A larger frame causes an error as soon as its length field is read. */
   readonly frameBytesMax: number
-  /** Code of the errors: whose fault a bad frame is depends on the side. */
+  /** The error code for malformed frames, which differs between the client and the node. */
   readonly fault: ErrorCode
-  /** Lends the memory for large frames across chunks. Default: each gets memory of its own, for as long as somebody needs it. */
+  /** A buffer pool for large frames that span chunks. By default, a new buffer is allocated for each such frame. */
   readonly room?: FrameRoom
 }
 
-/** FrameRoom lends memory for the frames of one reader, one at a time. */
+/** A buffer pool from which a frame reader borrows one buffer at a time. */
 export interface FrameRoom {
-  /** take lends `bytes`; undefined: there are none now, and whoever reads is told when it is worth going on. */
+  /**
+   * Borrows a buffer of `bytes` bytes. Returns undefined if none is available; the pool then notifies the reader's
+   * owner when to try again.
+   */
   take(bytes: number): Uint8Array | undefined
   give(bytes: Uint8Array): void
 }
 
-/** The first step, where each frame gets memory of its own. */
+/** Size of the initial buffer for a partial frame when no pool is used, in bytes. */
 const firstBytes = 65_536
-/** The first step otherwise: it is kept from frame to frame. */
+/** Size range of the initial buffer for a partial frame when a pool is used. This buffer is reused for later frames. */
 const smallBytesMin = 256
 const smallBytesMax = 4_096
 const two32 = 4_294_967_296
@@ -42,33 +47,33 @@ export class FrameReader {
   id = 0
   type = 0
   flags = 0
-  /** The bytes in which the frame lies, from `at` (which fields move on) to `end`. */
+  /** The buffer that contains the current frame. Its unread fields run from offset `at` up to `end`. */
   bytes: Uint8Array = none
   at = 0
   end = 0
   readonly #options: FrameReaderOptions
-  /** What was fed last. */
+  /** The chunk most recently passed to `feed()`. */
   chunk: Uint8Array = none
   #chunkAt = 0
-  /** The memory of the chunk: asking an array for it takes longer than to make a view of it. */
+  /** The chunk's underlying ArrayBuffer, cached because reading `.buffer` takes longer than creating a view. */
   #chunkBuffer: ArrayBufferLike = none.buffer
   #chunkOffset = 0
-  /** A frame that is not whole yet, and how much of it there is. */
+  /** The buffer of a frame that has not fully arrived. `#partialLength` counts the bytes received so far. */
   #partial: Uint8Array | undefined
   #partialLength = 0
-  /** With room: the first step, which is kept for the next frame, and what is lent. */
+  /** The reusable initial buffer for partial frames. Used only with a buffer pool. */
   #small: Uint8Array = none
   #lent: Uint8Array | undefined
-  /** Whether it is room that next() needs. */
+  /** Whether `next()` returned false because the pool had no buffer available. */
   isWaiting = false
 
   constructor(options: FrameReaderOptions) {
     this.#options = options
   }
 
-  /** feed adds a chunk. The one before must be used up: next() has returned false. */
+  /** Supplies the next chunk of input. Call it only after `next()` has returned false for the previous chunk. */
   feed(chunk: Uint8Array): void {
-    // Nothing of what was read stays with a connection that rests.
+    // An empty chunk drops the reference to the last frame, so that an idle connection retains no input.
     if (chunk.length === 0) this.bytes = none
     this.chunk = chunk
     this.#chunkAt = 0
@@ -76,7 +81,7 @@ export class FrameReader {
     this.#chunkOffset = chunk.byteOffset
   }
 
-  /** next goes to the next frame; false when it needs another chunk for that, or room. */
+  /** Advances to the next frame. Returns false if the reader needs more input, or has to wait for a buffer. */
   next(): boolean {
     if (this.#lent !== undefined && this.#partial === undefined) this.release()
     if (this.#partial !== undefined) return this.#nextAcrossChunks()
@@ -89,7 +94,10 @@ export class FrameReader {
     return true
   }
 
-  /** ahead visits the whole frames that follow in the chunk, up to where `visit` returns false. The reader stays where it is. */
+  /**
+   * Calls `visit` for each complete frame after the current one in the chunk, until it returns false. Does not advance
+   * the reader.
+   */
   ahead(visit: (type: number, body: number, end: number) => boolean): void {
     if (this.#partial !== undefined) return
     const { length } = this.chunk
@@ -100,24 +108,26 @@ export class FrameReader {
     }
   }
 
-  /** keepChunk copies what is left of the chunk, whose memory is to be used again. */
+  /** Copies the unread part of the chunk, so that the caller can reuse the chunk's memory. */
   keepChunk(): void {
     this.feed(this.chunk.slice(this.#chunkAt))
   }
 
-  /** unread is how many bytes of the chunk are not used up. */
+  /** Number of bytes in the chunk that have not been consumed. */
   get unread(): number {
     return this.chunk.length - this.#chunkAt
   }
 
-  /** release gives back the memory of the frame in which the reader stands. */
+  /** Returns the current frame's buffer to the pool, if it was borrowed. */
   release(): void {
     if (this.#lent === undefined || this.#partial !== undefined) return
     this.#options.room?.give(this.#lent)
     this.#lent = undefined
   }
 
-  /** keep gives what is left of the frame memory of its own: that of chunks and of room is used again. */
+  /**
+   * Copies the unread part of the current frame, so that it stays valid when the chunk or the pooled buffer is reused.
+   */
   keep(): void {
     this.bytes = new Uint8Array(this.bytes.subarray(this.at, this.end))
     this.end -= this.at
@@ -125,7 +135,7 @@ export class FrameReader {
     this.release()
   }
 
-  /** close gives back all memory that is lent. The reader is of no use then. */
+  /** Returns any borrowed buffer to the pool. The reader must not be used afterwards. */
   close(): void {
     this.#partial = undefined
     this.chunk = none
@@ -133,7 +143,7 @@ export class FrameReader {
     this.release()
   }
 
-  /** finish tells that the stream is over. Throws when it ended within a frame. */
+  /** Signals the end of the stream. Throws if the stream ended in the middle of a frame. */
   finish(): void {
     if (this.#partial !== undefined || this.unread > 0) throw this.bad('the stream ended in the middle of the frame')
   }
@@ -161,7 +171,7 @@ export class FrameReader {
     return BigInt.asIntN(64, (BigInt(this.u32()) << 32n) | low)
   }
 
-  /** u53 reads a whole number, or NaN where it was none. */
+  /** Reads an unsigned 8-byte integer. Returns NaN if it exceeds 2^53 − 1. */
   u53(): number {
     this.#need(8)
     const low = u32At(this.bytes, this.at)
@@ -170,22 +180,22 @@ export class FrameReader {
     return high < two21 ? high * two32 + low : Number.NaN
   }
 
-  /** view reads `length` bytes, without a copy. */
+  /** Reads `length` bytes without copying them. */
   view(length: number): Uint8Array {
     this.#need(length)
     const { at } = this
     this.at = at + length
-    // Half the time of subarray(), which asks for the species of the array.
+    // The constructor is twice as fast as `subarray()`, which has to look up `Symbol.species`.
     if (this.bytes === this.chunk) return new Uint8Array(this.#chunkBuffer, this.#chunkOffset + at, length)
     return this.bytes.subarray(at, this.at)
   }
 
-  /** rest reads all that is left of the frame, without a copy. */
+  /** Reads the remaining bytes of the frame without copying them. */
   rest(): Uint8Array {
     return this.view(this.end - this.at)
   }
 
-  /** latin1 reads `length` bytes as characters. */
+  /** Reads `length` bytes as a Latin-1 string. */
   latin1(length: number): string {
     this.#need(length)
     let text = ''
@@ -194,12 +204,12 @@ export class FrameReader {
     return text
   }
 
-  /** done checks that the whole frame was read. */
+  /** Throws if the current frame has unread bytes. */
   done(): void {
     if (this.at !== this.end) throw this.bad(`the frame has ${this.end - this.at} unexpected trailing bytes`)
   }
 
-  /** bad makes the error of a frame that cannot be read. */
+  /** Creates the error for a malformed frame. */
   bad(detail: string): RingholdError {
     return new RingholdError(this.#options.fault, { detail: `malformed frame of type ${this.type}: ${detail}` })
   }
@@ -209,7 +219,7 @@ export class FrameReader {
   }
 
   #open(bytes: Uint8Array, start: number, length: number): void {
-    // The garbage collector has to be told of each array of a read that a lasting object is given.
+    // Skip redundant assignments: storing a new array in a long-lived object triggers V8's write barrier.
     if (this.bytes !== bytes) this.bytes = bytes
     this.id = u32At(bytes, start + 4)
     this.type = bytes[start + 8] as number
@@ -227,7 +237,7 @@ export class FrameReader {
     return length
   }
 
-  /** Begins to put a frame together of what is left of the chunk. */
+  /** Starts assembling a partial frame from the rest of the chunk. */
   #begin(bytes: number): boolean {
     if (this.unread === 0) return false
     this.#partial = this.#small
@@ -245,7 +255,7 @@ export class FrameReader {
     return true
   }
 
-  /** Whether the first `bytes` of the frame are there; takes what there is of them. */
+  /** Copies input into the partial frame, and returns whether its first `bytes` bytes are now complete. */
   #has(bytes: number): boolean {
     if (this.#partialLength >= bytes) return true
     const have = Math.min(bytes, this.#partialLength + this.unread)
@@ -254,7 +264,10 @@ export class FrameReader {
     return have === bytes
   }
 
-  /** Makes room for what there is of a frame: the first step, or all of it at once. */
+  /**
+   * Enlarges the partial frame's buffer to the initial size or, if `have` bytes exceed that, to the full frame size.
+   * Returns false if the pool has no buffer available.
+   */
   #grow(have: number, bytes: number): boolean {
     const { room } = this.#options
     let larger: Uint8Array | undefined

@@ -1,32 +1,42 @@
 /**
- * A writer appends frames to one growing buffer, which leaves in one write to the socket: no buffer per frame.
+ * Appends frames to one growing buffer, so that many frames go out in one socket write without a buffer per frame.
  *
- *      begin ─► u8, u16, …, text, raw ─► end        end fills in the length
+ *       begin ─► u8, u16, …, text, raw ─► end        end() fills in the frame's length
  *
- * Numbers are stored byte by byte, which the engine turns into plain stores: no DataView, no allocation.
+ * Numbers are written byte by byte, which V8 compiles to plain stores and which needs no DataView or allocation.
  *
- * With `memory`, what does not fit into the buffer that it keeps is written to a lent one, which handOver() passes on.
+ * With the `memory` argument, output that outgrows the writer's own buffer moves to a buffer borrowed from a pool, and
+ * `handOver()` passes that buffer to the caller.
  */
 import { headBytes, lengthBytes } from './frame-layout.ts'
 
 const capacityUsual = 16_384
-/** A buffer that a burst made larger than this is not kept. */
+/** A buffer that has grown beyond this many bytes is discarded when the writer is cleared. */
 const capacityKept = 1_048_576
 const two32 = 4_294_967_296
-/** From so many code units on the engine's encoder beats a loop, for all that the call costs (measured on Node 20 and 24). */
+/**
+ * From this string length on, TextEncoder is faster than a JavaScript loop despite its call overhead (measured on Node
+ * 20 and 24).
+ */
 const encoderFrom = 40
 const encoder = new TextEncoder()
 
-/** WriterMemory lends the larger buffers of a writer. */
+/** A buffer pool from which a frame writer borrows its large buffers. */
 export interface WriterMemory {
-  /** take lends `bytes` or more. */
+  /** Borrows a buffer of at least `bytes` bytes. */
   take(bytes: number): Uint8Array
-  /** takeOrWait lends `bytes` or more; undefined: there are none now, and whoever writes is told when it is worth going on. */
+  /**
+   * Borrows a buffer of at least `bytes` bytes. Returns undefined if none is available; the pool then notifies the
+   * writer's owner when to try again.
+   */
   takeOrWait(bytes: number): Uint8Array | undefined
   give(bytes: Uint8Array): void
 }
 
-/** HandedOver is what was written, in a buffer that is to be given back when it is used up. */
+/**
+ * Written bytes together with the borrowed buffer that contains them. Return the buffer to the pool once the bytes are
+ * sent.
+ */
 export interface HandedOver {
   readonly bytes: Uint8Array
   readonly buffer: Uint8Array
@@ -34,32 +44,35 @@ export interface HandedOver {
 
 export class FrameWriter {
   readonly #memory: WriterMemory | undefined
-  /** The buffer that it keeps, which is the one that is written to unless that is lent. */
+  /** The writer's own buffer, which is in use whenever no buffer is borrowed. */
   #kept: Uint8Array
-  /** What bytes are written to; the next write may replace it by a larger one. */
+  /** The current output buffer. Any write may replace it with a larger one. */
   buffer: Uint8Array
-  /** How many bytes are written. */
+  /** Number of bytes written so far. */
   length = 0
   #start = 0
 
-  /** `capacity` is that of the buffer it keeps. Without `memory` it allocates what it needs. */
+  /**
+   * `capacity` is the size of the writer's own buffer, in bytes. Without a `memory` pool, the writer allocates larger
+   * buffers itself.
+   */
   constructor(capacity: number = capacityUsual, memory?: WriterMemory) {
     this.#memory = memory
     this.#kept = new Uint8Array(capacity)
     this.buffer = this.#kept
   }
 
-  /** bytes is what was written: a view that is good until the next write. */
+  /** A view of the bytes written so far, valid until the next write. */
   get bytes(): Uint8Array {
     return this.buffer.subarray(0, this.length)
   }
 
-  /** isLent tells whether what is written lies in lent memory. */
+  /** Whether the output is currently in a buffer borrowed from the pool. */
   get isLent(): boolean {
     return this.buffer !== this.#kept
   }
 
-  /** handOver passes on what was written to lent memory, and goes on with the buffer that it keeps. */
+  /** Passes the borrowed buffer and its contents to the caller, and switches back to the writer's own buffer. */
   handOver(): HandedOver {
     const { bytes, buffer } = this
     this.buffer = this.#kept
@@ -67,21 +80,24 @@ export class FrameWriter {
     return { bytes, buffer }
   }
 
-  /** take hands over what was written, for good, and starts with a new buffer. Not for lent memory. */
+  /**
+   * Returns the written bytes, which then belong to the caller, and allocates a new buffer. Must not be called while a
+   * buffer is borrowed.
+   */
   take(): Uint8Array {
     const { bytes } = this
     this.#keep(new Uint8Array(capacityUsual))
     return bytes
   }
 
-  /** clear forgets what was written. */
+  /** Discards the written bytes, and returns any borrowed buffer to the pool. */
   clear(): void {
     this.length = 0
     if (this.isLent) this.#memory?.give(this.handOver().buffer)
     else if (this.buffer.length > capacityKept) this.#keep(new Uint8Array(capacityUsual))
   }
 
-  /** begin starts a frame and makes room for a body of `bytes`. */
+  /** Starts a frame and reserves `bytes` bytes for its body. */
   begin(type: number, id: number, flags: number, bytes = 0): void {
     this.reserve(headBytes + bytes)
     const at = this.length
@@ -96,7 +112,7 @@ export class FrameWriter {
     this.length = at + headBytes
   }
 
-  /** end closes the frame that was begun. */
+  /** Finishes the current frame by filling in its length. */
   end(): void {
     const at = this.#start
     const buffer = this.buffer
@@ -107,7 +123,7 @@ export class FrameWriter {
     buffer[at + 3] = length >>> 24
   }
 
-  /** reserve makes room for `bytes` more. The fields below need room that was reserved. */
+  /** Ensures capacity for `bytes` more bytes. The methods that write fields do not check the capacity themselves. */
   reserve(bytes: number): void {
     const needed = this.length + bytes
     if (needed <= this.buffer.length) return
@@ -119,7 +135,7 @@ export class FrameWriter {
     } else this.#moveTo(this.#memory.take(needed))
   }
 
-  /** reserveOrWait is reserve for what can wait: false, and nothing has changed, where the memory has no room now. */
+  /** Reserves capacity like `reserve()`, but returns false and changes nothing if the pool has no buffer available. */
   reserveOrWait(bytes: number): boolean {
     const needed = this.length + bytes
     if (needed <= this.buffer.length || this.#memory === undefined) {
@@ -145,20 +161,23 @@ export class FrameWriter {
     this.u16(value >>> 16)
   }
 
-  /** i64 writes a whole number of up to 64 bits, with its sign. */
+  /** Writes a signed 64-bit integer. */
   i64(value: bigint): void {
     this.u32(Number(BigInt.asUintN(32, value)))
     this.u32(Number(BigInt.asUintN(32, value >> 32n)))
   }
 
-  /** u53 writes a whole number up to 2^53 − 1; anything else becomes the number that reads as NaN. */
+  /**
+   * Writes an unsigned integer up to 2^53 − 1. Any other number is written as all ones, which the reader decodes as
+   * NaN.
+   */
   u53(value: number): void {
     const isWhole = Number.isSafeInteger(value) && value >= 0
     this.u32(isWhole ? value : 0xffff_ffff)
     this.u32(isWhole ? Math.floor(value / two32) : 0xffff_ffff)
   }
 
-  /** latin1 writes one byte for each character. */
+  /** Writes a string as Latin-1, one byte per character. */
   latin1(text: string): void {
     const buffer = this.buffer
     let at = this.length
@@ -166,7 +185,10 @@ export class FrameWriter {
     this.length = at
   }
 
-  /** utf8 writes a text of well-formed UTF-16; reserve three bytes for each of its code units. Returns how many it wrote. */
+  /**
+   * Writes a well-formed string as UTF-8 and returns the number of bytes written. Reserve three bytes per UTF-16 code
+   * unit first.
+   */
   utf8(text: string): number {
     const buffer = this.buffer
     const start = this.length
@@ -193,20 +215,20 @@ export class FrameWriter {
     return at - start
   }
 
-  /** text is utf8 for what may be longer. */
+  /** Writes a string as UTF-8, using TextEncoder if the string is long enough for that to be faster. */
   text(text: string): void {
     if (text.length < encoderFrom) this.utf8(text)
     else this.length += encoder.encodeInto(text, this.buffer.subarray(this.length)).written
   }
 
   raw(bytes: Uint8Array): void {
-    // An array whose buffer was transferred away has no bytes, and set() would throw in the middle of a frame.
+    // A typed array whose buffer was detached has length 0, and `set()` would throw in the middle of a frame.
     if (bytes.length === 0) return
     this.buffer.set(bytes, this.length)
     this.length += bytes.length
   }
 
-  /** skip leaves out `bytes` that were reserved, for somebody else to fill in; it returns where they begin in the buffer. */
+  /** Skips `bytes` reserved bytes for the caller to fill in, and returns their offset in the buffer. */
   skip(bytes: number): number {
     const at = this.length
     this.length += bytes
@@ -225,7 +247,7 @@ export class FrameWriter {
     this.length = 0
   }
 
-  /** patchU16 replaces a number that was written at a place before its value was known. */
+  /** Overwrites a 16-bit placeholder that was written before its value was known. */
   patchU16(at: number, value: number): void {
     this.buffer[at] = value
     this.buffer[at + 1] = value >>> 8

@@ -1,46 +1,57 @@
 /**
- * What both sides of plain HTTP agree on: the paths of keys, our header fields, entity tags and the errors of replies. The
- * routes themselves are the node's, for clients that speak HTTP (docs/http-api.md); the SDK sends frames.
+ * Conventions of the HTTP API that clients and nodes share: key paths, custom headers, ETags and error responses. The
+ * node defines the routes (see docs/http-api.md). The SDK itself sends commands as binary frames.
  */
 import { isMissReason, type Version } from './command.ts'
 import { type ErrorFacts, isErrorCode, type Problem, RingholdError } from './errors.ts'
 
-/** headerNames are the header fields of ours. */
+/** Names of Ringhold's custom HTTP headers. */
 export const headerNames = {
-  /** Milliseconds left to live: of a value in a reply, of a new value in a request. */
+  /** Time to live in milliseconds: the TTL to set in a request, or the remaining TTL in a response. */
   ttl: 'ttl-ms',
-  /** Set to `direct` by callers that route themselves: a wrong node then answers 421 instead of forwarding. */
+  /**
+   * Clients that route requests themselves set this to `direct`. A node that does not own the key then responds with
+   * 421 instead of forwarding.
+   */
   route: 'ringhold-route',
-  /** Checksum of the ring by which the sender routed, and of the answering node. */
+  /** The ring checksum that the client routed by (in a request) or that the node has (in a response). */
   ring: 'ringhold-ring',
   /** Name of the node that forwarded the request. Forwarded requests are never forwarded again. */
   forwardedBy: 'ringhold-forwarded-by',
-  /** How many nodes hold the write. */
+  /** Number of nodes that have stored the write. */
   copies: 'ringhold-copies',
-  /** How many are to hold it; with fewer the reply is an error, though the value is stored. */
+  /**
+   * Minimum number of nodes that must store the write. With fewer, the response is an error although the value was
+   * stored.
+   */
   minCopies: 'min-copies',
-  /** Of a read, for how long it wants to be the only one who loads what is missing; in its reply, and of a write, the number of that lease. */
+  /**
+   * In a read: the duration of the lease to acquire if the key is missing. In the response to that read, and in a
+   * write: the lease id.
+   */
   lease: 'ringhold-lease',
-  /** The tags of a new value, see parseTags. */
+  /** The tags of the value being written, in the format that `parseTags` reads. */
   tags: 'cache-tags',
 } as const
 
-/** defaultContentType is that of values stored without one. */
+/** The content type of values that are stored without one. */
 export const defaultContentType = 'application/octet-stream'
 
-/** HttpReply is a reply that has been read to its end. Header names are in lower case. */
+/** A fully received HTTP response. Header names are in lower case. */
 export interface HttpReply {
   readonly status: number
   readonly headers: Readonly<Record<string, string | string[] | undefined>>
   readonly body: Uint8Array
 }
 
-/** keyPath returns the path of a key. The key must have passed checkKey: a lone surrogate throws a URIError. */
+/**
+ * Returns the URL path of a key. Validate the key with `checkKey` first, because a lone surrogate throws a URIError.
+ */
 export function keyPath(cache: string, key: string): string {
   return `/v1/caches/${cache}/keys/${encodeURIComponent(key)}`
 }
 
-/** errorOf reads the problem body of an error reply; RINGHOLD_BAD_REPLY where it has none that we know. */
+/** Converts an HTTP error response to an error. Returns `RINGHOLD_BAD_REPLY` if the body has no known error code. */
 export function errorOf(reply: HttpReply): RingholdError {
   const problem = readProblem(reply.body)
   if (!isErrorCode(problem?.code)) {
@@ -61,17 +72,20 @@ export function errorOf(reply: HttpReply): RingholdError {
   return new RingholdError(problem.code, facts)
 }
 
-/** etagOf returns the strong ETag of a version. */
+/** Returns the strong ETag for a version. */
 export function etagOf(version: Version): string {
   return `"${version}"`
 }
 
-/** One element of a list of entity tags with the comma behind it; a list may be empty, and have empty ones (RFC 9110 §5.6.1.2). */
+/**
+ * Matches one element of an entity-tag list and the comma after it. The list and its elements may be empty (RFC 9110
+ * §5.6.1.2).
+ */
 const etagElement = /[ \t]*(?:(W\/)?"([\x21\x23-\x7e\x80-\xff]*)")?[ \t]*(?:,|$)/y
 
 /**
- * parseEtags reads the value of If-Match or If-None-Match: '*' or a list of entity tags (RFC 9110 §13.1). Tags that no
- * node issued are kept as NaN, which equals no version. Returns undefined where the text is not of that form.
+ * Parses an If-Match or If-None-Match header, which is `*` or a list of entity tags (RFC 9110 §13.1). A tag that no
+ * node could have issued becomes NaN, which matches no version. Returns undefined if the header is malformed.
  */
 export function parseEtags(text: string, compare: 'strong' | 'weak'): '*' | Version[] | undefined {
   const trimmed = text.trim()
@@ -90,8 +104,8 @@ export function parseEtags(text: string, compare: 'strong' | 'weak'): '*' | Vers
 }
 
 /**
- * parseTags reads tags with commas between them, as a header field and paths have them. What else stands in them may be
- * percent-encoded, and a comma must be. Throws RINGHOLD_BAD_OPTION.
+ * Parses a comma-separated list of tags from a header or path. Tags may be percent-encoded, and a comma inside a tag
+ * must be. Throws `RINGHOLD_BAD_OPTION` if the encoding is invalid.
  */
 export function parseTags(text: string): string[] {
   const tags = text.split(',').map((tag) => tag.trim())

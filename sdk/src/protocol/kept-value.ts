@@ -1,38 +1,42 @@
 /**
- * What getOrSet stores beyond a value, as parameters of its content type, since nodes know one time to live only:
+ * Metadata for stale-while-revalidate and negative caching. Nodes store only one TTL per entry, so `getOrSet` records
+ * the rest as parameters of the content type:
  *
- *      application/json; stale-ms=60000    kept for 60,000 ms beyond its time: fresh while it has more than that left
- *      application/json; missing=true      null: the source had nothing, which is remembered for a while
+ *       application/json; stale-ms=60000    The entry is stale during the last 60,000 ms of its TTL.
+ *       application/json; missing=true      The loader found nothing, and that result is cached as null.
  *
- * To all but getOrSet a stale value is expired, and a missing one was never there: nodes see to that. Those of the first release do not
- * know the parameters, so the SDK reads them as well.
+ * Only `getOrSet` sees these entries. For other reads, nodes report a stale value as expired and a cached "not found"
+ * as a plain miss. The oldest nodes do not understand the parameters, so the SDK applies the same rules itself.
  */
 import type { Hit, Miss, MissReason } from './command.ts'
 
 const staleMark = '; stale-ms='
 export const missingType = 'application/json; missing=true'
-/** All marked types are longer than those of texts, the longest of the usual ones. */
+/**
+ * Length of the longest common content type, `text/plain; charset=utf-8`. Every type with a marker is longer, so
+ * shorter ones need no search.
+ */
 const unmarkedCharsMax = 25
 
-/** keptType marks the content type of a value that is kept beyond its time. */
+/** Adds the `stale-ms` parameter to a content type, if `staleMs` is positive. */
 export function keptType(contentType: string, staleMs: number): string {
   return staleMs > 0 ? contentType + staleMark + staleMs : contentType
 }
 
-/** Kept is a hit without its marks. */
+/** A cache hit with the `getOrSet` markers in its content type decoded. */
 export interface Kept {
-  /** With the time that it is fresh for; 0 and less where it is stale. */
+  /** The hit, whose `ttlMs` is the time until it becomes stale. That time is 0 or negative if it already is stale. */
   readonly hit: Hit
   readonly isMissing: boolean
 }
 
-/** staleMsOf is how much longer than it is fresh a value of this content type is kept; undefined: it is not marked so. */
+/** Returns the `stale-ms` parameter of a content type, or undefined if it has none. */
 export function staleMsOf(contentType: string): number | undefined {
   const at = markAt(contentType)
   return at < 0 ? undefined : Number(contentType.slice(at + staleMark.length))
 }
 
-/** unmarkedType is the content type that was marked by keptType. */
+/** Returns the content type without the `stale-ms` parameter that `keptType` added. */
 export function unmarkedType(contentType: string): string {
   const at = markAt(contentType)
   return at < 0 ? contentType : contentType.slice(0, at)
@@ -42,7 +46,7 @@ function markAt(contentType: string): number {
   return contentType.length > unmarkedCharsMax ? contentType.lastIndexOf(staleMark) : -1
 }
 
-/** keptOf reads the marks of a hit. */
+/** Decodes the `stale-ms` and `missing` markers in the content type of a hit. */
 export function keptOf(hit: Hit): Kept {
   const { contentType, version, ttlMs = Number.POSITIVE_INFINITY, value, tags } = hit
   const staleMs = staleMsOf(contentType)
@@ -58,7 +62,7 @@ export function keptOf(hit: Hit): Kept {
   return { hit: unmarked, isMissing: false }
 }
 
-/** freshOf is what readers see of an outcome: a miss where all that is left is stale. */
+/** Returns the outcome as an ordinary read sees it: a stale value or a cached "not found" becomes a miss. */
 export function freshOf(outcome: Hit | Miss): Hit | Miss {
   if (outcome.type === 'miss' || outcome.contentType.length <= unmarkedCharsMax) return outcome
   const { hit, isMissing } = keptOf(outcome)

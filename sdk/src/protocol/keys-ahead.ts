@@ -1,21 +1,21 @@
-/**
- * KeysAhead goes through the commands that have come but are not read yet, for whoever can prepare for them. What it
- * cannot make out it leaves out: readCommand is what judges.
- */
 import { CommandView } from './command-view.ts'
 import type { Names } from './frame-names.ts'
 import type { FrameReader } from './frame-reader.ts'
 
-/** framesAheadMax is how many frames are looked at. */
+/** Maximum number of frames that `KeysAhead` inspects at a time. */
 export const framesAheadMax = 32
 
+/**
+ * Finds the keys of commands that were received but not yet decoded, so that the store can prefetch them. Malformed
+ * frames are skipped here and reported when they are decoded.
+ */
 export class KeysAhead {
-  /** How many frames were visited last. */
+  /** Number of frames that the last call to `visit()` inspected. */
   frames = 0
-  /** The keys of these frames, in their order; those that have none, or one that cannot be made out, have an empty one. */
+  /** The keys of the inspected frames, in order. The key is empty for a frame that is malformed or is not a command. */
   readonly keys: readonly CommandView[] = Array.from({ length: framesAheadMax }, () => new CommandView())
 
-  /** visit finds the keys of the frame in which the reader stands and the ones after it, as far as they are whole in its chunk. */
+  /** Finds the keys of the reader's current frame and of the complete frames that follow it in the same chunk. */
   visit(reader: FrameReader, names: Names): void {
     const [first] = this.keys as readonly [CommandView]
     first.find(names, reader.bytes, reader.type, reader.at, reader.end)

@@ -1,32 +1,37 @@
-/** Limits are what a node accepts; SDK and node enforce them with the same code. */
+/** Size limits on what a node accepts. The SDK and the node enforce them with the same code. */
 export interface Limits {
-  /** Longest key in bytes of UTF-8. */
+  /** Maximum key length in UTF-8 bytes. */
   readonly keyBytesMax: number
-  /** Largest value in bytes. */
+  /** Maximum value size in bytes. */
   readonly valueBytesMax: number
-  /** Longest content type in characters. */
+  /** Maximum length of a content type, in characters. */
   readonly contentTypeCharsMax: number
 }
 
-/** defaultLimits are those of every cache that has no others: keys of 1 to 512 bytes, values of up to 1 MiB. */
+/** The default limits of a cache: keys of up to 512 bytes and values of up to 1 MiB. */
 export const defaultLimits: Limits = { keyBytesMax: 512, valueBytesMax: 1_048_576, contentTypeCharsMax: 255 }
 
-/** highestLimits are what a cache may be set to take, and what nodes take from each other: values of up to 8 MiB. */
+/** The highest limits that a cache can be configured with: values of up to 8 MiB. They also apply between nodes. */
 export const highestLimits: Limits = { ...defaultLimits, valueBytesMax: 8_388_608 }
 
-/** ttlMsMax is the longest time to live, ten years in milliseconds: above it lie dates (`Date.now() + 60_000`), which are none. */
+/**
+ * Maximum TTL: ten years, in milliseconds. A larger number is most likely a timestamp passed by mistake, such as
+ * `Date.now() + 60_000`.
+ */
 export const ttlMsMax = 315_576_000_000
 
-/** cachesMax is how many caches a node holds something of at a time, deleted entries that it still remembers among it. */
+/** Maximum number of caches that have data on a node at one time. A cache that has only tombstones counts too. */
 export const cachesMax = 65_535
 
-/** conditionVersionsMax is how many versions a condition may list. */
+/** Maximum number of versions that a condition can list. */
 export const conditionVersionsMax = 8_192
 
-/** tagsMax is how many tags an entry may have, tagBytesMax how long each may be in UTF-8. */
+/** Maximum number of tags per entry. */
 export const tagsMax = 128
+/** Maximum length of a tag in UTF-8 bytes. */
 export const tagBytesMax = 256
 
-/** batchCommandsMax and batchBytesMax bound a request that carries many commands. */
+/** Maximum number of commands in a batch request. */
 export const batchCommandsMax = 1_000
+/** Maximum size of a batch request in bytes. */
 export const batchBytesMax = 4_194_304

@@ -1,13 +1,20 @@
-/** Plain sets, for programs that read them apart from other commands: no condition, a known content type, acknowledged as usual. */
+/**
+ * Deprecated exports of `@ringhold/sdk/protocol`. Ringhold no longer uses them, but version 0.1.0 released them. The
+ * deprecated `StreamLane` is in transport/index.ts, because the protocol must not depend on the network code.
+ */
 import type { CommandView } from './command-view.ts'
 import { frameFlags, frameTypes, knownContentTypes } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
 
 const plainFlags = frameFlags.direct | frameFlags.ttl
-/** Behind how many bytes of the body the number of the content type is. */
+/** Offset of the content type code within the body of a command frame. */
 const contentTypeAt = 1
 
-/** PlainSet is a set but for its key. The value is a view of what was received; what ttlMs may be is not checked. */
+/**
+ * The fields of a set other than its key. The value is a view of the receive buffer, and `ttlMs` is not validated.
+ *
+ * @deprecated Use `CommandView` instead.
+ */
 export interface PlainSet {
   readonly value: Uint8Array
   readonly contentType: string
@@ -15,8 +22,10 @@ export interface PlainSet {
 }
 
 /**
- * readPlainSet reads the set in which the reader stands and of which `key` is the key. Undefined, and the reader stands where it
- * stood: it is no plain set, or the key was not found; readCommand is what judges. Throws where the frame is too short.
+ * Decodes the reader's current frame if it is a set for `key` with no condition, a common content type and the default
+ * acknowledgement level. Otherwise returns undefined without advancing the reader. Throws if the frame is too short.
+ *
+ * @deprecated Use `CommandView.read` or `readCommand` instead.
  */
 export function readPlainSet(reader: FrameReader, key: CommandView): PlainSet | undefined {
   const { type, flags, bytes, at } = reader

@@ -1,27 +1,27 @@
-/** What two parties tell each other besides commands and answers: who they are, that the ring changed, that one leaves. */
+/** Control frames: the handshake, ring changes, pings, goodbye, trace context and near-cache invalidation messages. */
 import { allCapabilities } from './capabilities.ts'
 import { frameFlags, frameTypes, protocolRelease } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
 import type { FrameWriter } from './frame-writer.ts'
 import type { Limits } from './limits.ts'
 
-/** Hello is the first frame in each direction. */
+/** The handshake frame, which is the first frame that each side sends. */
 export interface Hello {
-  /** Release of the protocol that the sender speaks. */
+  /** The sender's protocol version. */
   readonly release: number
-  /** What the sender takes: a node in commands, a client in answers. */
+  /** The size limits on what the sender accepts: commands for a node, responses for a client. */
   readonly limits: Limits
-  /** Name of the node; of a client empty. */
+  /** The node's name. Clients send an empty string. */
   readonly name: string
-  /** Checksum of the sender's ring; empty where it has none. */
+  /** The sender's ring checksum, or an empty string if it has no ring. */
   readonly ring: string
-  /** What the sender knows beyond the first release, see capabilities.ts; 0: nothing. */
+  /** Bit mask of the sender's `capabilities`. It is 0 if the sender supports only the original protocol. */
   readonly knows: number
-  /** The number by which nodes know a client on whatever connection it speaks; 0: it has none. */
+  /** The client id, which identifies a client across all of its connections. 0 means that the sender has none. */
   readonly client: number
 }
 
-/** Greeting is what one party says of itself. `knows`, by default: what this release does. */
+/** The fields that the sender of a hello frame provides. `knows` defaults to all capabilities of this version. */
 export interface Greeting extends Pick<Hello, 'limits' | 'name' | 'ring'> {
   readonly knows?: number | undefined
   readonly client?: number | undefined
@@ -31,7 +31,7 @@ const helloBytes = 28
 const textCharsMax = 255
 const newsBytes = 9
 
-/** writeHello appends the greeting of this release of the protocol. */
+/** Appends a hello frame for the current protocol version. */
 export function writeHello(
   writer: FrameWriter,
   { limits, name, ring, knows = allCapabilities, client = 0 }: Greeting,
@@ -48,7 +48,7 @@ export function writeHello(
   writer.end()
 }
 
-/** readHello reads a greeting. What a later release adds behind it is left alone. */
+/** Decodes a hello frame. Trailing fields added by newer versions are ignored. */
 export function readHello(reader: FrameReader): Hello {
   const release = reader.u16()
   const limits = { keyBytesMax: reader.u32(), valueBytesMax: reader.u32(), contentTypeCharsMax: reader.u32() }
@@ -57,59 +57,62 @@ export function readHello(reader: FrameReader): Hello {
   return { release, limits, name, ring, knows: reader.u32(), client: reader.u53() }
 }
 
-/** writeRing appends the news that the sender has another ring now. */
+/** Appends a frame that announces the sender's new ring checksum. */
 export function writeRing(writer: FrameWriter, ring: string): void {
   writer.begin(frameTypes.ring, 0, 0, 1 + ring.length)
   writeText(writer, ring)
   writer.end()
 }
 
-/** readRing reads the checksum of the sender's new ring. */
+/** Decodes a ring frame and returns the sender's new ring checksum. */
 export function readRing(reader: FrameReader): string {
   const ring = reader.latin1(reader.u8())
   reader.done()
   return ring
 }
 
-/** writeSignal appends a frame without a body. */
+/** Appends a control frame that has no body. */
 export function writeSignal(writer: FrameWriter, type: 'goodbye' | 'ping' | 'pong'): void {
   writer.begin(frameTypes[type], 0, 0)
   writer.end()
 }
 
-/** writeAsk appends the question whether everything was told that there was to tell; a `changed` with this id answers it. */
+/**
+ * Appends a watch ping, with which a client checks that it has missed no invalidation messages. The node replies with a
+ * `changed` frame that has the same id.
+ */
 export function writeAsk(writer: FrameWriter, id: number): void {
   writer.begin(frameTypes.ping, id, frameFlags.watch)
   writer.end()
 }
 
-/** writeTrace appends to which trace the command in the next frame belongs. */
+/** Appends a frame with the W3C traceparent of the command in the next frame. */
 export function writeTrace(writer: FrameWriter, traceparent: string): void {
   writer.begin(frameTypes.trace, 0, 0, 1 + traceparent.length)
   writeText(writer, traceparent)
   writer.end()
 }
 
-/** readTrace reads what the other side took for a traceparent. */
+/** Decodes a trace frame and returns its traceparent, without validating it. */
 export function readTrace(reader: FrameReader): string {
   const traceparent = reader.latin1(reader.u8())
   reader.done()
   return traceparent
 }
 
-/** News is what a node tells of keys that a client keeps values of. */
+/** An invalidation message, which a node sends to a client that keeps values in a near cache. */
 export interface News {
-  /** How much there was to tell so far: whoever lacks a number has missed something. */
+  /** The message's sequence number. A gap in the sequence means that the client has missed an invalidation. */
   readonly number: number
-  /** Of the key that has changed: the hash that gives its token. */
+  /** The hash of the key that changed. It is the same hash that determines the key's ring token. */
   readonly hash?: number | undefined
-  /** The cache of which many entries were deleted. */
+  /** The name of a cache in which many entries were invalidated at once. */
   readonly cache?: string | undefined
-  /** The question that is answered; 0: none. */
+  /** The id of the watch ping that this message replies to, or 0 if it is not a reply. */
   readonly id?: number
 }
 
-/** writeNews appends news. */
+/** Appends an invalidation message as a `changed` or `cleared` frame. */
 export function writeNews(writer: FrameWriter, { number, hash, cache, id = 0 }: News): void {
   writer.begin(cache === undefined ? frameTypes.changed : frameTypes.cleared, id, 0, newsBytes + (cache?.length ?? 0))
   writer.u32(number)
@@ -118,7 +121,7 @@ export function writeNews(writer: FrameWriter, { number, hash, cache, id = 0 }: 
   writer.end()
 }
 
-/** readNews reads what the reader stands in. */
+/** Decodes the reader's current frame as an invalidation message. */
 export function readNews(reader: FrameReader): News {
   const { id } = reader
   const number = reader.u32()

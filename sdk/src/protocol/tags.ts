@@ -1,19 +1,23 @@
 /**
- * The tags of an entry, by which many are invalidated at once. In frames and in the memory of nodes they lie one behind the other:
+ * Encodes an entry's tags, which allow many entries to be invalidated at once. Frames and the node's store both hold
+ * tags as a sequence of length-prefixed strings:
  *
- *      bytes u16 · tag in UTF-8 · bytes u16 · tag …
+ *       length u16 · tag in UTF-8 · length u16 · tag …
  */
 import { RingholdError } from './errors.ts'
 import type { FrameWriter } from './frame-writer.ts'
 import { isUtf8, isWellFormed } from './key.ts'
 import { tagBytesMax, tagsMax } from './limits.ts'
 
-/** What stands before each tag. */
+/** Size of each tag's length prefix, in bytes. */
 const lengthBytes = 2
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-/** packTags checks a list of tags and puts them together; undefined: there are none. Throws RINGHOLD_BAD_OPTION. */
+/**
+ * Validates, deduplicates and encodes a list of tags. Returns undefined for an empty list. Throws `RINGHOLD_BAD_OPTION`
+ * if the list is invalid.
+ */
 export function packTags(tags: unknown): Uint8Array | undefined {
   if (!Array.isArray(tags)) throw badTags('must be an array of strings')
   const encoded = [...new Set(tags)].map(encodeTag)
@@ -30,7 +34,7 @@ export function packTags(tags: unknown): Uint8Array | undefined {
   return packed
 }
 
-/** encodeTag returns a tag as its bytes. Throws RINGHOLD_BAD_OPTION. */
+/** Returns the UTF-8 bytes of a tag. Throws `RINGHOLD_BAD_OPTION` if the tag is invalid. */
 export function encodeTag(tag: unknown): Uint8Array {
   if (typeof tag !== 'string' || !isWellFormed(tag)) throw badTags('must be well-formed strings')
   const bytes = encoder.encode(tag)
@@ -39,7 +43,9 @@ export function encodeTag(tag: unknown): Uint8Array {
   return bytes
 }
 
-/** tagsIn are the bytes of each of the tags. Throws RINGHOLD_BAD_OPTION where they are not put together as packTags does it. */
+/**
+ * Splits the output of `packTags` into the bytes of each tag. Throws `RINGHOLD_BAD_OPTION` if the input is malformed.
+ */
 export function tagsIn(packed: Uint8Array): Uint8Array[] {
   const tags: Uint8Array[] = []
   for (let at = 0; at < packed.length; ) {
@@ -53,17 +59,17 @@ export function tagsIn(packed: Uint8Array): Uint8Array[] {
   return tags
 }
 
-/** unpackTags returns tags as texts. */
+/** Decodes the output of `packTags` into strings. */
 export function unpackTags(packed: Uint8Array): string[] {
   return tagsIn(packed).map((tag) => decoder.decode(tag))
 }
 
-/** tagsBytes is how much room tags take in a frame. */
+/** Returns the number of bytes that encoded tags occupy in a frame. */
 export function tagsBytes(packed: Uint8Array | undefined): number {
   return packed === undefined ? 0 : lengthBytes + packed.length
 }
 
-/** writeTags appends tags with their length before them. */
+/** Appends encoded tags, prefixed with their total length. */
 export function writeTags(writer: FrameWriter, packed: Uint8Array): void {
   writer.u16(packed.length)
   writer.raw(packed)

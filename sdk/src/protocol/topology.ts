@@ -1,4 +1,4 @@
-/** The topology: what a client needs to compute the ring for itself. */
+/** The topology document, which contains everything that a client needs to compute the ring itself. */
 
 import { type Status, statuses } from '../membership/index.ts'
 import { maxMembers, maxWeight, Ring } from '../ring/index.ts'
@@ -6,7 +6,7 @@ import { RingholdError } from './errors.ts'
 
 export interface TopologyMember {
   readonly name: string
-  /** Advertised URL for clients, without a trailing slash. */
+  /** The URL that the node advertises to clients, without a trailing slash. */
   readonly url: string
   readonly status: Status
   readonly incarnation: number
@@ -14,33 +14,33 @@ export interface TopologyMember {
   readonly weight: number
 }
 
-/** Topology is the body of GET /v1/topology. Its ETag changes with anything in it. */
+/** The response body of `GET /v1/topology`. Its ETag changes whenever any field changes. */
 export interface Topology {
   readonly fleet: string
   readonly ringSeed: number
-  /** Owners per token. */
+  /** The replication factor: the number of owners of each ring token. */
   readonly copies: number
   readonly tokens: number
-  /** Checksum of the ring. */
+  /** The ring checksum. */
   readonly ring: string
-  /** The node that answers. */
+  /** Name of the responding node. */
   readonly node: string
-  /** Every member that the node remembers, in order of names; the alive and the suspect ones make the ring. */
+  /** All members known to the node, sorted by name. Only alive and suspect members are on the ring. */
   readonly members: readonly TopologyMember[]
 }
 
-/** isOnRing tells whether a member of this status owns tokens. */
+/** Returns whether a member with this status owns ring tokens. */
 export function isOnRing(status: Status): boolean {
   return status === 'alive' || status === 'suspect'
 }
 
-/** ringOf computes the ring of a topology. */
+/** Computes the ring for a topology. */
 export function ringOf(topology: Pick<Topology, 'members' | 'ringSeed' | 'copies'>): Ring {
   const members = topology.members.filter(({ status }) => isOnRing(status))
   return new Ring({ members, seed: topology.ringSeed, copies: topology.copies })
 }
 
-/** readTopology reads the body of GET /v1/topology. Throws RINGHOLD_BAD_REPLY for anything that is not a topology. */
+/** Parses the response body of `GET /v1/topology`. Throws `RINGHOLD_BAD_REPLY` if it is not a valid topology. */
 export function readTopology(body: Uint8Array): Topology {
   let parsed: unknown
   try {

@@ -1,13 +1,13 @@
 /**
- * The hash of keys: MurmurHash3 x86_32 over the UTF-8 bytes of a string.
+ * The key hash: MurmurHash3 x86_32 over the UTF-8 bytes of a string.
  *
- * It is written in 32-bit integer arithmetic alone (no Buffer, no TextEncoder, no BigInt), so that the same file runs
- * in Node, in k6 and in a browser and gives the same bits everywhere. A string is never turned into bytes: its code
- * units are encoded on the fly and fed to the hash four bytes at a time.
+ * It uses only 32-bit integer arithmetic (no Buffer, TextEncoder or BigInt), so that the same file gives the same
+ * results in Node, k6 and browsers. Strings are encoded on the fly and hashed four bytes at a time, without a temporary
+ * buffer.
  *
- * Guarantees: the value for a given (text, seed) never changes between releases; the golden vectors keep it so.
- * It does not guard against flooding: whoever knows the seed can build colliding keys. Tables that must not degrade
- * use a hash with a secret seed of their own.
+ * The hash of a given string and seed never changes between versions, which the golden test vectors enforce. It does
+ * not resist hash flooding: an attacker who knows the seed can construct colliding keys. Hash tables that must not
+ * degrade use a separate, secret seed.
  *
  * Source: Austin Appleby, MurmurHash3, public domain (github.com/aappleby/smhasher).
  */
@@ -16,7 +16,10 @@ const c1 = 0xcc9e2d51
 const c2 = 0x1b873593
 const replacementCharacter = 0xfffd
 
-/** hash32 returns the 32-bit unsigned hash of the UTF-8 bytes of `text`. A lone surrogate counts as U+FFFD, as in TextEncoder. */
+/**
+ * Returns the unsigned 32-bit hash of the UTF-8 bytes of `text`. A lone surrogate is hashed as U+FFFD, as TextEncoder
+ * would encode it.
+ */
 export function hash32(text: string, seed: number): number {
   let hash = seed | 0
   let block = 0
@@ -42,7 +45,7 @@ export function hash32(text: string, seed: number): number {
         index++
       } else code = replacementCharacter
     }
-    // The encoded character as one little-endian number of `size` bytes, first byte lowest.
+    // `encoded` holds the character's `size` UTF-8 bytes as a little-endian integer.
     const size = code < 0x800 ? 2 : code < 0x10000 ? 3 : 4
     const encoded = utf8LittleEndian(code)
     block |= encoded << shift
@@ -58,19 +61,21 @@ export function hash32(text: string, seed: number): number {
   return finalMix(hash ^ bytes)
 }
 
-/** ByteRange is a part of an array. */
+/** A slice of a byte array, from offset `from` up to but not including `to`. */
 export interface ByteRange {
   readonly bytes: Uint8Array
   readonly from: number
   readonly to: number
 }
 
-/** hash32Bytes returns the hash of bytes: of the UTF-8 of a text it is what hash32 returns for the text. */
+/**
+ * Returns the unsigned 32-bit hash of a byte array. For the UTF-8 bytes of a string, it equals `hash32` of that string.
+ */
 export function hash32Bytes(bytes: Uint8Array, seed: number): number {
   return hash32Range({ bytes, from: 0, to: bytes.length }, seed)
 }
 
-/** hash32Range does the same for a part of an array. */
+/** Returns the unsigned 32-bit hash of a slice of a byte array. */
 export function hash32Range({ bytes, from, to }: ByteRange, seed: number): number {
   let hash = seed | 0
   const length = to - from
@@ -89,7 +94,7 @@ export function hash32Range({ bytes, from, to }: ByteRange, seed: number): numbe
   return finalMix(hash ^ length)
 }
 
-/** finalMix is the finaliser of MurmurHash3: it spreads every input bit over all 32 output bits. Its result is unsigned. */
+/** Applies MurmurHash3's finalizer, which spreads every input bit over all 32 output bits. The result is unsigned. */
 export function finalMix(value: number): number {
   let mixed = value
   mixed ^= mixed >>> 16
@@ -124,23 +129,23 @@ function mixBlock(hash: number, block: number): number {
   return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0
 }
 
-/** tokenCount is the number of tokens of every ring. */
+/** Number of tokens (hash slots) in every ring. */
 export const tokenCount = 16_384
 
-/** tokenBits is how many bits a token has. */
+/** Number of bits in a ring token. */
 export const tokenBits = 14
 
-/** tokenOf returns the token of a key: a whole number from 0 to 16,383. */
+/** Returns the ring token of a key: an integer from 0 to 16,383. */
 export function tokenOf(key: string, seed: number): number {
   return hash32(key, seed) >>> (32 - tokenBits)
 }
 
-/** tokenOfBytes returns the token of a key that is there as its UTF-8 bytes. */
+/** Returns the ring token of a key given as UTF-8 bytes. */
 export function tokenOfBytes(key: Uint8Array, seed: number): number {
   return hash32Bytes(key, seed) >>> (32 - tokenBits)
 }
 
-/** tokenOfRange returns the token of a key that is part of an array. */
+/** Returns the ring token of a key given as a slice of a byte array. */
 export function tokenOfRange(key: ByteRange, seed: number): number {
   return hash32Range(key, seed) >>> (32 - tokenBits)
 }

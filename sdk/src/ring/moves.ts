@@ -1,24 +1,23 @@
-/**
- * What moves between two rings: for each pair of members the tokens that pass from one to the other.
- *
- *      before:  0 A   1 B   2 A   3 C          moves:  A → D  [2]
- *      after:   0 A   1 B   2 D   3 C
- */
-
 import { tokenCount } from './hash.ts'
 import type { Ring } from './ring.ts'
 
-/** Move is a set of tokens whose coordination passes from one member to another. */
+/** A set of ring tokens whose coordinator changes from one member to another. */
 export interface Move {
-  /** undefined where the ring before had no members. */
+  /** The previous coordinator, or undefined if the old ring had no members. */
   readonly from: string | undefined
-  /** undefined where the ring after has no members. */
+  /** The new coordinator, or undefined if the new ring has no members. */
   readonly to: string | undefined
-  /** In ascending order, never empty. */
+  /** The tokens that move, in ascending order. Never empty. */
   readonly tokens: readonly number[]
 }
 
-/** moves lists what changes its coordinator between two rings, in order of the first token of each move. */
+/**
+ * Returns the tokens whose coordinator differs between two rings, grouped by old and new coordinator. The groups are
+ * sorted by their first token.
+ *
+ *       before:  0 A   1 B   2 A   3 C          moves:  A → D  [2]
+ *       after:   0 A   1 B   2 D   3 C
+ */
 export function moves(before: Ring, after: Ring): Move[] {
   const found: Move[] = []
   const tokensTo = new Map<string | undefined, Map<string | undefined, number[]>>()

@@ -1,18 +1,21 @@
 /**
- * The ring: which members own which tokens, as a pure function of its members, its seed and the number of copies.
+ * The consistent-hash ring. It assigns owners to each token, as a pure function of the members, the seed and the
+ * replication factor.
  *
- *      key ── hash32 ──► token (16,384 of them, in a circle) ──► owners, first to last
+ *       key ── hash32 ──► token (one of 16,384) ──► owners, coordinator first
  *
- *      token   owners                      Each token ranks all members by score(token, member) and takes the
- *        0     node-3  node-1              highest that still has room (capacity-bounded rendezvous hashing).
- *        1     node-5  node-2              Room is 1.05 × the mean, so no member is ever much fuller than
- *       ...    ...                         another; who is full passes the token to its next best member, and
- *     16383    node-2  node-3              that is all that ever moves besides the unavoidable.
+ *       token   owners               Each token ranks all members by score(token, member) and picks the
+ *         0     node-3  node-1       highest one with spare capacity (rendezvous hashing with bounded loads).
+ *         1     node-5  node-2       Capacity is 1.05 × the mean, so no member owns much more than another.
+ *        ...    ...                  If a member is full, the token goes to the next best member. That is
+ *      16383    node-2  node-3       the only cause of movement beyond the unavoidable minimum.
  *
- * Guarantees: the same input gives the same table on every machine, in any order of members; the fullest member holds
- * at most 1.05 × the mean (by weight), where the mean is large enough for whole tokens to express that; adding or
- * removing a member moves little more than its own share; when a member leaves, the first replica of nearly all of its
- * tokens becomes their coordinator. It does not decide who is a member: that is the view's business.
+ * Guarantees:
+ *
+ *  - The same input gives the same table on every machine, whatever the order of the members.
+ *  - No member owns more than 1.05 × the weighted mean, unless the mean is so small that rounding up exceeds that.
+ *  - Adding or removing a member moves little more than that member's share of the tokens.
+ *  - When a member leaves, the first replica becomes the coordinator for nearly all of its tokens.
  *
  * Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (rendezvous hashing, 1998);
  * Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded Loads" (2018).
@@ -22,58 +25,66 @@ import type { ByteRange } from './hash.ts'
 import { finalMix, hash32, tokenCount, tokenOf, tokenOfBytes, tokenOfRange } from './hash.ts'
 import { Scores, scoreBits } from './scores.ts'
 
-/** maxMembers is how many members a ring may have: one for each token. */
+/** Maximum number of members in a ring: one per token. */
 export const maxMembers = tokenCount
 
-/** maxWeight is the largest weight a member may have. */
+/** Maximum weight of a ring member. */
 export const maxWeight = 100
 
 const headroom = 1.05
 
-// What counts before the score, in the bits above it. The score of a member that the token has already is so low that
-// nothing lifts it above zero.
+// Placement criteria that outrank a member's score, stored in the bits above it. `taken` replaces the score of a member
+// that already owns the token, and is so low that no criterion makes it positive.
 const couldCoordinate = 1 << scoreBits
 const inNewZone = 2 << scoreBits
 const hasRoom = 4 << scoreBits
 const taken = -0x80000000
 
-/** RingMember is what the ring needs to know of a member. */
+/** The properties of a member that determine which tokens it owns. */
 export interface RingMember {
-  /** Unique name of the node; it alone decides where the member stands. */
+  /** The node's unique name, from which its score for each token is derived. */
   readonly name: string
-  /** Replicas prefer members of another zone. Default: '' (no zone). */
+  /** The node's availability zone. The ring prefers to place replicas in different zones. Default: `''` (no zone). */
   readonly zone?: string
-  /** Whole number from 1 to 100: a member of weight 3 counts as three. Default: 1. */
+  /**
+   * Relative capacity, an integer from 1 to 100. A member with weight 3 owns three times as many tokens. Default: 1.
+   */
   readonly weight?: number
 }
 
-/** RingInput says everything a ring follows from. */
+/** The inputs that fully determine a ring. */
 export interface RingInput {
   readonly members: readonly RingMember[]
-  /** 32-bit seed of the fleet, published by its topology. */
+  /** The fleet's 32-bit hash seed, as published in its topology. */
   readonly seed: number
-  /** How many owners each token has, as far as there are members. Default: 2. */
+  /** The replication factor: the number of owners per token, limited by the number of members. Default: 2. */
   readonly copies?: number
 }
 
-/** seedOfFleet derives the ring seed from the name of the fleet, so that two fleets never share a ring by accident. */
+/** Derives the ring seed from the fleet's name, so that two fleets do not share a ring by accident. */
 export function seedOfFleet(fleet: string): number {
   return hash32(fleet, 0)
 }
 
-/** Ring answers who owns a token. It never changes: a new view makes a new ring. */
+/** An immutable mapping from tokens to their owners. A membership change creates a new ring. */
 export class Ring {
   readonly seed: number
-  /** Owners per token: the copies asked for, or the number of members where there are fewer. */
+  /** Number of owners per token: the replication factor, or the number of members if that is smaller. */
   readonly ownersPerToken: number
-  /** The members in order of their names. */
+  /** The members, sorted by name. */
   readonly members: readonly Required<RingMember>[]
-  /** 16 hexadecimal digits; two parties with the same checksum computed the same ring. */
+  /** A checksum of 16 hexadecimal digits. Nodes and clients with the same checksum have computed the same ring. */
   readonly checksum: string
-  /** Indexes into `members`, `ownersPerToken` for each token, the coordinator first. Empty when there are no members. */
+  /**
+   * The owners of all tokens as indexes into `members`: `ownersPerToken` entries per token, coordinator first. Empty if
+   * the ring has no members.
+   */
   readonly table: Uint16Array
 
-  /** Throws a TypeError for a duplicate name, too many members, a weight that is no whole number from 1 to 100, or copies below 1. */
+  /**
+   * Computes the ring. Throws a TypeError if a name is duplicated, there are too many members, a weight is not an
+   * integer from 1 to 100, or `copies` is not a positive integer.
+   */
   constructor(input: RingInput) {
     const copies = input.copies ?? 2
     if (!Number.isInteger(copies) || copies < 1)
@@ -85,32 +96,32 @@ export class Ring {
     this.checksum = checksumOf(this)
   }
 
-  /** token returns the token of a key. */
+  /** Returns the ring token of a key. */
   token(key: string): number {
     return tokenOf(key, this.seed)
   }
 
-  /** tokenOfBytes returns the token of a key that is there as its UTF-8 bytes. */
+  /** Returns the ring token of a key given as UTF-8 bytes. */
   tokenOfBytes(key: Uint8Array): number {
     return tokenOfBytes(key, this.seed)
   }
 
-  /** tokenOfRange returns the token of a key that is part of an array. */
+  /** Returns the ring token of a key given as a slice of a byte array. */
   tokenOfRange(key: ByteRange): number {
     return tokenOfRange(key, this.seed)
   }
 
-  /** coordinator returns the name of a token's first owner; undefined when the ring has no members. */
+  /** Returns the name of a token's coordinator (its first owner), or undefined if the ring has no members. */
   coordinator(token: number): string | undefined {
     return this.members[this.table[token * this.ownersPerToken] as number]?.name
   }
 
-  /** coordinatorIndex returns where a token's first owner stands in `members`; −1 when the ring has no members. */
+  /** Returns the index of a token's coordinator in `members`, or −1 if the ring has no members. */
   coordinatorIndex(token: number): number {
     return this.table[token * this.ownersPerToken] ?? -1
   }
 
-  /** owners returns the names of a token's owners, the coordinator first. */
+  /** Returns the names of a token's owners, coordinator first. */
   owners(token: number): string[] {
     const names: string[] = []
     for (let rank = 0; rank < this.ownersPerToken; rank++) {
@@ -119,7 +130,10 @@ export class Ring {
     return names
   }
 
-  /** tokensOf counts the tokens that each member owns at a rank (0: as coordinator, 1: as first replica, …), by name. */
+  /**
+   * Returns how many tokens each member owns at the given rank, by member name. Rank 0 is the coordinator, rank 1 the
+   * first replica, and so on.
+   */
   tokensOf(rank = 0): Map<string, number> {
     const { table, ownersPerToken } = this
     const counts = new Uint32Array(this.members.length)
@@ -156,7 +170,8 @@ function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: 
   const zones = zoneNumbers(members)
   const lastTokenOfZone = new Int32Array(members.length).fill(-1)
   const table = new Uint16Array(tokenCount * ownersPerToken)
-  // A node that starts is alone at first: all tokens are those of member 0.
+  // Fast path for a node that has just started and is alone: the zero-filled table already assigns every token to
+  // member 0.
   if (members.length === 1) return table
   for (let token = 0; token < tokenCount; token++) {
     const candidates = { token, scores: scores.of(token), zones, lastTokenOfZone }
@@ -172,25 +187,25 @@ function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: 
   return table
 }
 
-/** What a token chooses from. */
+/** The inputs for choosing the owners of one token. */
 interface Candidates {
   readonly token: number
-  /** By member; `taken` for the owners that the token has already. */
+  /** Each member's score for the token, or `taken` if the member already owns it. */
   readonly scores: Int32Array
-  /** By member: the number of its zone. */
+  /** The zone number of each member. */
   readonly zones: Uint16Array
-  /** By zone: the last token that has an owner there. */
+  /** For each zone, the most recent token that was given an owner in that zone. */
   readonly lastTokenOfZone: Int32Array
 }
 
 /**
- * The best member for the next rank of a token. Being able to take it counts before the score:
+ * Returns the best member to be a token's next owner. The criteria, from most to least important, are:
  *
- *      room at this rank  >  another zone than the owners before it  >  room as coordinator  >  score
+ *       capacity at this rank  >  a zone without an owner yet  >  capacity as coordinator  >  score
  *
- * The last but one makes a replica the member that would coordinate the token if its coordinator left. Where nobody has
- * room (only possible for the replicas of very small fleets), room gives way. For the coordinator itself the first and
- * the third are the same and every zone is another.
+ * The third criterion makes the replica the member that would coordinate the token if its coordinator left. If no
+ * member has capacity, which happens only for replicas in very small fleets, the capacity is exceeded. When choosing
+ * the coordinator, the first and third criteria are the same and every zone is new.
  */
 function bestMember(candidates: Candidates, left: Int32Array, leftAsCoordinator: Int32Array): number {
   const { token, scores, zones, lastTokenOfZone } = candidates

@@ -1,21 +1,21 @@
 /**
- * The scores by which a token ranks the members, higher is better.
+ * Rendezvous hashing scores, by which each token ranks the members. Higher is better.
  *
- *      score(token, member)   27 ........ 14 13 ......... 0
- *                                  rank          tie
+ *       score(token, member)   27 ........ 14 13 ......... 0
+ *                                   rank       tie-breaker
  *
- * Ranks drawn at random would make the number of tokens that a member wins vary by 7.8 % at 100 members (it is a count
- * of 164 rare events), far more than the headroom of 5 %: every fourth member would be full and every change would push
- * tokens about. Here the ranks of one member are instead a permutation of all tokens: over the whole ring it holds
- * every rank from 0 to 16,383 exactly once. That halves the variance (5.5 % at 100 members) and with it what moves
- * needlessly: 1.14 × the minimum from 100 to 101 members, where drawn ranks gave 1.26.
+ * With random ranks, the number of tokens that a member wins would vary by 7.8 % at 100 members, because it counts only
+ * about 164 rare events. That is well above the 5 % headroom, so a quarter of the members would be full and every
+ * membership change would displace extra tokens. Instead, each member's ranks are a permutation of all tokens: the
+ * member has every rank from 0 to 16,383 exactly once. This halves the variance (5.5 % at 100 members) and the needless
+ * movement. Growing from 100 to 101 members moves 1.14 × the minimum, against 1.26 × with random ranks.
  *
- * The permutation is a keyed bijection of 14 bits: three rounds of xor, odd multiplication and shift. Two members that
- * give a token the same rank are told apart by bits of their names' hashes, flipped differently for each token.
+ * The permutation is a keyed 14-bit bijection made of three rounds of xor, odd multiplication and shift. Ties between
+ * members are broken by bits of their name hashes, which are flipped differently for each token.
  */
 import { finalMix, hash32, tokenBits, tokenCount } from './hash.ts'
 
-/** scoreBits is how many bits a score has. */
+/** Number of bits in a score. */
 export const scoreBits = 2 * tokenBits
 
 const rounds = 3
@@ -24,18 +24,25 @@ const halfBits = tokenBits / 2
 const goldenRatio = 0x9e3779b9
 
 /**
- * The number of a member's first place. Any would do on average; of 3,000 tried, this one keeps the joins from 5 to 6,
- * 20 to 21 and 100 to 101 within 1.02, 1.06 and 1.2 × an even share for each of 28 usual ways to number nodes (node-1,
- * node-0, cache-01, 10.0.0.1:7001, …), and leaves the fullest of node-1 … node-5 at 1.009 × the mean.
+ * The hash seed of a member's first virtual node. Any value works on average. Out of 3,000 candidates, this one keeps
+ * the tokens moved by growing from 5 to 6, 20 to 21 and 100 to 101 members within 1.02, 1.06 and 1.2 × an even share,
+ * for each of 28 common naming schemes (node-1, node-0, cache-01, 10.0.0.1:7001, …). It also leaves the most loaded of
+ * node-1 … node-5 at 1.009 × the mean.
  */
 const firstPlace = 2_106_000
 
-/** Scores computes the scores of all members, one token at a time. */
+/** Computes the scores of all members, one token at a time. */
 export class Scores {
-  /** The sum of all weights: a weight of 3 counts as three places, and a member's score is the best of its places. */
+  /**
+   * The number of virtual nodes, which is the sum of all weights. A member's score is the best score among its virtual
+   * nodes.
+   */
   readonly places: number
   readonly #memberOfPlace: Uint16Array
-  /** For each place and round what is xored in (low 14 bits) and what is multiplied by (high 18 bits, made odd). */
+  /**
+   * The permutation key for each virtual node and round: an xor mask in the low 14 bits, and a multiplier (made odd) in
+   * the high 18 bits.
+   */
   readonly #keys: Int32Array
   readonly #ties: Int32Array
   readonly #scores: Int32Array
@@ -48,7 +55,7 @@ export class Scores {
     this.#scores = new Int32Array(members.length)
   }
 
-  /** of returns the score of each member for a token. The array is the same at every call. */
+  /** Returns each member's score for a token. The returned array is reused by the next call. */
   of(token: number): Int32Array {
     const scores = this.#scores
     const ties = this.#ties
