@@ -1,29 +1,31 @@
 /**
- * Claims: how tokens get their coordinator, and why there is one at a time.
+ * Claims transfer the ownership of ring tokens between nodes, so that each token has one coordinator at a time. This
+ * file holds the claimant's side, the previous holder's side, and failback.
  *
- *      the ring says: token t is mine ──► claim {ring, tokens} to all peers ──► released {held, digests} ──► held
- *                                              other ring: exchange views, again ◄──┘
+ *      the ring assigns token t here ──► claim {ring, tokens} to all peers ──► released {held, digests} ──► held
+ *                                        rings differ: exchange views and retry ◄──┘
  *
- * Tokens are claimed in portions, each on its own: what is answered is served at once, and waits for few writes in flight. Those
- * that somebody still answers for are claimed a few portions at a time, the next when the entries of those before are here. Until
- * their turn comes, commands for them go to who has them: a node that has just started is busy, and would let all of them wait.
+ * Tokens are claimed in independent batches, so an answered batch is served at once and waits for few writes in flight.
+ * Tokens that another node still serves are claimed a few batches at a time, each after the entries of the earlier ones
+ * have arrived. Until then their commands are forwarded to that node, because a node that has just started is busy and
+ * would delay all of them.
  *
- * A token is held as soon as one peer answered that it held it until now (there is one holder at a time, so no other
- * needs to be waited for), or all peers answered under this very ring. Dead and left ones need not answer.
+ * A token is held as soon as one peer replies that it was the holder (there is only one), or all peers have replied
+ * under the same ring. Members that are dead or have left need not reply.
  *
- * Why that is safe: let A hold t, and B acquire it under ring r. B needs A's own answer under r, unless B's view holds A
- * dead. So A's ring has moved to r, where B and not A coordinates t; A has stopped its own claim of t, if it had one, and
- * by its answer released t, after its writes in flight. Answers to a claim count only for the ring it was made under and
- * only until the own ring changes; so a claimant that has moved on acquires nothing by what it asked before. Views only
- * grow, so nobody whom anyone asked is forgotten; joining members are asked too, for whoever answers has the claimant in
- * its view before it can claim anything itself. A false death, and a broken link (see routing.ts), are the exceptions:
- * then there are two for a while, and the highest version wins.
+ * This is safe for the following reason. Suppose that A holds t and B acquires it under ring r. Unless B considers A
+ * dead, B needs A's reply under r. So A has moved to r, in which B coordinates t, has aborted any claim of its own on
+ * t, and has released t after its writes in flight. Replies count only for the claim's ring and only until the
+ * claimant's ring changes, so a claimant gains nothing from outdated requests. Views only grow, so no peer that
+ * received a claim is forgotten. Joining members receive claims too, which puts the claimant in their view before they
+ * can claim anything. The exceptions are a false death and a broken link (see commands/routing.ts). A token then has
+ * two coordinators for a while, and the last write wins.
  *
- * A holder that has not yet all the entries of a token, coordinates it provisionally, or stood still, does not say 'held',
- * since it may not be the only source: then everybody has to answer.
+ * A holder that is still syncing a token, coordinates it provisionally, or was paused does not report it as held,
+ * because it may not be the only source of entries. All peers must reply in that case.
  *
- * Who held tokens until it was suspected or stood still claims them anew. Only the other owners can have coordinated
- * them meanwhile, provisionally, so only they must answer; but everybody, if it may have been declared dead.
+ * A node that was suspected or paused claims its tokens again. Only the other owners can have taken them over in the
+ * meantime, so only they must reply, unless the node may have been declared dead.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
@@ -33,38 +35,46 @@ import { TokenSet } from '../token-set.ts'
 import type { AskSettled, PeerReply, TokenDigest } from '../wire/messages.ts'
 import type { Ownership } from './ownership.ts'
 
-/** Views meet within milliseconds, and commands wait for the claim meanwhile. */
+/**
+ * The longest backoff after a peer reports a different ring. It is short because views converge within milliseconds and
+ * commands are waiting for the claim.
+ */
 const otherRingPauseMsMax = 80
-/** An answer counts until so many times the deadline of a request: a node that is just starting is slow, not silent. */
+/**
+ * A reply to a claim is accepted for this many request timeouts, because a node that has just started replies slowly.
+ */
 const latestAnswer = 5
-/** A claim that takes longer is told of, with those that it waits for. */
+/** A claim that takes longer than this is logged, with the peers that have not replied. */
 const slowClaimMs = 500
 
-/** Of what others still answer for: how many portions are claimed at a time, and after how long the next is, whatever became of these. */
+/**
+ * Tokens that another node still serves are claimed this many batches at a time. After `nextBatchAfterMs` the next
+ * batch starts even if the earlier ones have not finished.
+ */
 const portionsAtATime = 2
 const patienceMs = 500
 
-/** Whose answers a claim needs. */
+/** The peers that must reply to a claim: all of them, or only the owners of each token. */
 export type Needed = 'everybody' | 'owners'
 
-/** Asked is one peer, as far as a claim is concerned. */
+/** The progress of one claim with one peer. */
 interface Asked {
   hasAnswered: boolean
-  /** When to ask once more. What comes of the earlier requests counts all the same. */
+  /** When to resend the claim. Replies to the earlier requests are still accepted. */
   retryAt: number
   pauseMs: number
-  /** How often it was asked. */
+  /** The number of requests sent to the peer for this claim. */
   requests: number
-  /** How it answered last; 'nothing' as long as it has not. */
+  /** The result of the peer's last request, for the log. It is 'nothing' before the first result. */
   last: string
   digests: readonly TokenDigest[]
-  /** Of the peer when it was asked. What a process said is worth nothing once it is replaced. */
+  /** The peer's incarnation when the claim was first sent. Its replies are discarded if the incarnation changes. */
   incarnation: number | undefined
 }
 
-/** Claim is a portion of the tokens that are claimed. */
+/** A batch of tokens that are claimed together. */
 interface Claim {
-  /** Those that are not held yet. */
+  /** The tokens of the batch that this node does not hold yet. */
   readonly tokens: TokenSet
   readonly needed: Needed
   readonly asked: Map<string, Asked>
@@ -84,10 +94,10 @@ export class Claims {
   readonly #sync: ClaimsOptions['sync']
   readonly #cuts: Pick<Cuts, 'fromClaim'>
   readonly #open = new Set<Claim>()
-  /** Those that nobody was asked for yet, and when the last portion of them was begun. */
+  /** The tokens for which no claim has been sent yet. */
   readonly #queued = new TokenSet()
   #begunAt = 0
-  /** Whether it was told that the claims that are open take long. */
+  /** Whether the warning about the current slow claims has been logged. */
   #isToldOf = false
 
   constructor({ core, ownership, sync, cuts }: ClaimsOptions) {
@@ -97,7 +107,10 @@ export class Claims {
     this.#sync = sync
   }
 
-  /** restart begins anew, under the present ring, for all that it gives this node and that is not held. */
+  /**
+   * Discards the open claims, then claims every token that the current ring assigns to this node and that it does not
+   * hold.
+   */
   restart(): void {
     this.#open.clear()
     const tokens = new TokenSet()
@@ -119,17 +132,20 @@ export class Claims {
     this.#next()
   }
 
-  /** holderOf is who answers for a token until it is claimed; undefined: that is under way, or nobody does. */
+  /**
+   * Returns the node that serves a token while its claim is queued, or undefined if the claim has been sent or no node
+   * serves it.
+   */
   holderOf(token: number): string | undefined {
     return this.#queued.has(token) ? this.#formerOf(token) : undefined
   }
 
-  /** hurry claims a token now, with those behind it. */
+  /** Sends the claim for a queued token immediately, in a batch with the queued tokens that follow it. */
   hurry(token: number): void {
     if (this.#queued.has(token)) this.#beginQueued(token)
   }
 
-  /** peersChanged takes note that members came or went that are not on the ring. */
+  /** Updates the open claims after a membership change that left the ring unchanged. */
   peersChanged(): void {
     const peers = new Set(this.#core.peers)
     for (const claim of this.#open) {
@@ -141,7 +157,7 @@ export class Claims {
     }
   }
 
-  /** claimAnew gives up what of these tokens is coordinated here, and claims what of them the ring gives this node. */
+  /** Gives up the given tokens that this node coordinates, and claims again those that the ring assigns to it. */
   claimAnew(tokens: TokenSet, needed: Needed): void {
     const mine = new TokenSet()
     for (const token of tokens) {
@@ -152,7 +168,7 @@ export class Claims {
     this.#claim(mine, needed)
   }
 
-  /** abort stops claiming what another claims. */
+  /** Stops claiming the given tokens, because another node has claimed them. */
   abort(tokens: TokenSet): void {
     if (this.#ownership.count('claiming') === 0) return
     for (const token of tokens) this.#queued.delete(token)
@@ -176,7 +192,10 @@ export class Claims {
     this.#next()
   }
 
-  /** Who coordinated a token before this node was to. Whoever comes back has its first replica do so. */
+  /**
+   * Returns the token's previous coordinator if it is another live node. For a node that has just restarted, that is
+   * the token's first replica.
+   */
   #formerOf(token: number): string | undefined {
     const { ring, ringBefore, self, view } = this.#core
     const former = ringBefore.members.length > 0 ? ringBefore.coordinator(token) : ring.owners(token)[1]
@@ -205,13 +224,13 @@ export class Claims {
       for (const [name, { hasAnswered, last }] of asked) if (!hasAnswered) waitsFor.add(`${name}: ${last}`)
     }
     const tokens = this.#ownership.count('claiming')
-    this.#core.log('warn', 'a claim of tokens is slow', { tokens, waitsFor: [...waitsFor] })
+    this.#core.log('warn', 'token claim is slow: some peers have not replied', { tokens, waitsFor: [...waitsFor] })
   }
 
   #claim(tokens: TokenSet, needed: Needed): void {
     const all = [...tokens]
     for (const token of all) this.#ownership.set(token, 'claiming')
-    // Where there is nobody to ask, nothing is waited for.
+    // A node without peers has no replies to wait for, so it claims all tokens in one batch.
     const portion = this.#core.peers.length === 0 ? tokenCount : this.#core.settings.claimTokensMax
     for (let at = 0; at < all.length; at += portion) {
       this.#begin(TokenSet.of(all.slice(at, at + portion)), needed)
@@ -231,7 +250,7 @@ export class Claims {
     claim.asked.set(name, asked)
     const request = ++asked.requests
     asked.retryAt = now + settings.askTimeoutMs
-    // A copy: the claim's own set shrinks while the request is under way.
+    // The request gets a copy, because the claim's token set shrinks while the request is in flight.
     const tokens = new TokenSet(claim.tokens.bits.slice())
     const isOpen = () => claim.asked.get(name) === asked && !asked.hasAnswered
     const released = (reply: PeerReply & { type: 'released' }) => {
@@ -249,7 +268,7 @@ export class Claims {
         this.#cuts.fromClaim(name, reply, () => released(reply))
       } else if (this.#open.has(claim) && request === asked.requests) this.#refused(asked, name, outcome)
     }
-    // Of two answers the first says what the peer held, so it is worth waiting for, however late it comes.
+    // The timeout is long because only a peer's first reply says which tokens it held, even if the claim was resent.
     this.#core.ask(
       name,
       { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
@@ -274,7 +293,7 @@ export class Claims {
     const held = intersection(claim.tokens, reply.held)
     if (held.size > 0) {
       this.#hold(claim, held, name)
-      // Should the only holder go before all of it is here, whoever answered earlier has its writes too.
+      // Peers that replied earlier also have the holder's writes. They are fallback sources if it dies during the sync.
       for (const [other, { digests }] of claim.asked) if (other !== name) this.#sync.alsoHeld(other, digests)
     }
     this.#settleIfAnswered(claim)
@@ -309,10 +328,10 @@ export class Claims {
     }
     this.#announce(tokens)
     this.#sync.claimed(tokens, digests, holder)
-    this.#core.log('debug', 'tokens are claimed', { tokens: tokens.size, left: claim.tokens.size })
+    this.#core.log('debug', 'tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
   }
 
-  /** Tells the other owners that these tokens are held here: from then on one of them may stand in. */
+  /** Notifies the other owners that this node holds the tokens, which allows them to fail over from it. */
   #announce(tokens: TokenSet): void {
     const { ring, self } = this.#core
     const tokensOf = new Map<string, TokenSet>()

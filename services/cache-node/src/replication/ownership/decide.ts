@@ -1,24 +1,29 @@
 /**
- * Who executes a command: the pure decision, apart from performing it.
+ * The routing decision: a pure function that says whether this node executes, delays, forwards or rejects a command.
  *
- *                       what this node is to the token
- *      origin           it coordinates   claiming   an owner, no more   nothing
- *      plain            here             wait       pass on             pass on
- *      direct           here             wait       pass on             421: the caller computes its ring anew
- *      failover         here             wait       pass on             421
- *      forwarded        here             wait       421                 421: the forwarder decides anew
+ *                       this node's role for the token
+ *      origin           coordinator   claiming   replica   not an owner
+ *      plain            execute       wait       forward   forward
+ *      direct           execute       wait       forward   421: the client refreshes its ring
+ *      failover         execute       wait       forward   421
+ *      forwarded        execute       wait       421       421: the forwarding node routes again
  *
- * A caller that routes itself comes to a replica when it cannot reach the coordinator; the replica tries on its own, and
- * coordinates in its stead if it fails as well. What a peer passes on with the same reason is a failover. All else that
- * is forwarded is never passed on again, so rings that disagree cost a refusal, never a loop.
+ * A ring-aware client contacts a replica when it cannot reach the coordinator. The replica tries the coordinator
+ * itself, and fails over if it cannot reach it either. A command that a peer forwards for the same reason has the
+ * origin 'failover'. No other command is forwarded twice, so rings that disagree cause a rejection but never a loop.
  */
 import type { ErrorCode } from '@ringhold/sdk/protocol'
 import type { TokenState } from '../parts.ts'
 
-/** Origin is where a command comes from: a plain client, one that routes itself, or a peer that passed it on. */
+/**
+ * The sender of a command: a client that does not know the ring ('plain'), a ring-aware client ('direct'), or a peer
+ * that forwarded it to the coordinator ('forwarded') or to a replica ('failover').
+ */
 export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover'
 
-/** Answers is whether a node may speak for the fleet now: not before it has joined, nor fenced after a freeze. */
+/**
+ * Whether the node may serve commands. It may not while it is joining the fleet, or while it is fenced after a pause.
+ */
 export type Answers = 'yes' | 'joining' | 'fenced'
 
 export type Decision =
@@ -32,7 +37,7 @@ export interface Situation {
   readonly answers: Answers
   readonly origin: Origin
   readonly state: TokenState
-  /** Of the token, by the ring of this node, the coordinator first. */
+  /** The token's owners according to this node's ring, with the coordinator first. */
   readonly owners: readonly string[]
 }
 
@@ -40,10 +45,10 @@ const here: Decision = { type: 'here' }
 const wait: Decision = { type: 'wait' }
 const passOn: Decision = { type: 'pass-on' }
 const joining = notReady('the node is still joining its fleet')
-const fenced = notReady('the node was cut off and has not heard from its fleet since')
-const nobody = notReady('no node of the fleet is on the ring')
+const fenced = notReady('the node was paused or disconnected and has not reached a peer since')
+const nobody = notReady('the ring has no members')
 
-/** decide tells what becomes of a command. */
+/** Returns whether this node should execute, delay, forward or reject a command. */
 export function decide({ self, answers, origin, state, owners }: Situation): Decision {
   if (answers !== 'yes') return answers === 'joining' ? joining : fenced
   if (state === 'held' || state === 'provisional') return here
@@ -52,7 +57,7 @@ export function decide({ self, answers, origin, state, owners }: Situation): Dec
   if (state === 'claiming' || coordinator === self) return wait
   if (origin === 'plain') return passOn
   if (origin !== 'forwarded' && owners.includes(self)) return passOn
-  const detail = `${self} does not own this key, ${coordinator} does`
+  const detail = `this key belongs to ${coordinator}, not to ${self}`
   return { type: 'refuse', code: 'RINGHOLD_WRONG_OWNER', detail, owner: coordinator }
 }
 

@@ -1,10 +1,12 @@
 /**
- * Failover: for whom this node may coordinate. Whoever is an owner of a token, and was told by its coordinator that it
- * holds it, may stand in when that one goes: whoever held it before has released it, and this node was told of all
- * writes since. Without that word, another may hold the token still: the coordinator had not claimed it yet, or was
- * gone already when this node became an owner, and another was its replica.
+ * Tracks the tokens for which this replica may fail over, that is, act as the coordinator while the real one is
+ * unreachable.
  *
- *      coordinator ── recall, compare ──► owner        that is the word: both name only what their sender holds
+ * A replica may do so only after the coordinator has announced that it holds the token. The previous holder has then
+ * released it, and this replica has been sent all writes since. Without the announcement another node may still hold
+ * the token: the coordinator may not have claimed it yet, or may have died before this node became a replica.
+ *
+ * The 'reclaim' and 'compare' requests serve as announcements, because both name only tokens that their sender holds.
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
@@ -12,7 +14,7 @@ import { TokenSet } from '../token-set.ts'
 
 export class Failover {
   readonly #core: Core
-  /** The tokens that this node is an owner of and whose coordinator has given its word. */
+  /** The tokens that this node replicates and that their coordinator has announced it holds. */
   readonly #told = new TokenSet()
   readonly #heardAt = new Map<string, number>()
   #ring: Ring | undefined
@@ -21,12 +23,12 @@ export class Failover {
     this.#core = core
   }
 
-  /** heard says that a member asked or answered something. */
+  /** Records that a request or a reply has arrived from a member. */
   heard(member: string): void {
     this.#heardAt.set(member, this.#core.now)
   }
 
-  /** told says that a member holds these tokens. */
+  /** Records a member's announcement that it holds the given tokens. */
   told(tokens: Iterable<number>, member: string): void {
     const { ring, self } = this.#core
     const { table, ownersPerToken } = ring
@@ -39,7 +41,7 @@ export class Failover {
     }
   }
 
-  /** ringChanged keeps what was said by who coordinates its token still, as far as this node is still an owner. */
+  /** Forgets the announcements for tokens that have a new coordinator or that this node no longer owns. */
   ringChanged(): void {
     const { ring, self, view } = this.#core
     for (const name of this.#heardAt.keys()) if (!view.has(name)) this.#heardAt.delete(name)
@@ -55,12 +57,12 @@ export class Failover {
     }
   }
 
-  /** hasHeard tells whether a member has asked or answered something since then. */
+  /** Returns whether a request or a reply has arrived from the member after the given time. */
   hasHeard(member: string, since: number): boolean {
     return (this.#heardAt.get(member) ?? Number.NEGATIVE_INFINITY) > since
   }
 
-  /** may tells whether this node may coordinate a token in the stead of its coordinator. */
+  /** Returns whether this node may take over a token from its unreachable coordinator. */
   may(token: number): boolean {
     return this.#told.has(token)
   }

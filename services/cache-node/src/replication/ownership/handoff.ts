@@ -25,7 +25,7 @@ export class Handoff {
     this.#options = options
   }
 
-  /** claimed answers a claim, at the latest when the writes in flight on its tokens are done. */
+  /** Releases the tokens that a peer claims, and replies once the writes in flight on them have completed. */
   claimed(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
     const { core, ownership, claims, sync, cuts } = this.#options
     if (claim.ring !== core.ring.checksum) {
@@ -44,7 +44,7 @@ export class Handoff {
     })
   }
 
-  /** The tokens that only this node coordinates, with all that there is of them. */
+  /** Returns the given tokens that only this node coordinates and that it has fully synced. */
   #soleHoldings(tokens: TokenSet): TokenSet {
     const { core, ownership, sync, answers } = this.#options
     const held = new TokenSet()

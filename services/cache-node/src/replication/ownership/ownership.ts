@@ -1,10 +1,13 @@
 /**
- * Ownership: which tokens this node coordinates, and giving them up.
+ * Tracks this node's relation to each ring token: its replica rank in the ring, and whether it actually coordinates the
+ * token.
  *
- *      none ──► claiming ──► held          by a claim (claims.ts)
- *        └──► provisional                  in the stead of a coordinator that cannot be reached (routing.ts)
- *      held, provisional ──► none          a release: at once for commands, but it is over only when the last write in
- *                                          flight on the tokens is done; so whoever was told of it sees all of them
+ *      none ──► claiming ──► held          through a claim (claims.ts)
+ *        └──► provisional                  through failover from an unreachable coordinator (commands/routing.ts)
+ *      held, provisional ──► none          through a release
+ *
+ * A release stops new commands at once, but completes only after the last write in flight on its tokens. The next
+ * coordinator therefore sees all writes.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
@@ -16,7 +19,7 @@ const codes: Record<TokenState, number> = { none: 0, claiming: 1, held: 2, provi
 const heldCode = codes.held
 
 interface Release {
-  /** Tokens with writes in flight. */
+  /** The released tokens that still have writes in flight. */
   readonly busy: TokenSet
   readonly done: () => void
 }
@@ -24,26 +27,31 @@ interface Release {
 export class Ownership implements Holdings {
   readonly #core: Core
   readonly #states = new Uint8Array(tokenCount)
-  /** Those that are held or provisional: a bitmap that stays in the processor's caches, for the question that every command asks. */
+  /**
+   * The tokens that are held or provisional. Every command checks this, so it is a bitmap that fits in the CPU cache.
+   */
   readonly #holding = new TokenSet()
   readonly #writes = new Uint32Array(tokenCount)
   readonly #counts = [tokenCount, 0, 0, 0]
   readonly #heldSince = new Float64Array(tokenCount)
   readonly #handoff = new Set<Release>()
-  /** The ring that was asked for last, and where this node stands in it; −1: nowhere. */
+  /** The ring from which the replica ranks were computed. */
   #ring: Ring | undefined
   #self = -1
-  /** Raised when all that was under way lost its ground: the node stood still, or its entries were dropped. */
+  /**
+   * Incremented when the node was paused or its store was emptied. Writes from an earlier epoch are not acknowledged.
+   */
   epoch = 0
-  /** The tokens whose state has changed; whoever has dealt with it clears it. */
+  /** The tokens whose state has changed. The replication engine clears the set after processing it. */
   readonly changed = new TokenSet()
-  /** How often a state has changed so far. */
+  /** The total number of token state changes. */
   changes = 0
 
   constructor(core: Core) {
     this.#core = core
   }
 
+  /** Returns whether this node currently coordinates the token, after a claim or provisionally. */
   holds(token: number): boolean {
     return this.#holding.has(token)
   }
@@ -52,7 +60,7 @@ export class Ownership implements Holdings {
     return states[this.#states[token] as number] as TokenState
   }
 
-  /** heldSince is when a token that is held came to be so. */
+  /** Returns the time at which the token entered the state 'held'. */
   heldSince(token: number): number {
     return this.#heldSince[token] as number
   }
@@ -65,7 +73,7 @@ export class Ownership implements Holdings {
     return this.count('claiming') > 0
   }
 
-  /** Whether the ring gives the token to this node. */
+  /** Returns whether the ring makes this node the token's coordinator, even if it has not claimed the token yet. */
   isMine(token: number): boolean {
     const { ring, self } = this.#core
     if (ring !== this.#ring) {
@@ -90,7 +98,10 @@ export class Ownership implements Holdings {
     this.changes++
   }
 
-  /** A held token loses its ceiling only when its entries have arrived, see transfer/sync.ts. */
+  /**
+   * Updates the ceiling of the token's version floor. A held token keeps its ceiling until it is synced (see
+   * rebalance/sync.ts).
+   */
   #setCeiling(token: number, state: TokenState): void {
     const { floors } = this.#core.store
     if (state === 'provisional') {
@@ -99,7 +110,7 @@ export class Ownership implements Holdings {
     } else if (floors.isOpen(token)) floors.seal(token)
   }
 
-  /** tokens lists those in one of these states. */
+  /** Returns the tokens that are in any of the given states. */
   tokens(...wanted: readonly TokenState[]): TokenSet {
     const found = new TokenSet()
     if (wanted.every((state) => this.count(state) === 0)) return found
@@ -107,7 +118,7 @@ export class Ownership implements Holdings {
     return found
   }
 
-  /** isWritten tells whether writes of the token are in flight. */
+  /** Returns whether the token has writes in flight. */
   isWritten(token: number): boolean {
     return (this.#writes[token] as number) > 0
   }
@@ -127,7 +138,7 @@ export class Ownership implements Holdings {
     }
   }
 
-  /** release gives tokens up; `done` is called when no write is in flight on them any more, which may be at once. */
+  /** Gives up the tokens, and calls `done` once they have no writes in flight, which may be synchronously. */
   release(tokens: TokenSet, done: () => void): void {
     const busy = new TokenSet()
     for (const token of tokens) {

@@ -16,7 +16,10 @@ export class Reclaims {
   readonly #ownership: Ownership
   readonly #claims: Claims
   #dueAt = 0
-  /** Under which ring, and after how many changes of ownership, there was nothing to call back. */
+  /**
+   * The ring and the ownership change count at the last scan that found nothing to fail back. The scan is skipped until
+   * either changes.
+   */
   #calm: { readonly ring: Ring; readonly changes: number } | undefined
 
   constructor({ core, ownership, claims }: { core: Core; ownership: Ownership; claims: Claims }) {
@@ -26,9 +29,9 @@ export class Reclaims {
   }
 
   /**
-   * recalled takes note that another node coordinates tokens in the stead of this one. Of what came here a moment ago that
-   * may have been said before it was released, and claiming it once more has its commands wait once more; if it is so,
-   * it is said again.
+   * Claims tokens again because peer `by` has been coordinating them too, even if this node held them all along and was
+   * only unreachable. Tokens acquired a moment ago are skipped: the peer's message may predate its release, and another
+   * claim would delay commands again. The peer repeats its message if it still applies.
    */
   reclaimed(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#core

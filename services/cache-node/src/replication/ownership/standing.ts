@@ -14,7 +14,7 @@ export class Standing {
     this.#core = core
   }
 
-  /** rank is where this node stands among the owners of a token: 0 as its coordinator, −1 when it is none of them. */
+  /** Returns this node's position among the token's owners: 0 for the coordinator, or −1 if it is not an owner. */
   rank(token: number): number {
     if (this.#ring !== this.#core.ring) this.#compute(this.#core.ring)
     return this.#ranks[token] as number
@@ -24,7 +24,7 @@ export class Standing {
     return this.rank(token) !== noOwner
   }
 
-  /** coordinated lists the tokens that the ring gives to this node, in ascending order. */
+  /** The tokens for which the ring makes this node the coordinator, in ascending order. */
   get coordinated(): readonly number[] {
     if (this.#ring !== this.#core.ring) this.#compute(this.#core.ring)
     return this.#coordinated
