@@ -126,6 +126,16 @@ for (const place of packages) {
   })
 }
 
+test('the codecs and the transport of the SDK do not import from near-cache, not even types', async (t) => {
+  const importers = ['sdk/src/codecs', 'sdk/src/transport']
+    .flatMap(sourcesOf)
+    .filter(({ text }) =>
+      ts.preProcessFile(text).importedFiles.some(({ fileName }) => fileName.includes('/near-cache/')),
+    )
+    .map(({ fileName }) => fileName)
+  t.strictSame(importers, [])
+})
+
 test('the checks see what they are to see', async (t) => {
   const graph = (...files: [path: string, text: string][]) =>
     importsOf(files.map(([path, text]) => sourceOf(path, text)))

@@ -17,14 +17,15 @@ import {
   strictSettingsOf,
 } from './call-options.ts'
 import {
+  type CacheContext,
   type CountedSet,
   type CountOptions,
   type DeleteOptions,
   deleteCommand,
   getCommand,
+  getWithTagsCommand,
   incrementCommand,
   listOf,
-  type Place,
   type SetEntry,
   type SetOptions,
   setCommand,
@@ -34,15 +35,13 @@ import {
   type TouchOptions,
   takeCommand,
   touchCommand,
-  wholeCommand,
 } from './commands.ts'
-import type { Engine, Reading } from './engine.ts'
+import type { Engine, ResultDecoder } from './engine.ts'
 import { badOption } from './fleet/addresses.ts'
-import { clear, countOf, invalidate, type ListOptions, pagesOf, type Space } from './listing.ts'
+import { clear, countOf, invalidate, type ListingContext, type ListOptions, pagesOf } from './listing.ts'
 import { getOrSet, type LoadContext, type LoadOptions, type WrapOptions } from './loading/get-or-set.ts'
-import { nearMany } from './near-many.ts'
+import type { NearCache } from './near-cache/near-cache.ts'
 import { ownCopy } from './own-copy.ts'
-import { RingholdPartialError } from './partial-error.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
 import {
   bytesReading,
@@ -52,11 +51,12 @@ import {
   type Entry,
   type Lookup,
   presenceReading,
+  RingholdPartialError,
   readingsWith,
   type SetResult,
   setReading,
   touchReading,
-  type ValueReadings,
+  type ValueDecoders,
 } from './readings.ts'
 import { isTraced, traced } from './tracing/channels.ts'
 import { type UpdateOptions, update } from './update.ts'
@@ -74,8 +74,8 @@ export class Cache<Value = unknown> {
   readonly #engine: Engine
   readonly #target: Target
   readonly #settings: CacheSettings
-  readonly #place: Place
-  readonly #readings: ValueReadings
+  readonly #place: CacheContext
+  readonly #readings: ValueDecoders
 
   /** @internal Use `Ringhold.connect()` and `client.cache(name)`. */
   constructor(engine: Engine, name: unknown, options: CacheOptions = noOptions) {
@@ -92,12 +92,12 @@ export class Cache<Value = unknown> {
 
   /** get returns the value of a key; undefined on a miss. */
   get<T = Value>(key: string, options: CallOptions = noOptions): Promise<T | undefined> {
-    return this.#get(key, options, this.#readings.value as Reading<GetCommand, T | undefined>)
+    return this.#get(key, options, this.#readings.value as ResultDecoder<GetCommand, T | undefined>)
   }
 
   /** getEntry returns the value of a key with version, time to live and content type; undefined on a miss. */
   getEntry<T = Value>(key: string, options: EntryOptions = noOptions): Promise<Entry<T> | undefined> {
-    return this.#entry(key, options, this.#readings.entry as Reading<GetCommand, Entry<T> | undefined>)
+    return this.#entry(key, options, this.#readings.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
   }
 
   /** getBytes is getEntry with the bytes as they are stored, whatever their content type. */
@@ -107,7 +107,7 @@ export class Cache<Value = unknown> {
 
   /** lookup is getEntry that tells of a miss why the key is missing, as far as the node remembers. */
   lookup<T = Value>(key: string, options: CallOptions = noOptions): Promise<Lookup<T>> {
-    return this.#get(key, options, this.#readings.lookup as Reading<GetCommand, Lookup<T>>, wholeCommand)
+    return this.#get(key, options, this.#readings.lookup as ResultDecoder<GetCommand, Lookup<T>>, getWithTagsCommand)
   }
 
   /** has tells whether a key has a value. It costs what a get costs. */
@@ -199,7 +199,7 @@ export class Cache<Value = unknown> {
     const asked = listOf(keys, 'keys')
     const commands = asked.map((key) => getCommand(this.#target, key))
     const { onProgress } = options
-    const reading = this.#readings.value as Reading<GetCommand, T | undefined>
+    const reading = this.#readings.value as ResultDecoder<GetCommand, T | undefined>
     const { near } = this.#place
     if (near === undefined) return this.#executeMany(asked, commands, { settings, onProgress, ...reading })
     const given = new Map(commands.map(({ key }, at) => [key, asked[at] as string]))
@@ -304,12 +304,12 @@ export class Cache<Value = unknown> {
     return this.#engine.near.clearing(this.name, invalidate(this.#space, tags, options))
   }
 
-  get #space(): Space {
+  get #space(): ListingContext {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
 
   /** What is loaded meanwhile must not overwrite it. */
-  #write<C extends Command, R>(command: C, settings: CallSettings, reading: Reading<C, R>): Promise<R> {
+  #write<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
     this.#engine.loads.overtake(command)
     return this.#engine.run(command, settings, reading)
   }
@@ -317,11 +317,11 @@ export class Cache<Value = unknown> {
   async #entry<T>(
     key: string,
     options: EntryOptions,
-    reading: Reading<GetCommand, Entry<T> | undefined>,
+    reading: ResultDecoder<GetCommand, Entry<T> | undefined>,
   ): Promise<Entry<T> | undefined> {
-    if (options === noOptions) return this.#get(key, options, reading, wholeCommand)
+    if (options === noOptions) return this.#get(key, options, reading, getWithTagsCommand)
     const { node, ...others } = options
-    if (node === undefined) return this.#get(key, others, reading, wholeCommand)
+    if (node === undefined) return this.#get(key, others, reading, getWithTagsCommand)
     const settings = strictSettingsOf(others, this.#settings)
     try {
       return await ownCopy({ engine: this.#engine, node, settings }, getCommand(this.#target, key), reading)
@@ -330,7 +330,12 @@ export class Cache<Value = unknown> {
     }
   }
 
-  #get<R>(key: string, options: CallOptions, reading: Reading<GetCommand, R>, commandOf = getCommand): Promise<R> {
+  #get<R>(
+    key: string,
+    options: CallOptions,
+    reading: ResultDecoder<GetCommand, R>,
+    commandOf = getCommand,
+  ): Promise<R> {
     try {
       const settings = callSettingsOf(options, this.#settings)
       const command = commandOf(this.#target, key)
@@ -347,7 +352,7 @@ export class Cache<Value = unknown> {
   async #executeMany<C extends Command, R>(
     keys: readonly string[],
     commands: readonly C[],
-    { settings, ownSettings, read, whenUnreachable, onProgress }: Reading<C, R> & BatchOptions<C, R>,
+    { settings, ownSettings, read, whenUnreachable, onProgress }: ResultDecoder<C, R> & BatchOptions<C, R>,
   ): Promise<R[]> {
     if (onProgress !== undefined && typeof onProgress !== 'function') throw badOption('`onProgress` must be a function')
     this.#engine.begin()
@@ -372,5 +377,29 @@ export class Cache<Value = unknown> {
     const error = new RingholdPartialError(failed, values)
     for (const failure of failures.values()) if (isAwaited && !failure.retryable) throw error
     return this.#engine.failOpen(error, answers, { ack: isAwaited ? 'all' : 'none', failOpen })
+  }
+}
+
+/** Sends a batch of gets to the fleet. */
+type Ask<R> = (commands: readonly GetCommand[], reading: ResultDecoder<GetCommand, R>) => Promise<readonly R[]>
+
+/** Serves gets from a near cache where possible, and fetches the remaining keys from the fleet in one batch. */
+export async function nearMany<R>(
+  near: NearCache,
+  commands: readonly GetCommand[],
+  reading: ResultDecoder<GetCommand, R>,
+  ask: Ask<R>,
+): Promise<R[]> {
+  const found = commands.map(({ key }) => near.find(key))
+  const open = commands.filter((_, at) => found[at] === undefined)
+  const whole = (answers: readonly unknown[]) => {
+    const next = answers.values()
+    return found.map((kept, at) => (kept ? reading.read(kept, commands[at] as GetCommand) : next.next().value) as R)
+  }
+  try {
+    const questions = open.map((command) => near.question(command))
+    return whole(await ask(questions, near.keeping(reading)))
+  } catch (error) {
+    throw error instanceof RingholdPartialError ? new RingholdPartialError(error.failures, whole(error.values)) : error
   }
 }

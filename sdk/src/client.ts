@@ -1,9 +1,9 @@
 /** The client of a fleet. */
 import { Cache } from './cache.ts'
 import { type CacheOptions, checkTimeoutMs } from './call-options.ts'
+import { storedKeyOf } from './commands.ts'
 import { type ClientStats, type ClientStatus, Engine } from './engine.ts'
 import type { RingholdEvents } from './events.ts'
-import { storedKeyOf } from './long-key.ts'
 import { type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
 import type { Ring } from './ring/index.ts'

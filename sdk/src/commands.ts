@@ -1,14 +1,15 @@
 /** What callers pass, checked and turned into commands. Whatever is wrong is found here, before anything is sent. */
 
+import { createHash } from 'node:crypto'
 import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/addresses.ts'
-import { storedKeyOf } from './long-key.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import {
   type Ack,
   type Condition,
+  checkKey,
   checkTtlMs,
   conditionVersionsMax,
   type DeleteCommand,
@@ -20,9 +21,10 @@ import {
   type SetCommand,
   type TakeCommand,
   type TouchCommand,
+  utf8BytesPerUnit,
   type Version,
 } from './protocol/index.ts'
-import type { ValueReadings } from './readings.ts'
+import type { ValueDecoders } from './readings.ts'
 
 /** WriteOptions are the options of calls that write. */
 export interface WriteOptions extends CallOptions {
@@ -116,12 +118,12 @@ export type CountedSet = WithMinCopies<SetCommand>
 const copiesMax = 16
 
 /** Place is a key space with the client that it belongs to. */
-export interface Place {
+export interface CacheContext {
   readonly engine: Engine
   readonly target: Target
   readonly settings: CacheSettings
   readonly near: NearCache | undefined
-  readonly readings: ValueReadings
+  readonly readings: ValueDecoders
 }
 
 export function getCommand({ cache, limits }: Target, key: unknown): GetCommand {
@@ -129,7 +131,7 @@ export function getCommand({ cache, limits }: Target, key: unknown): GetCommand 
 }
 
 /** wholeCommand is a get that brings the tags, too. */
-export function wholeCommand(target: Target, key: unknown): GetCommand {
+export function getWithTagsCommand(target: Target, key: unknown): GetCommand {
   return { ...getCommand(target, key), isWhole: true }
 }
 
@@ -302,4 +304,29 @@ function isVersion(value: unknown): value is Version {
 
 function badCondition(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
+}
+
+/** The longest key that the SDK accepts. A longer string is probably a value that was passed as the key by mistake. */
+export const longKeyBytesMax = 1_048_576
+const digestChars = 65
+
+/**
+ * Returns the key under which an entry is stored. Throws RINGHOLD_BAD_KEY for an invalid key.
+ *
+ * That is the key itself unless it is longer than nodes accept, such as a URL with a long query. A long key is stored
+ * as its first 447 bytes (in whole characters), `#`, and the hexadecimal SHA-256 of all its UTF-8 bytes.
+ */
+export function storedKeyOf(key: unknown, limits: Limits): string {
+  if (typeof key === 'string' && key.length * utf8BytesPerUnit > limits.keyBytesMax) return shortened(key, limits)
+  checkKey(key, limits)
+  return key
+}
+
+function shortened(key: string, limits: Limits): string {
+  checkKey(key, { ...limits, keyBytesMax: longKeyBytesMax })
+  const bytes = Buffer.from(key)
+  if (bytes.length <= limits.keyBytesMax) return key
+  let end = limits.keyBytesMax - digestChars
+  while (((bytes[end] as number) & 0xc0) === 0x80) end--
+  return `${bytes.toString('utf8', 0, end)}#${createHash('sha256').update(bytes).digest('hex')}`
 }

@@ -33,7 +33,7 @@ import { type Connection, openConnection } from './transport/connection.ts'
 import { Credentials } from './transport/credentials.ts'
 import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
-import { Turns } from './turns.ts'
+import { KeyedMutex } from './update.ts'
 
 /** Status of a client. 'idle': no call was made yet. 'connecting': no topology was read yet. 'away': no node has served for two seconds. */
 export type ClientStatus = 'idle' | 'connecting' | 'ready' | 'away' | 'closing' | 'closed'
@@ -61,7 +61,7 @@ export interface ClientStats extends Readonly<Counters> {
 }
 
 /** Reading is how a caller gets its result. */
-export interface Reading<C extends Command, R> {
+export interface ResultDecoder<C extends Command, R> {
   /** Turns the outcome of a command into the result. What it throws is what the call rejects with. */
   readonly read: (outcome: OutcomeOf<C>, command: C) => R
   /** The result where the fleet is away and the client fails open. */
@@ -86,7 +86,7 @@ export class Engine implements Dependencies {
   readonly busyWait: BusyWait
   readonly loads = new Loads()
   readonly near: NearCaches
-  readonly turns = new Turns()
+  readonly turns = new KeyedMutex()
   readonly #watch: TopologyWatch
   /** By which nodes know this client on all its connections. */
   readonly #number = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
@@ -149,14 +149,14 @@ export class Engine implements Dependencies {
   }
 
   /** run brings one command to its end. Throws RINGHOLD_CLOSED. */
-  run<C extends Command, R>(command: C, settings: CallSettings, reading: Reading<C, R>): Promise<R> {
+  run<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
     this.begin()
     return isTraced()
       ? traced([command], () => this.#run(command, settings, reading))
       : this.#run(command, settings, reading)
   }
 
-  #run<C extends Command, R>(command: C, settings: CallSettings, reading: Reading<C, R>): Promise<R> {
+  #run<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
     return new Promise((resolve, reject) => {
       new Call(this, command, reading.read).begin(settings, resolve, (error) => {
         try {

@@ -3,7 +3,7 @@ export type { LateDelete } from './call/late-deletes.ts'
 export type { CacheOptions, CallOptions, EntryOptions, ManyOptions } from './call-options.ts'
 export { Ringhold } from './client.ts'
 export type { Codec } from './codecs/codec.ts'
-export { typedJson } from './codecs/typed-json.ts'
+export { typedJson } from './codecs/json.ts'
 export type {
   CountOptions,
   DeleteOptions,
@@ -22,7 +22,6 @@ export type { LoadContext, LoadOptions, WrapOptions } from './loading/get-or-set
 export type { NearCacheOptions } from './near-cache/near-cache.ts'
 export type { NearCacheStats } from './near-cache/near-caches.ts'
 export type { RingholdOptions } from './options.ts'
-export { RingholdPartialError } from './partial-error.ts'
 export {
   type ErrorCode,
   type ErrorFacts,
@@ -34,6 +33,7 @@ export {
   type Version,
 } from './protocol/index.ts'
 export type { Count, Entry, Lookup, SetResult } from './readings.ts'
+export { RingholdPartialError } from './readings.ts'
 export type { Token } from './transport/credentials.ts'
 export type { TlsOptions } from './transport/upgrade.ts'
 export type { UpdateOptions } from './update.ts'

@@ -14,7 +14,7 @@ export interface ListOptions extends CallOptions {
 }
 
 /** Space is the key space of a call, and what holds for its calls. */
-export interface Space {
+export interface ListingContext {
   readonly engine: Engine
   readonly cache: string
   readonly settings: CallSettings
@@ -30,7 +30,7 @@ const ringLookMs = 250
 const wholeTimeoutMs = 60_000
 
 /** pagesOf returns the keys page by page, each key once. The deadline is that of a page. */
-export async function* pagesOf(space: Space, options: ListOptions): AsyncGenerator<string[]> {
+export async function* pagesOf(space: ListingContext, options: ListOptions): AsyncGenerator<string[]> {
   const { prefix, settings } = selectionOf(space, options)
   let cursor: string | undefined
   do {
@@ -44,21 +44,21 @@ export async function* pagesOf(space: Space, options: ListOptions): AsyncGenerat
   } while (cursor !== undefined)
 }
 
-export async function countOf(space: Space, options: ListOptions): Promise<number> {
+export async function countOf(space: ListingContext, options: ListOptions): Promise<number> {
   const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
   const answer = await ask(space, { method: 'GET', path: pathOf(space, 'count', { prefix }), settings })
   return (answer as { count: number } | undefined)?.count ?? 0
 }
 
 /** clear deletes all keys, or those with a prefix; one that is given but empty or undefined is a variable that was not set. */
-export async function clear(space: Space, options: ListOptions): Promise<void> {
+export async function clear(space: ListingContext, options: ListOptions): Promise<void> {
   const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
   if ('prefix' in options && !prefix) throw badOption('`prefix` must not be empty; to clear everything, leave it out')
   await ask(space, { method: 'DELETE', path: pathOf(space, 'keys', { prefix }), settings })
 }
 
 /** invalidate deletes all that has one of these tags. */
-export async function invalidate(space: Space, tags: readonly string[], options: CallOptions): Promise<void> {
+export async function invalidate(space: ListingContext, tags: readonly string[], options: CallOptions): Promise<void> {
   const settings = strictSettingsOf(options, space.settings)
   const paths: string[] = []
   for (const tag of tags) {
@@ -78,25 +78,25 @@ function withWholeTimeout(options: ListOptions): ListOptions {
   return { ...options, timeoutMs }
 }
 
-function selectionOf({ settings }: Space, options: ListOptions) {
+function selectionOf({ settings }: ListingContext, options: ListOptions) {
   const { prefix, ...others } = options
   if (prefix !== undefined && typeof prefix !== 'string') throw badOption('`prefix` must be a string')
   return { prefix, settings: strictSettingsOf(others, settings) }
 }
 
-function pathOf({ cache }: Space, what: string, query: Readonly<Record<string, string | undefined>>): string {
+function pathOf({ cache }: ListingContext, what: string, query: Readonly<Record<string, string | undefined>>): string {
   const given = Object.entries(query).filter((entry): entry is [string, string] => entry[1] !== undefined)
   return `/v1/caches/${cache}/${what}?${new URLSearchParams(given)}`
 }
 
-interface Question {
+interface ListingRequest {
   readonly method: 'GET' | 'DELETE' | 'POST'
   readonly path: string
   readonly settings: CallSettings
 }
 
 /** Returns the JSON body of the reply, or undefined if it has none or the call fails open. */
-async function ask({ engine }: Space, question: Question): Promise<unknown> {
+async function ask({ engine }: ListingContext, question: ListingRequest): Promise<unknown> {
   try {
     return await engine.plainCalls.run(question.settings, (over) => askInTurn(engine, question, over))
   } catch (error) {
@@ -105,7 +105,7 @@ async function ask({ engine }: Space, question: Question): Promise<unknown> {
 }
 
 /** Asks one node after another until one answers. */
-async function askInTurn(engine: Engine, question: Question, over: AbortSignal): Promise<unknown> {
+async function askInTurn(engine: Engine, question: ListingRequest, over: AbortSignal): Promise<unknown> {
   let failure = new RingholdError('RINGHOLD_NO_NODES')
   while (!over.aborted) {
     for (const node of engine.fleet.urls.keys()) {
@@ -126,7 +126,7 @@ async function askInTurn(engine: Engine, question: Question, over: AbortSignal):
 async function askMember(
   engine: Engine,
   node: string,
-  { method, path }: Question,
+  { method, path }: ListingRequest,
   over: AbortSignal,
 ): ReturnType<Connection['exchange']> {
   const peer = engine.fleet.node(node)

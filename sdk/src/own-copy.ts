@@ -1,6 +1,6 @@
 /** What one node holds of a key, whoever owns it: for looking inside a fleet. */
 import type { CallSettings } from './call-options.ts'
-import type { Engine, Reading } from './engine.ts'
+import type { Engine, ResultDecoder } from './engine.ts'
 import { badOption } from './fleet/addresses.ts'
 import { errorOf, type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
 
@@ -18,7 +18,7 @@ export interface Whose {
 export async function ownCopy<T extends object>(
   { engine, node, settings }: Whose,
   { cache, key }: GetCommand,
-  { read }: Reading<GetCommand, T | undefined>,
+  { read }: ResultDecoder<GetCommand, T | undefined>,
 ): Promise<(T & { readonly role: CopyRole }) | undefined> {
   const request = { method: 'GET', path: `${keyPath(cache, key)}?copy=own`, headers: {} } as const
   const reply = await engine.plainCalls.run(settings, async (over) => {

@@ -1,7 +1,7 @@
 /** What callers get of the outcomes of their commands. */
 import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
 import type { CountedSet, WithMinCopies } from './commands.ts'
-import type { Reading } from './engine.ts'
+import type { ResultDecoder } from './engine.ts'
 import type { CopyRole } from './own-copy.ts'
 import {
   type DeleteCommand,
@@ -81,20 +81,20 @@ export interface Entry<T> {
 const unknownCount: Count = { value: Number.NaN, ttlMs: undefined, created: false }
 
 /** ValueReadings are those that bring values. */
-export interface ValueReadings {
+export interface ValueDecoders {
   /** What they get of a hit; undefined: nobody can read it, which was told. */
   readonly decode: (hit: Hit) => unknown
-  readonly value: Reading<GetCommand, unknown>
-  readonly entry: Reading<GetCommand, Entry<unknown> | undefined>
-  readonly lookup: Reading<GetCommand, Lookup<unknown>>
+  readonly value: ResultDecoder<GetCommand, unknown>
+  readonly entry: ResultDecoder<GetCommand, Entry<unknown> | undefined>
+  readonly lookup: ResultDecoder<GetCommand, Lookup<unknown>>
   /** What whoever writes anew has to know: what is stale has a version, and no entry. */
-  readonly present: Reading<GetCommand, { version?: Version | undefined; entry?: Entry<unknown> | undefined }>
+  readonly present: ResultDecoder<GetCommand, { version?: Version | undefined; entry?: Entry<unknown> | undefined }>
   /** Of a command that returns the value and changes the entry. */
-  readonly changedValue: Reading<TouchCommand | TakeCommand, unknown>
+  readonly changedValue: ResultDecoder<TouchCommand | TakeCommand, unknown>
 }
 
 /** readingsWith returns those of a key space with a codec: what that cannot read is a miss, and told. */
-export function readingsWith(codec: Codec | undefined, tell: (error: RingholdError) => void): ValueReadings {
+export function readingsWith(codec: Codec | undefined, tell: (error: RingholdError) => void): ValueDecoders {
   if (codec === undefined) return plainReadings
   return readingsBy((hit) => {
     try {
@@ -106,7 +106,7 @@ export function readingsWith(codec: Codec | undefined, tell: (error: RingholdErr
   })
 }
 
-function readingsBy(decode: ValueReadings['decode']): ValueReadings {
+function readingsBy(decode: ValueDecoders['decode']): ValueDecoders {
   const freshValueOf = (outcome: OutcomeOf<GetCommand>) => {
     const fresh = freshOf(outcome)
     return fresh.type === 'hit' ? decode(fresh) : undefined
@@ -144,22 +144,22 @@ function readingsBy(decode: ValueReadings['decode']): ValueReadings {
 /** One for all: what runs with each call is to stay the same function. */
 const plainReadings = readingsBy((hit) => decodeHit(hit))
 
-export const bytesReading: Reading<GetCommand, Entry<Uint8Array> | undefined> = {
+export const bytesReading: ResultDecoder<GetCommand, Entry<Uint8Array> | undefined> = {
   read: (outcome) => {
     const fresh = freshOf(outcome)
     return fresh.type === 'hit' ? entryOf(fresh, copyOf(fresh.value)) : undefined
   },
   whenUnreachable: undefined,
 }
-export const presenceReading: Reading<GetCommand, boolean> = {
+export const presenceReading: ResultDecoder<GetCommand, boolean> = {
   read: (outcome) => freshOf(outcome).type === 'hit',
   whenUnreachable: false,
 }
-export const setReading: Reading<CountedSet, SetResult> = {
+export const setReading: ResultDecoder<CountedSet, SetResult> = {
   read: setResultOf,
   whenUnreachable: { stored: false, reason: 'unreachable', version: undefined },
 }
-export const deleteReading: Reading<WithMinCopies<DeleteCommand>, boolean> = {
+export const deleteReading: ResultDecoder<WithMinCopies<DeleteCommand>, boolean> = {
   read: (outcome, { minCopies }) => {
     if (outcome.type === 'deleted' || outcome.type === 'absent') checkCopies(outcome, minCopies)
     return outcome.type === 'deleted'
@@ -167,7 +167,7 @@ export const deleteReading: Reading<WithMinCopies<DeleteCommand>, boolean> = {
   whenUnreachable: false,
 }
 
-export const countReading: Reading<IncrementCommand, Count> = {
+export const countReading: ResultDecoder<IncrementCommand, Count> = {
   read: (outcome) => {
     if (outcome.type === 'accepted') return unknownCount
     const { value, ttlMs, created } = outcome
@@ -176,7 +176,7 @@ export const countReading: Reading<IncrementCommand, Count> = {
   },
   whenUnreachable: unknownCount,
 }
-export const touchReading: Reading<WithMinCopies<TouchCommand>, boolean> = {
+export const touchReading: ResultDecoder<WithMinCopies<TouchCommand>, boolean> = {
   read: (outcome, { minCopies }) => {
     if (outcome.type === 'replaced') checkCopies(outcome, minCopies)
     return outcome.type === 'replaced'
@@ -201,4 +201,27 @@ function checkCopies({ version, copies }: Pick<Deleted, 'version' | 'copies'>, m
   if (version === undefined || copies === undefined || copies >= minCopies) return
   const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
   throw new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, version, copies })
+}
+
+/** The error with code RINGHOLD_PARTIAL: some keys of a multi-key call failed, and the others succeeded. */
+export class RingholdPartialError extends RingholdError {
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof RingholdError && value.code === 'RINGHOLD_PARTIAL'
+  }
+
+  /** The error for each key that failed. */
+  readonly failures: ReadonlyMap<string, RingholdError>
+  /** The results of the call in the order of its keys, with undefined for each key that failed. */
+  readonly values: readonly unknown[]
+
+  constructor(failures: ReadonlyMap<string, RingholdError>, values: readonly unknown[]) {
+    const [first] = failures as Map<string, RingholdError>
+    const detail = `${failures.size} of ${values.length} keys failed, the first: ${first?.[1].message}`
+    super('RINGHOLD_PARTIAL', { detail, cause: first?.[1] })
+    this.failures = failures
+    this.values = values
+    // Node.js prints all enumerable properties of an uncaught error, which would include the stack trace of every
+    // failed key.
+    for (const name of ['failures', 'values', 'facts']) Object.defineProperty(this, name, { enumerable: false })
+  }
 }

@@ -8,11 +8,11 @@
  * The calls of one client for one key take turns, so that only the writes of others cost another round.
  */
 import { type CallSettings, callSettingsOf } from './call-options.ts'
-import { getCommand, type Place, type SetOptions, setCommand, wholeCommand } from './commands.ts'
+import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
 import { badOption } from './fleet/addresses.ts'
 import { setReading } from './readings.ts'
+import { withinTime } from './time/aborts.ts'
 import { setTimeout } from './time/timers.ts'
-import { withinTime } from './within-time.ts'
 
 const ownNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
 
@@ -29,7 +29,7 @@ const pauseMsMax = 100
 
 /** update returns the new value, or undefined where the function returned that, and nothing was written. */
 export async function update<T>(
-  place: Place,
+  place: CacheContext,
   key: string,
   compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
   options: UpdateOptions,
@@ -66,7 +66,7 @@ interface Round<T> {
   number: number
 }
 
-async function repeat<T>(place: Place, round: Round<T>, call: CallSettings): Promise<T | undefined> {
+async function repeat<T>(place: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
   for (; ; round.number++) {
     const value = await tryOnce(place, round, call)
     if (value !== taken) return value
@@ -77,13 +77,13 @@ async function repeat<T>(place: Place, round: Round<T>, call: CallSettings): Pro
 const taken = Symbol('somebody else has written')
 
 async function tryOnce<T>(
-  { engine, target, readings }: Place,
+  { engine, target, readings }: CacheContext,
   round: Round<T>,
   call: CallSettings,
 ): Promise<T | undefined | typeof taken> {
   call.signal?.throwIfAborted()
   const { key, compute, options } = round
-  const { entry, version } = await engine.run(wholeCommand(target, key), call, readings.present)
+  const { entry, version } = await engine.run(getWithTagsCommand(target, key), call, readings.present)
   round.isComputing = true
   const value = await compute(entry?.value as T | undefined)
   round.isComputing = false
@@ -98,4 +98,21 @@ async function tryOnce<T>(
 
 function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
+}
+
+/** A mutex per ID: tasks with the same ID run one at a time, in arrival order. */
+export class KeyedMutex {
+  readonly #last = new Map<string, Promise<unknown>>()
+
+  /** Runs `work` after all earlier tasks with the same ID have finished. */
+  async take<T>(id: string, work: () => Promise<T>): Promise<T> {
+    const result = (this.#last.get(id) ?? Promise.resolve()).then(work)
+    const over = result.catch(() => {})
+    this.#last.set(id, over)
+    try {
+      return await result
+    } finally {
+      if (this.#last.get(id) === over) this.#last.delete(id)
+    }
+  }
 }

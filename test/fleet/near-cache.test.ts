@@ -5,7 +5,7 @@
 import { type Test, test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
 import { Ringhold } from '#sdk/index.js'
-import { staleMsMax } from '#sdk/near-cache/feed.js'
+import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { patienceMs, until } from '#support/until.js'
 
 const keys = Array.from({ length: 10 }, (_, index) => `key-${index}`)

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { test } from 'tap'
+import { longKeyBytesMax, storedKeyOf } from '#sdk/commands.js'
 import { Ringhold, RingholdError, type RingholdPartialError } from '#sdk/index.js'
-import { longKeyBytesMax, storedKeyOf } from '#sdk/long-key.js'
 import { defaultLimits, utf8Length } from '#sdk/protocol/index.js'
 import { holds } from '../property.ts'
 import { overBoth, smallFleet } from './small-fleet.ts'

@@ -10,7 +10,7 @@
 import type { Cache } from '../cache.ts'
 
 /** Counted is a counter, and when it ends. */
-interface Counted {
+interface WindowCount {
   readonly current: number
   readonly ttl: number
 }
@@ -22,7 +22,7 @@ async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: num
   return { current: Number(value), ttl: ttlMs ?? -1 }
 }
 
-async function look(cache: Cache, key: string): Promise<Counted | undefined> {
+async function look(cache: Cache, key: string): Promise<WindowCount | undefined> {
   const entry = await cache.getEntry<number>(key)
   return entry && { current: Number(entry.value), ttl: entry.ttlMs ?? -1 }
 }
@@ -47,7 +47,7 @@ export interface ExpressRateLimitStore {
 /** expressRateLimitStore counts for express-rate-limit. Two limits of one key space need a prefix each. */
 export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } = {}): ExpressRateLimitStore {
   let windowMs = 60_000
-  const info = ({ current, ttl }: Counted) => ({
+  const info = ({ current, ttl }: WindowCount) => ({
     totalHits: current,
     resetTime: ttl < 0 ? undefined : new Date(Date.now() + ttl),
   })
@@ -82,13 +82,13 @@ interface FastifyRateLimitOptions {
   readonly routeInfo?: { readonly method: string | string[]; readonly url: string }
 }
 
-type Done = (error: unknown, counted: Counted | null) => void
+type CountCallback = (error: unknown, counted: WindowCount | null) => void
 
 /** FastifyRateLimitStore is the store of @fastify/rate-limit. */
 export interface FastifyRateLimitStore {
-  incr(key: string, done: Done, timeWindow: number, max: number): void
-  read(key: string, done: Done): void
-  decr(key: string, done: Done, timeWindow: number): void
+  incr(key: string, done: CountCallback, timeWindow: number, max: number): void
+  read(key: string, done: CountCallback): void
+  decr(key: string, done: CountCallback, timeWindow: number): void
   child(options: FastifyRateLimitOptions): FastifyRateLimitStore
 }
 
@@ -108,18 +108,18 @@ export function fastifyRateLimitStore(
       this.#prefix = own
     }
 
-    incr(key: string, done: Done, timeWindow: number, max: number): void {
+    incr(key: string, done: CountCallback, timeWindow: number, max: number): void {
       answer(this.#count(this.#prefix + key, timeWindow, max), done)
     }
 
-    read(key: string, done: Done): void {
+    read(key: string, done: CountCallback): void {
       answer(
         look(cache, this.#prefix + key).then((counted) => counted ?? { current: 0, ttl: 0 }),
         done,
       )
     }
 
-    decr(key: string, done: Done, timeWindow: number): void {
+    decr(key: string, done: CountCallback, timeWindow: number): void {
       answer(count(cache, this.#prefix + key, { by: -1, windowMs: timeWindow }), done)
     }
 
@@ -128,7 +128,7 @@ export function fastifyRateLimitStore(
       return new Store(options, `${this.#prefix}${method}${url}-`)
     }
 
-    async #count(key: string, windowMs: number, max: number): Promise<Counted> {
+    async #count(key: string, windowMs: number, max: number): Promise<WindowCount> {
       const counted = await count(cache, key, { windowMs })
       const { continueExceeding, exponentialBackoff } = this.#options
       if (counted.current <= max || !(continueExceeding || exponentialBackoff)) return counted
@@ -143,7 +143,7 @@ export function fastifyRateLimitStore(
 /** With exponential back-off nobody is kept out for longer: a year. */
 const waitMsMax = 365 * 86_400_000
 
-function answer(result: Promise<Counted>, done: Done): void {
+function answer(result: Promise<WindowCount>, done: CountCallback): void {
   result.then(
     (counted) => process.nextTick(done, null, counted),
     (error) => process.nextTick(done, error, null),
@@ -177,7 +177,7 @@ export function flexibleRateLimiter<Limiter extends object>(
   return class RateLimiterRinghold extends Base {
     declare readonly points: number
 
-    _getRateLimiterRes(_key: string, changed: number, { current, ttl }: Counted): FlexibleResult {
+    _getRateLimiterRes(_key: string, changed: number, { current, ttl }: WindowCount): FlexibleResult {
       return Object.assign(new RateLimiterRes(), {
         consumedPoints: current,
         remainingPoints: Math.max(this.points - current, 0),
@@ -186,13 +186,13 @@ export function flexibleRateLimiter<Limiter extends object>(
       })
     }
 
-    async _upsert(key: string, points: number, windowMs: number, isSet = false): Promise<Counted> {
+    async _upsert(key: string, points: number, windowMs: number, isSet = false): Promise<WindowCount> {
       if (!isSet) return count(cache, key, { by: points, windowMs })
       await cache.set(key, points, { ttlMs: windowMs > 0 ? windowMs : undefined })
       return { current: points, ttl: windowMs > 0 ? windowMs : -1 }
     }
 
-    async _get(key: string): Promise<Counted | null> {
+    async _get(key: string): Promise<WindowCount | null> {
       return (await look(cache, key)) ?? null
     }
 

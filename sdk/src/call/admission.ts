@@ -1,5 +1,5 @@
 import { RingholdError } from '../protocol/index.ts'
-import { Waiters } from '../time/waiters.ts'
+import { Waiters } from '../time/timers.ts'
 
 /** Admission bounds what is under way in a client: calls, and bytes of values on their way to nodes. */
 export class Admission {

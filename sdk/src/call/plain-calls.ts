@@ -3,8 +3,7 @@ import type { CallSettings } from '../call-options.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { now } from '../time/timers.ts'
-import { Waiters } from '../time/waiters.ts'
+import { now, Waiters } from '../time/timers.ts'
 
 interface PlainCaller {
   readonly deadlines: Deadlines

@@ -12,7 +12,6 @@
  */
 import { Buffer } from 'node:buffer'
 import { badOption } from '../fleet/addresses.ts'
-import { KeptHit } from '../near-cache/kept-hit.ts'
 import {
   checkContentType,
   defaultLimits,
@@ -25,8 +24,7 @@ import {
   utf8BytesPerUnit,
   utf8Length,
 } from '../protocol/index.ts'
-import { badValue, checkAwaited, jsonOf } from './json.ts'
-import { typedJson } from './typed-json.ts'
+import { badValue, checkAwaited, jsonOf, typedJson } from './json.ts'
 
 export const jsonType = 'application/json'
 const textType = 'text/plain; charset=utf-8'
@@ -111,7 +109,9 @@ interface Stored {
 /** decodeHit is decode for the value of a hit. */
 export function decodeHit(hit: Hit, codec?: Codec): unknown {
   if (hit instanceof ReceivedHit) return decodeStored(hit, codec)
-  return hit instanceof KeptHit && hit.decoded !== undefined ? hit.decoded : decode(hit.value, hit.contentType, codec)
+  // A hit from the near cache carries its decoded value.
+  const { decoded } = hit as Hit & { readonly decoded?: unknown }
+  return decoded !== undefined ? decoded : decode(hit.value, hit.contentType, codec)
 }
 
 /** decodeShared is decodeHit for a value that all readers share: of what a codec made they get the bytes, since a Map cannot be frozen. */

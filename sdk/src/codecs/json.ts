@@ -5,6 +5,7 @@
  */
 import { types } from 'node:util'
 import { isWellFormed, RingholdError } from '../protocol/index.ts'
+import type { Codec } from './codec.ts'
 
 /** jsonOf returns the JSON of a value. Throws RINGHOLD_BAD_VALUE where it has none, or one that says nothing of it. */
 export function jsonOf(value: unknown): string {
@@ -115,4 +116,76 @@ function nameOf(value: unknown): string {
   if (types.isDate(value)) return 'an invalid Date'
   const name = (value as object).constructor?.name || 'object'
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
+}
+
+/**
+ * A codec that preserves Date, Map, Set and BigInt anywhere in a value. Every client can read its output, even without
+ * this codec. Each of those types is stored as a JSON object with a single property:
+ *
+ *       Date      { "$date": "2026-01-31T12:00:00.000Z" }       BigInt    { "$bigint": "12" }
+ *       Map       { "$map": [["a", 1], ["b", 2]] }              Set       { "$set": [1, 2] }
+ *
+ * An object that looks like one of these is wrapped: `{ "$object": { "$date": 5 } }`. Everything else is plain JSON, so
+ * any JSON parser can read it.
+ */
+export const typedJson: Codec = {
+  contentType: 'application/vnd.ringhold+json',
+  encode: (value) => jsonOf(marked(value)),
+  decode: (bytes) => unmarked(JSON.parse(utf8.decode(bytes))),
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true })
+
+/**
+ * Converts a value to its typed JSON form. Like JSON.stringify, it calls `toJSON` once, and not again on the result.
+ */
+function marked(value: unknown): unknown {
+  const { toJSON } = Object(value) as { readonly toJSON?: unknown }
+  const hasForm = typeof value === 'object' && typeof toJSON === 'function' && !types.isDate(value)
+  return formOf(hasForm ? toJSON.call(value, '') : value)
+}
+
+function formOf(value: unknown): unknown {
+  if (typeof value === 'bigint') return { $bigint: String(value) }
+  if (typeof value !== 'object' || value === null) return value
+  // An invalid date becomes null, as in plain JSON.
+  if (types.isDate(value)) return { $date: value.toJSON() }
+  if (types.isMap(value)) return { $map: Array.from(value, (pair) => pair.map(marked)) }
+  if (types.isSet(value)) return { $set: Array.from(value, marked) }
+  if (Array.isArray(value)) return value.map(marked)
+  const members = Object.entries(value).filter(([, member]) => typeof member !== 'function')
+  // Leave these values to `jsonOf`, which either serializes them or explains why it cannot.
+  if (members.length === 0 || ArrayBuffer.isView(value) || types.isBoxedPrimitive(value)) return value
+  const copy = Object.fromEntries(members.map(([name, member]) => [name, marked(member)]))
+  return nameOfMark(copy) === undefined ? copy : { $object: copy }
+}
+
+/**
+ * Restores Date, Map, Set and BigInt in freshly parsed JSON. The value is not shared yet, so it is modified in place.
+ */
+function unmarked(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  const fields = value as Record<string, unknown>
+  const name = nameOfMark(fields)
+  const read = name === undefined ? undefined : readers[name]
+  return read === undefined ? withMembers(fields) : read(fields[name as string])
+}
+
+function withMembers(fields: Record<string, unknown>): unknown {
+  for (const name of Object.keys(fields)) fields[name] = unmarked(fields[name])
+  return fields
+}
+
+const readers: Readonly<Record<string, (content: unknown) => unknown>> = {
+  $date: (text) => new Date((text as string | null) ?? Number.NaN),
+  $bigint: (text) => BigInt(text as string),
+  $map: (pairs) => new Map(withMembers(pairs as Record<string, unknown>) as [unknown, unknown][]),
+  $set: (members) => new Set(withMembers(members as Record<string, unknown>) as unknown[]),
+  $object: (fields) => withMembers(fields as Record<string, unknown>),
+}
+
+/** Returns the name of an object's only property, if that name starts with `$`. */
+function nameOfMark(fields: object): string | undefined {
+  const [name, ...others] = Object.keys(fields)
+  return name?.startsWith('$') && others.length === 0 ? name : undefined
 }

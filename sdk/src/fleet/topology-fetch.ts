@@ -6,7 +6,7 @@
 
 import { RingholdError } from '../protocol/index.ts'
 import { onAbort } from '../time/aborts.ts'
-import { Waiters } from '../time/waiters.ts'
+import { Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
 
 /** hedgeMsMax is the longest time that one silent address holds up the next. */

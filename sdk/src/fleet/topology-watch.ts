@@ -12,8 +12,7 @@
 
 import type { RingholdError } from '../protocol/index.ts'
 import { Alarm, type Deadlines } from '../time/deadlines.ts'
-import { clearTimeout, now, setTimeout } from '../time/timers.ts'
-import { Waiters } from '../time/waiters.ts'
+import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
 import { loadHttp } from '../transport/http-pool.ts'
 import type { Fleet } from './fleet.ts'
 import type { Routes } from './router.ts'

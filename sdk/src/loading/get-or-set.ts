@@ -18,8 +18,8 @@ import {
   checkTimeoutMs,
 } from '../call-options.ts'
 import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
-import { type Place, wholeCommand } from '../commands.ts'
-import type { Engine, Reading } from '../engine.ts'
+import { type CacheContext, getWithTagsCommand } from '../commands.ts'
+import type { Engine, ResultDecoder } from '../engine.ts'
 import { badOption } from '../fleet/addresses.ts'
 import {
   type Condition,
@@ -35,9 +35,9 @@ import {
   ttlMsMax,
   type Version,
 } from '../protocol/index.ts'
-import { deleteReading, setReading, type ValueReadings } from '../readings.ts'
+import { deleteReading, setReading, type ValueDecoders } from '../readings.ts'
+import { untilAborted, withinTime } from '../time/aborts.ts'
 import { now } from '../time/timers.ts'
-import { untilAborted, withinTime } from '../within-time.ts'
 import { Lease } from './lease.ts'
 import type { Progress } from './singleflight.ts'
 
@@ -95,7 +95,7 @@ interface LoadSettings {
 }
 
 /** Held is what the cache has of a key. */
-interface Held {
+interface CachedValue {
   readonly version: Version
   /** undefined: it cannot be read, and is as good as none. */
   readonly value: { readonly is: unknown } | undefined
@@ -105,14 +105,14 @@ interface Held {
 
 /** getOrSet returns what a key has, or loads and stores it. */
 export async function getOrSet<T>(
-  place: Place,
+  place: CacheContext,
   key: string,
   load: (context: LoadContext) => T | Promise<T>,
   options: LoadOptions,
 ): Promise<T> {
   if (typeof load !== 'function') throw badOption('getOrSet needs a function that loads the value')
   const settings = loadSettingsOf(options, place.settings)
-  const search = { place, key, command: wholeCommand(place.target, key), load, settings }
+  const search = { place, key, command: getWithTagsCommand(place.target, key), load, settings }
   const untilMs = now() + settings.loadTimeoutMs
   for (;;) {
     const found = await lookOnce(search, untilMs)
@@ -124,7 +124,7 @@ export async function getOrSet<T>(
 const elsewhere = Symbol('elsewhere')
 
 interface Search<T> {
-  readonly place: Place
+  readonly place: CacheContext
   readonly key: string
   readonly command: GetCommand
   readonly load: (context: LoadContext) => T | Promise<T>
@@ -139,7 +139,7 @@ async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | type
   try {
     const held = await read(place, command, settings.call)
     const value = held === 'unreachable' ? undefined : held?.value
-    const freshMs = (held as Held | undefined)?.freshMs ?? 0
+    const freshMs = (held as CachedValue | undefined)?.freshMs ?? 0
     if (value !== undefined && freshMs > 0) return value.is as T
     const isSpare = value !== undefined && freshMs > -Math.max(settings.staleMs, settings.staleIfErrorMs)
     const begin = (progress: Progress) => loadOnce(search, { held, isSpare, progress, untilMs })
@@ -159,7 +159,7 @@ async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | type
 }
 
 interface Beginning {
-  readonly held: Held | undefined | 'unreachable'
+  readonly held: CachedValue | undefined | 'unreachable'
   /** Whether the old value can stand in for one that cannot be loaded. */
   readonly isSpare: boolean
   readonly progress: Progress
@@ -197,10 +197,10 @@ async function loadOnce<T>(
 
 /** Reads what there is. Whatever the fleet cannot do is no reason to fail: there is the source. */
 async function read(
-  { engine, near, readings }: Place,
+  { engine, near, readings }: CacheContext,
   command: GetCommand,
   call: CallSettings,
-): Promise<Held | undefined | 'unreachable'> {
+): Promise<CachedValue | undefined | 'unreachable'> {
   const reading = heldReading(readings)
   try {
     return await (near?.read(engine, command, call, reading) ?? engine.run(command, call, reading))
@@ -211,7 +211,7 @@ async function read(
   }
 }
 
-function heldReading({ decode }: ValueReadings): Reading<GetCommand, Held | undefined | 'unreachable'> {
+function heldReading({ decode }: ValueDecoders): ResultDecoder<GetCommand, CachedValue | undefined | 'unreachable'> {
   const read = (outcome: OutcomeOf<GetCommand>) => {
     if (outcome.type === 'miss') return undefined
     const { hit, isMissing } = keptOf(outcome)
@@ -230,14 +230,14 @@ function heldReading({ decode }: ValueReadings): Reading<GetCommand, Held | unde
 interface Filling {
   readonly command: GetCommand
   readonly loaded: Encoded | undefined
-  readonly held: Held | undefined
+  readonly held: CachedValue | undefined
   readonly settings: LoadSettings
   readonly condition: Condition
 }
 
 /** Stores what was loaded if the key is still as it was read, and tells whether it did. That it cannot is told, and no reason to fail. */
 async function store(
-  { engine, target }: Place,
+  { engine, target }: CacheContext,
   { command, loaded, held, settings, condition }: Filling,
 ): Promise<boolean> {
   const { cache, key } = command

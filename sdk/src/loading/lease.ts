@@ -9,7 +9,7 @@
  * lease for 2 seconds.
  */
 import type { CallSettings } from '../call-options.ts'
-import type { Engine, Reading } from '../engine.ts'
+import type { Engine, ResultDecoder } from '../engine.ts'
 import type { Condition, GetCommand, LeaseCommand } from '../protocol/index.ts'
 import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
 
@@ -22,13 +22,13 @@ const pauseMs = 50
 type Answer = 'given' | 'held' | 'changed' | 'none'
 
 const answers: Partial<Record<string, Answer>> = { accepted: 'given', held: 'held', 'condition-failed': 'changed' }
-const reading: Reading<LeaseCommand, Answer> = {
+const reading: ResultDecoder<LeaseCommand, Answer> = {
   read: ({ type }) => answers[type] ?? 'none',
   whenUnreachable: 'none',
 }
 
 /** Asked is a key, as the client has seen it. */
-export interface Asked {
+export interface LeaseRequest {
   readonly command: GetCommand
   readonly seen: Condition
   /** How long a node may take to answer. */
@@ -53,7 +53,7 @@ export class Lease {
   /** ask waits for a lease until `untilMs` at most. */
   static async ask(
     engine: Engine,
-    { command, seen, timeoutMs }: Asked,
+    { command, seen, timeoutMs }: LeaseRequest,
     untilMs: number,
   ): Promise<Lease | 'changed' | 'none'> {
     const lease = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))

@@ -8,7 +8,7 @@
  */
 import { LRUCache } from 'lru-cache'
 import type { CallSettings } from '../call-options.ts'
-import type { Reading } from '../engine.ts'
+import type { ResultDecoder } from '../engine.ts'
 import {
   type GetCommand,
   type Hit,
@@ -20,8 +20,7 @@ import {
 } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 import { nearCacheChannel } from '../tracing/channels.ts'
-import type { Feed } from './feed.ts'
-import { KeptHit } from './kept-hit.ts'
+import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import type { NearCaches } from './near-caches.ts'
 
 /** NearCacheOptions bound a near cache. */
@@ -42,7 +41,7 @@ const expired: Miss = { type: 'miss', reason: 'expired' }
 /** Runner is who asks the fleet. */
 interface Runner {
   begin(): void
-  run<R>(command: GetCommand, settings: CallSettings, reading: Reading<GetCommand, R>): Promise<R>
+  run<R>(command: GetCommand, settings: CallSettings, reading: ResultDecoder<GetCommand, R>): Promise<R>
 }
 
 export interface NearCacheDependencies {
@@ -84,7 +83,12 @@ export class NearCache {
   }
 
   /** read answers a get from here, or asks the fleet. */
-  read<R>(runner: Runner, command: GetCommand, settings: CallSettings, reading: Reading<GetCommand, R>): Promise<R> {
+  read<R>(
+    runner: Runner,
+    command: GetCommand,
+    settings: CallSettings,
+    reading: ResultDecoder<GetCommand, R>,
+  ): Promise<R> {
     const kept = settings.signal === undefined ? this.find(command.key) : undefined
     if (kept === undefined) return this.#ask(runner, command, settings, reading)
     runner.begin()
@@ -93,7 +97,12 @@ export class NearCache {
   }
 
   /** ask asks the fleet, and keeps what comes. */
-  #ask<R>(runner: Runner, command: GetCommand, settings: CallSettings, reading: Reading<GetCommand, R>): Promise<R> {
+  #ask<R>(
+    runner: Runner,
+    command: GetCommand,
+    settings: CallSettings,
+    reading: ResultDecoder<GetCommand, R>,
+  ): Promise<R> {
     return runner.run(this.question(command), settings, this.keeping(reading))
   }
 
@@ -108,7 +117,7 @@ export class NearCache {
   }
 
   /** keeping reads the answers to questions, and keeps them. */
-  keeping<R>({ read, whenUnreachable }: Reading<GetCommand, R>): Reading<GetCommand, R> {
+  keeping<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
     return {
       read: (outcome, command) => read(this.#taken(outcome, command.key, command.watch as Question), command),
       whenUnreachable,
@@ -119,9 +128,9 @@ export class NearCache {
     return (
       nowMs < checkMs &&
       order >= this.doubtedAt &&
-      order >= (feed as Feed).doubtedAt &&
+      order >= (feed as InvalidationStream).doubtedAt &&
       order >= this.#dependencies.all.heardAt(place) &&
-      (feed as Feed).isTrusted(nowMs)
+      (feed as InvalidationStream).isTrusted(nowMs)
     )
   }
 
@@ -168,7 +177,7 @@ export class NearCache {
 class Question implements Watching {
   readonly kept: KeptHit | undefined
   readonly asked: { readonly askedMs: number; readonly order: number }
-  heardBy: Feed | undefined = undefined
+  heardBy: InvalidationStream | undefined = undefined
 
   constructor(kept: KeptHit | undefined, asked: Question['asked']) {
     this.kept = kept
@@ -178,4 +187,70 @@ class Question implements Watching {
   get version(): Version {
     return this.kept?.version ?? 0
   }
+}
+
+const nothing = new Uint8Array(0)
+
+/**
+ * When a value was requested (by the clock, and in the near caches' logical time), and the stream that reports later
+ * changes to it.
+ */
+export interface FetchOrigin {
+  readonly askedMs: number
+  readonly order: number
+  readonly feed: InvalidationStream
+}
+
+/**
+ * An entry of the near cache. All readers share its decoded value, which is frozen; if the value is bytes, each reader
+ * gets a copy.
+ */
+export class KeptHit implements Hit {
+  readonly type = 'hit'
+  readonly contentType: string
+  readonly version: Version
+  readonly tags: Uint8Array | undefined
+  /** The decoded value, or undefined if the value is bytes, which are then in `value`. */
+  readonly decoded: unknown
+  readonly value: Uint8Array
+  /** The slot of the change table in which changes to this key are recorded. */
+  readonly place: number
+  /** When the entry expires, and when it must be revalidated at the latest. */
+  expiresMs = 0
+  checkMs = 0
+  order = 0
+  feed: InvalidationStream | undefined = undefined
+
+  constructor({ contentType, version, tags }: Hit, decoded: unknown, place: number) {
+    const isBytes = decoded instanceof Uint8Array
+    this.contentType = contentType
+    this.version = version
+    this.tags = tags && new Uint8Array(tags)
+    this.decoded = isBytes ? undefined : frozen(decoded)
+    this.value = isBytes ? decoded : nothing
+    this.place = place
+  }
+
+  get ttlMs(): number | undefined {
+    return this.expiresMs === Number.POSITIVE_INFINITY ? undefined : Math.max(0, Math.ceil(this.expiresMs - now()))
+  }
+
+  /** Records that the value was current when it was requested, and had the given TTL. */
+  renew({ askedMs, order, feed }: FetchOrigin, ttlMs = Number.POSITIVE_INFINITY, checkAfterMs = ttlMs): void {
+    this.expiresMs = askedMs + ttlMs
+    this.checkMs = askedMs + Math.min(ttlMs, checkAfterMs)
+    this.order = order
+    this.feed = feed
+  }
+}
+
+/** Deep-freezes a value that was parsed from JSON. */
+function frozen(value: unknown): unknown {
+  const open = [value]
+  while (open.length > 0) {
+    const next = open.pop()
+    if (typeof next !== 'object' || next === null) continue
+    for (const member of Object.values(Object.freeze(next))) open.push(member)
+  }
+  return value
 }

@@ -2,6 +2,7 @@
  * Clock and timers as they are when this module is loaded. Tests of applications fake those of their process (Jest, sinon,
  * node:test), while sockets stay real: a call would wait for a time that never comes.
  */
+
 import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
 
@@ -15,4 +16,31 @@ const settled = Promise.resolve()
 /** soon runs a task in a microtask of its own. */
 export function soon(task: () => void): void {
   void settled.then(task)
+}
+
+/**
+ * A set of callers that wait for the same event. Their timers do not keep the process alive; the calls that they belong
+ * to do.
+ */
+export class Waiters {
+  readonly #wakes = new Set<() => void>()
+
+  /** Resolves at the next `notify()`, or after `ms` milliseconds at the latest. */
+  wait(ms?: number): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        clearTimeout(timer)
+        this.#wakes.delete(wake)
+        resolve()
+      }
+      const timer = ms === undefined ? undefined : setTimeout(wake, ms).unref()
+      this.#wakes.add(wake)
+    })
+  }
+
+  /** Wakes all current waiters. */
+  notify(): void {
+    if (this.#wakes.size === 0) return
+    for (const wake of [...this.#wakes]) wake()
+  }
 }

@@ -7,7 +7,7 @@
  * Guarantees: every attempt is answered once, or cancelled; what is cancelled before it was sent is never sent. Replies
  * are read within bounds. The topology does not queue behind commands: it is needed most when they pile up.
  */
-import type { NearCaches } from '../near-cache/near-caches.ts'
+
 import {
   capabilityOf,
   defaultLimits,
@@ -24,13 +24,13 @@ import {
   type Topology,
 } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
-import { now, setImmediate, soon } from '../time/timers.ts'
-import { Waiters } from '../time/waiters.ts'
+import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
 import type { Attempt, Unanswered } from './attempt.ts'
 import { brokenOff } from './broken-off.ts'
 import { Credentials } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange } from './http-exchange.ts'
 import { HttpPool } from './http-pool.ts'
+import type { InvalidationListener } from './invalidation-stream.ts'
 import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
 import type { TlsOptions } from './upgrade.ts'
@@ -82,7 +82,7 @@ export interface ConnectionOptions {
   /** The number by which nodes know this client, see Hello. */
   readonly client?: number | undefined
   /** The near caches that are told of changes. Default: none. */
-  readonly near?: NearCaches | undefined
+  readonly near?: InvalidationListener | undefined
   /** How many calls of the client are under way: one alone leaves at once, many in a few writes. Default: those of each stream. */
   readonly underWay?: { readonly calls: number } | undefined
   /** Called with the checksum of the node's ring: with each greeting, and when it has changed. */

@@ -4,13 +4,13 @@
  * random time after a failure, longer after each: a node that comes back is not stormed.
  */
 
-import type { NearCaches } from '../near-cache/near-caches.ts'
 import type { Hello, Limits } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import { now, soon } from '../time/timers.ts'
 import type { Attempt, Transport, Unanswered } from './attempt.ts'
 import { brokenOff } from './broken-off.ts'
 import type { Credentials } from './credentials.ts'
+import type { InvalidationListener } from './invalidation-stream.ts'
 import { Stream } from './stream.ts'
 import { type Opened, type TlsOptions, type Upgraded, upgrade } from './upgrade.ts'
 
@@ -29,7 +29,7 @@ export interface StreamTransportOptions {
   /** For https URLs. */
   readonly tls?: TlsOptions | undefined
   readonly client?: number | undefined
-  readonly near?: NearCaches | undefined
+  readonly near?: InvalidationListener | undefined
   readonly underWay?: { readonly calls: number } | undefined
   readonly onRing: (ring: string) => void
   readonly onHello?: ((hello: Hello) => void) | undefined

@@ -14,8 +14,6 @@
  */
 
 import type { Duplex } from 'node:stream'
-import { Feed } from '../near-cache/feed.ts'
-import type { NearCaches } from '../near-cache/near-caches.ts'
 import {
   allCapabilities,
   FrameWriter,
@@ -30,6 +28,8 @@ import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
 import { type Attempt, isRefused, sendingOf, type Unanswered, writeAttempt } from './attempt.ts'
 import { brokenOff, misunderstood } from './broken-off.ts'
+import type { InvalidationListener } from './invalidation-stream.ts'
+import { InvalidationStream } from './invalidation-stream.ts'
 import { PendingRequests, pendingMax } from './pending-requests.ts'
 import type { Opened } from './upgrade.ts'
 
@@ -51,7 +51,7 @@ export interface StreamOptions {
   /** The number of the client, see Hello. */
   readonly client?: number | undefined
   /** The near caches that are told of changes. Default: none. */
-  readonly near?: NearCaches | undefined
+  readonly near?: InvalidationListener | undefined
   /** How many calls of the client are under way. Default: those of this stream. */
   readonly underWay?: { readonly calls: number } | undefined
   /** Called with the checksum of the node's ring: at first, and when it has changed. */
@@ -72,7 +72,7 @@ export class Stream {
     this.#isScheduled = false
     this.#flush()
   }
-  readonly #feed: Feed | undefined
+  readonly #feed: InvalidationStream | undefined
   #queue: Attempt[] = []
   /** What the node knows; undefined before it has greeted: nothing is sent until then. */
   #knows: number | undefined
@@ -94,7 +94,7 @@ export class Stream {
     this.#socket = socket
     this.#head = head
     this.#options = options
-    this.#feed = options.near && new Feed(options.near, (id) => this.#ask(id))
+    this.#feed = options.near && new InvalidationStream(options.near, (id) => this.#ask(id))
     this.#pending = new PendingRequests({
       valueBytesMax: options.limits.valueBytesMax,
       onRing: options.onRing,

@@ -6,8 +6,7 @@ import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { upgradeProtocol } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
-import { request as httpRequest } from '../tuning/built-in-http.ts'
-import { hasWires, type Receive, Wire } from '../tuning/wire.ts'
+import { hasWires, request as httpRequest, type Receive, Wire } from '../tuning/wire.ts'
 
 /** Opened is a connection that speaks frames, and what came behind the reply already. */
 export interface Opened {

@@ -34,3 +34,9 @@ export class Wire {
     this.#receive = receive
   }
 }
+
+/**
+ * Node's own HTTP client, loaded without an `import`. Since Node 22, importing node:http also loads Node's copy of
+ * undici for the module's WebSocket export, which costs 14 MiB of memory.
+ */
+export const { request } = process.getBuiltinModule('node:http')

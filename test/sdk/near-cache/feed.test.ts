@@ -1,12 +1,12 @@
 import { test } from 'tap'
-import { Feed, staleMsMax } from '#sdk/near-cache/feed.js'
 import { NearCaches } from '#sdk/near-cache/near-caches.js'
+import { InvalidationStream, staleMsMax } from '#sdk/transport/invalidation-stream.js'
 
 function newFeed() {
   const near = new NearCaches(Number, () => undefined)
   near.open('default', {})
   const asked: number[] = []
-  return { near, asked, feed: new Feed(near, (id) => asked.push(id)) }
+  return { near, asked, feed: new InvalidationStream(near, (id) => asked.push(id)) }
 }
 
 test('a node is trusted for so long from a question that it answered, and asked again in time', async (t) => {
@@ -24,7 +24,7 @@ test('a node is trusted for so long from a question that it answered, and asked 
 })
 
 test('a number that is missing puts all in doubt that was asked for before', async (t) => {
-  const rows: [what: string, news: Parameters<Feed['take']>[0][], isDoubted: boolean][] = [
+  const rows: [what: string, news: Parameters<InvalidationStream['take']>[0][], isDoubted: boolean][] = [
     [
       'the next changes',
       [

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
-import { staleMsMax } from '#sdk/near-cache/feed.js'
+import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { patienceMs, until } from '#support/until.js'
 import { addNode, settle, startFleet } from '../../node/fleet/in-process-fleet.ts'
 

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { Waiters } from '#sdk/time/waiters.js'
+import { Waiters } from '#sdk/time/timers.js'
 
 test('who waits goes on when it happens, or when the time is up', async (t) => {
   const waiters = new Waiters()

@@ -1,0 +1,79 @@
+/**
+ * The invalidation stream of one node: its messages report changes to the keys in this client's near caches. They are
+ * numbered, and ordered with the node's replies. After a gap in the numbers, or when the stream ends, every value that
+ * came over the stream must be revalidated.
+ *
+ * A silent node may have nothing to report, or may be unreachable. The client therefore polls the node while its values
+ * are in use, and trusts them for `staleMsMax` from the time at which it sent the last poll that was answered.
+ */
+import type { News } from '../protocol/index.ts'
+
+/**
+ * The longest time for which a near cache can serve an overwritten value, whatever happens to the nodes or the network.
+ */
+export const staleMsMax = 1_000
+/** How long after the last confirmation the client polls the node again. */
+const askAfterMs = 250
+
+/** The receiver of invalidation messages, which is the client's set of near caches. */
+export interface InvalidationListener {
+  /** Advances the logical clock that orders requests and invalidations, and returns the new time. */
+  next(): number
+  /** Reports that a key with this hash has changed. */
+  changed(hash: number): void
+  /** Reports that many entries of a cache were deleted. */
+  cleared(cache: string): void
+}
+
+export class InvalidationStream {
+  /** Values that were requested before this logical time must be revalidated. */
+  doubtedAt = 0
+  readonly #near: InvalidationListener
+  readonly #ask: (id: number) => void
+  #number = 0
+  /** The ID of the last poll, when it was sent, and whether it is still unanswered. */
+  #id = 0
+  #askedMs = 0
+  #isAsked = false
+  /** When the last answered request was sent. The node has reported every change up to that time. */
+  #confirmedMs = 0
+
+  /** `ask` sends a poll with the given ID, which the node repeats in its reply. */
+  constructor(near: InvalidationListener, ask: (id: number) => void) {
+    this.#near = near
+    this.#ask = ask
+  }
+
+  /** Returns whether the node has confirmed the stream recently enough, and sends the next poll when it is due. */
+  isTrusted(nowMs: number): boolean {
+    const silentMs = nowMs - this.#confirmedMs
+    if (silentMs > askAfterMs && (!this.#isAsked || nowMs - this.#askedMs > staleMsMax)) {
+      this.#isAsked = true
+      this.#askedMs = nowMs
+      this.#ask(++this.#id)
+    }
+    return silentMs <= staleMsMax
+  }
+
+  /** Records that the node has answered a request that was sent at `askedMs`. */
+  confirm(askedMs: number): void {
+    if (askedMs > this.#confirmedMs) this.#confirmedMs = askedMs
+  }
+
+  take({ number, hash, cache, id }: News): void {
+    const isNews = hash !== undefined || cache !== undefined
+    const expected = isNews ? (this.#number + 1) >>> 0 : this.#number
+    this.#number = number
+    if (number !== expected) this.doubtedAt = this.#near.next()
+    if (hash !== undefined) this.#near.changed(hash)
+    if (cache !== undefined) this.#near.cleared(cache)
+    if (id !== this.#id || !this.#isAsked) return
+    this.#isAsked = false
+    this.confirm(this.#askedMs)
+  }
+
+  /** Marks the stream as ended, so that none of its values is served again without revalidation. */
+  end(): void {
+    this.doubtedAt = Number.POSITIVE_INFINITY
+  }
+}
