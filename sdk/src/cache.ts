@@ -1,4 +1,4 @@
-/** A key space of the fleet: the methods that applications call. */
+/** The methods that applications call on a named cache. */
 
 import { type BatchOptions, executeMany } from './call/batch.ts'
 import {
@@ -61,15 +61,16 @@ import {
 import { isTraced, traced } from './tracing/channels.ts'
 import { type UpdateOptions, update } from './update.ts'
 
-/** Values that `entries` holds at a time. */
+/** How many values `entries` fetches at a time. */
 const entriesAtOnce = 100
 
 /**
- * Cache is one key space. All key spaces of a client share its connections. Keys are texts of any characters. `Value` is what
- * the methods take and return unless they are told otherwise. Every method rejects with a RingholdError: see its `code`.
+ * A named cache: a namespace of keys, like a Redis database. All caches of a client share its connections. Keys are
+ * strings of any characters, and `Value` is the default type of the values. Methods reject with a RingholdError; match
+ * on its `code`.
  */
 export class Cache<Value = unknown> {
-  /** Name of the key space. */
+  /** The name of the cache. */
   readonly name: string
   readonly #engine: Engine
   readonly #target: Target
@@ -90,32 +91,36 @@ export class Cache<Value = unknown> {
     this.#place = { engine, target: this.#target, settings: this.#settings, near, readings: this.#readings }
   }
 
-  /** get returns the value of a key; undefined on a miss. */
+  /** Returns the value of a key, or undefined on a miss. */
   get<T = Value>(key: string, options: CallOptions = noOptions): Promise<T | undefined> {
     return this.#get(key, options, this.#readings.value as ResultDecoder<GetCommand, T | undefined>)
   }
 
-  /** getEntry returns the value of a key with version, time to live and content type; undefined on a miss. */
+  /** Returns the value of a key with its version, remaining TTL, content type and tags, or undefined on a miss. */
   getEntry<T = Value>(key: string, options: EntryOptions = noOptions): Promise<Entry<T> | undefined> {
     return this.#entry(key, options, this.#readings.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
   }
 
-  /** getBytes is getEntry with the bytes as they are stored, whatever their content type. */
+  /** Works like `getEntry`, but returns the stored bytes without decoding them. It bypasses the near cache. */
   getBytes(key: string, options: EntryOptions = noOptions): Promise<Entry<Uint8Array> | undefined> {
     return this.#entry(key, options, bytesReading)
   }
 
-  /** lookup is getEntry that tells of a miss why the key is missing, as far as the node remembers. */
+  /** Works like `getEntry`, but also reports the reason for a miss if the node still remembers it. */
   lookup<T = Value>(key: string, options: CallOptions = noOptions): Promise<Lookup<T>> {
     return this.#get(key, options, this.#readings.lookup as ResultDecoder<GetCommand, Lookup<T>>, getWithTagsCommand)
   }
 
-  /** has tells whether a key has a value. It costs what a get costs. */
+  /** Returns whether the key has a value. It transfers the value, so it costs as much as a `get`. */
   has(key: string, options: CallOptions = noOptions): Promise<boolean> {
     return this.#get(key, options, presenceReading)
   }
 
-  /** set stores a value: objects as JSON unless there is a `codec`, Buffer, Uint8Array and strings as they are. Bytes must not change until it resolves. */
+  /**
+   * Stores a value. Strings, Buffers and Uint8Arrays are stored as they are, and objects as JSON or with the cache's
+   * `codec`. Do not modify bytes until the call resolves. Rejects with RINGHOLD_BAD_VALUE, RINGHOLD_BAD_TTL or
+   * RINGHOLD_VALUE_TOO_LARGE for invalid input.
+   */
   set(key: string, value: Value, options: SetOptions = noOptions): Promise<SetResult> {
     try {
       const settings = callSettingsOf(options, this.#settings)
@@ -125,7 +130,7 @@ export class Cache<Value = unknown> {
     }
   }
 
-  /** delete removes a key, and tells whether this call removed a value; with `ack: 'none'` it cannot tell, and says false. */
+  /** Deletes a key, and returns whether this call removed a value. With `ack: 'none'` the result is always false. */
   delete(key: string, options: DeleteOptions = noOptions): Promise<boolean> {
     try {
       const settings = callSettingsOf(options, this.#settings)
@@ -136,8 +141,9 @@ export class Cache<Value = unknown> {
   }
 
   /**
-   * update writes what a function makes of the value, undefined where there is none, and does so again if somebody else has written
-   * meanwhile: the function must have no other effect. Returns the new value. If the function returns undefined nothing is written.
+   * Performs an atomic read-modify-write, and returns the new value. `compute` receives the current value, or undefined
+   * on a miss. It is called again if another client writes to the key meanwhile, so it must not have side effects. If
+   * it returns undefined, nothing is written.
    */
   async update<T = Value>(
     key: string,
@@ -148,8 +154,9 @@ export class Cache<Value = unknown> {
   }
 
   /**
-   * increment adds to a whole number, which is created where there is none, and returns what it has become. Nodes do it one after
-   * another, so that none is lost. Rejects with RINGHOLD_NOT_A_NUMBER where the key has another value.
+   * Atomically adds to a 64-bit integer, and returns the result. A missing key is created. Rejects with
+   * RINGHOLD_NOT_A_NUMBER if the value is not an integer, and with RINGHOLD_OUT_OF_RANGE if the result would be outside
+   * `min` and `max`.
    */
   increment(key: string, by: number | bigint = 1, options: CountOptions = noOptions): Promise<Count> {
     try {
@@ -161,18 +168,21 @@ export class Cache<Value = unknown> {
     }
   }
 
-  /** decrement is increment with the sign turned round. */
+  /** Atomically subtracts from a counter. The result, options and errors are those of `increment`. */
   decrement(key: string, by: number | bigint = 1, options: CountOptions = noOptions): Promise<Count> {
     return this.increment(key, typeof by === 'bigint' ? -by : 0 - by, options)
   }
 
-  /** touch gives an entry another time to live, and tells whether there is one. Its version changes. */
+  /**
+   * Sets a new TTL, and returns whether the key has a value. The entry gets a new version. Unlike Redis `TOUCH`, it
+   * removes the expiry if neither the call nor the cache has a `ttlMs`.
+   */
   async touch(key: string, options: TouchOptions = noOptions): Promise<boolean> {
     const settings = callSettingsOf(options, this.#settings)
     return this.#write(touchCommand('touch', this.#target, key, options), settings, touchReading)
   }
 
-  /** getAndTouch returns the value of a key, and gives it another time to live; undefined on a miss. */
+  /** Atomically returns the value and sets a new TTL, like Redis `GETEX`. Returns undefined on a miss. */
   async getAndTouch<T = Value>(key: string, options: TouchOptions = noOptions): Promise<T | undefined> {
     const settings = callSettingsOf(options, this.#settings)
     const command = touchCommand('get-and-touch', this.#target, key, options)
@@ -190,7 +200,10 @@ export class Cache<Value = unknown> {
     return this.#write(command, settings, this.#readings.changedValue) as Promise<T | undefined>
   }
 
-  /** getMany returns the values of keys in their order, undefined for misses. Rejects with RINGHOLD_PARTIAL where some failed. */
+  /**
+   * Returns the values in the order of the keys, with undefined for each miss. Rejects with RINGHOLD_PARTIAL if some
+   * keys failed.
+   */
   async getMany<T = Value>(
     keys: Iterable<string>,
     options: CallOptions & ManyOptions = noOptions,
@@ -210,8 +223,9 @@ export class Cache<Value = unknown> {
   }
 
   /**
-   * setMany stores entries `[key, value, options?]`, e.g. a Map or `Object.entries(record)`. Options of an entry win
-   * over those of the call. Where a key comes twice its last entry is stored. Rejects with RINGHOLD_PARTIAL where some failed.
+   * Stores entries of the form `[key, value, options?]`, such as a Map or `Object.entries(record)`. An entry's options
+   * override the call's. If a key occurs twice, its last entry is stored. Rejects with RINGHOLD_PARTIAL if some keys
+   * failed.
    */
   async setMany(
     entries: Iterable<SetEntry<Value>>,
@@ -231,7 +245,7 @@ export class Cache<Value = unknown> {
     )
   }
 
-  /** deleteMany removes keys, and returns how many this call removed a value of. Rejects with RINGHOLD_PARTIAL where some failed. */
+  /** Deletes keys, and returns how many values this call removed. Rejects with RINGHOLD_PARTIAL if some keys failed. */
   async deleteMany(keys: Iterable<string>, options: DeleteOptions & ManyOptions = noOptions): Promise<number> {
     const settings = callSettingsOf(options, this.#settings)
     const asked = [...new Set(listOf(keys, 'keys'))]
@@ -245,9 +259,10 @@ export class Cache<Value = unknown> {
   }
 
   /**
-   * getOrSet returns the value of a key, or loads, stores and returns it. Of all callers in this process that miss it at once one
-   * loads. Without its cache an application gets what it loads. Rejects with what the load throws, unless there is an old value
-   * to serve: see `staleMs` and `staleIfErrorMs`.
+   * Returns the cached value. On a miss it calls `load`, stores the result and returns it. Concurrent callers share one
+   * load, which prevents a cache stampede. If the fleet is unreachable, the loaded value is returned without being
+   * stored. Rejects with the error that `load` throws, unless a stale value can be served: see `staleMs` and
+   * `staleIfErrorMs`.
    */
   getOrSet<T = Value>(
     key: string,
@@ -257,7 +272,10 @@ export class Cache<Value = unknown> {
     return getOrSet(this.#place, key, load, options)
   }
 
-  /** wrap makes a function that keeps its results here, under the keys that `key` makes of its arguments. */
+  /**
+   * Returns a function that caches the results of `load` with `getOrSet`. `options.key` derives the cache key from the
+   * arguments.
+   */
   wrap<Args extends unknown[], T>(
     load: (...args: Args) => T | Promise<T>,
     options: WrapOptions<Args>,
@@ -269,12 +287,15 @@ export class Cache<Value = unknown> {
     return async (...args) => getOrSet(this.#place, key(...args), () => load(...args), others)
   }
 
-  /** keys returns all keys, or those with a prefix, in no order. One that is there all the time comes once; `timeoutMs` is for each page. */
+  /**
+   * Iterates over all keys, or those with a prefix, in no particular order. A key that exists throughout the iteration
+   * is returned exactly once. `timeoutMs` applies to each page.
+   */
   async *keys(options: ListOptions = noOptions): AsyncGenerator<string> {
     for await (const keys of pagesOf(this.#space, options)) yield* keys
   }
 
-  /** entries returns keys and their values, as keys does. */
+  /** Iterates over keys and their values, with the same options and guarantees as `keys`. */
   async *entries<T = Value>(options: ListOptions = noOptions): AsyncGenerator<[key: string, value: T]> {
     const { prefix, ...others } = options
     for await (const keys of pagesOf(this.#space, options)) {
@@ -286,18 +307,21 @@ export class Cache<Value = unknown> {
     }
   }
 
-  /** count returns how many keys there are, or how many with a prefix. */
+  /** Returns the number of keys, or of keys with a prefix. `timeoutMs` defaults to 60,000. */
   count(options: ListOptions = noOptions): Promise<number> {
     return countOf(this.#space, options)
   }
 
-  /** clear deletes everything in this key space, or the keys with a prefix. */
+  /**
+   * Deletes every entry of this cache, or those with a prefix. `timeoutMs` defaults to 60,000. Rejects with
+   * RINGHOLD_BAD_OPTION if `prefix` is present but empty or undefined.
+   */
   clear(options: ListOptions = noOptions): Promise<void> {
     this.#engine.loads.overtakeAll(this.name)
     return this.#engine.near.clearing(this.name, clear(this.#space, options))
   }
 
-  /** invalidateTag deletes everything in this key space that has a tag, or one of several. */
+  /** Deletes every entry of this cache that has the tag, or any of the tags in an array. */
   async invalidateTag(tag: string | readonly string[], options: CallOptions = noOptions): Promise<void> {
     const tags = typeof tag === 'string' ? [tag] : listOf(tag, 'tags')
     this.#engine.loads.overtakeAll(this.name, tags)
@@ -308,7 +332,7 @@ export class Cache<Value = unknown> {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
 
-  /** What is loaded meanwhile must not overwrite it. */
+  /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */
   #write<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
     this.#engine.loads.overtake(command)
     return this.#engine.run(command, settings, reading)
@@ -340,7 +364,7 @@ export class Cache<Value = unknown> {
       const settings = callSettingsOf(options, this.#settings)
       const command = commandOf(this.#target, key)
       const { near } = this.#place
-      // What is near is not as it is stored.
+      // The near cache holds decoded values, so a read of the raw bytes bypasses it.
       if (near !== undefined && (reading as unknown) !== bytesReading)
         return near.read(this.#engine, command, settings, reading)
       return this.#engine.run(command, settings, reading)
@@ -367,11 +391,11 @@ export class Cache<Value = unknown> {
       const failure = failures.get(command.key)
       const value = values[index] as R
       if (failure === undefined) return value
-      // By the key as it was given: a long one is stored under another.
+      // Report the failure under the caller's key, because a long key is stored in a shortened form.
       failed.set(keys[index] as string, failure)
       isAwaited ||= ackOf(command) !== 'none'
       failOpen &&= ackOf(command) === 'none' || (ownSettings?.get(command) ?? settings).failOpen
-      // Of a key that is asked for twice one answer may have come.
+      // If a key occurs twice in the call, one of its commands may have succeeded.
       return value === undefined ? whenUnreachable : value
     })
     const error = new RingholdPartialError(failed, values)

@@ -1,17 +1,19 @@
 /**
- * The options of key spaces and of calls. What a call does not say its key space says, and what that does not say the client.
- * Undefined is as good as not given, everywhere.
+ * Options of caches and calls. A call's options override its cache's, which override the client's. An option that is
+ * undefined counts as not given.
  */
 import { type Codec, checkCodec } from './codecs/codec.ts'
 import { badOption } from './fleet/addresses.ts'
 import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs } from './protocol/index.ts'
 
-/** CallOptions are the options of every call. */
+/** The options that every call accepts. */
 export interface CallOptions {
-  /** Milliseconds until the call rejects with RINGHOLD_TIMEOUT, retries included. Default: `timeoutMs` of the key space. */
+  /**
+   * Milliseconds until the call rejects with RINGHOLD_TIMEOUT, including retries. Default: `timeoutMs` of the cache.
+   */
   readonly timeoutMs?: number | undefined
-  /** Ends the call early: it rejects with the reason of the signal. A write may have been executed all the same. */
+  /** Aborts the call, which then rejects with the signal's reason. An aborted write may still be executed. */
   readonly signal?: AbortSignal | undefined
   /**
    * Whether an unreachable fleet counts as a miss for this call. Default: `failOpen` of the cache. `keys`, `entries`,
@@ -21,49 +23,54 @@ export interface CallOptions {
   readonly failOpen?: boolean | undefined
 }
 
-/** EntryOptions are those of calls that return an entry. */
+/** The options of `getEntry` and `getBytes`. */
 export interface EntryOptions extends CallOptions {
-  /** Name of a node: what that one holds is returned, and what it is to the key, whoever has a newer value. */
+  /**
+   * The name of a node. The call returns that node's own copy and its `role`, even if another node has a newer value.
+   */
   readonly node?: string | undefined
 }
 
-/** ManyOptions are those of calls with many keys. */
+/** Additional options of multi-key calls. */
 export interface ManyOptions {
-  /** Called with how many keys are done, after each thousand and at the end. */
+  /** Called with the number of completed keys, after every 1,000 keys and at the end. */
   readonly onProgress?: ((progress: { readonly done: number; readonly total: number }) => void) | undefined
 }
 
-/** CacheOptions are what holds for the calls of one key space unless they say otherwise. */
+/** The options of a cache. They apply to every call that does not override them. */
 export interface CacheOptions {
   /** Default: `timeoutMs` of the client. */
   readonly timeoutMs?: number | undefined
   /** Default: `failOpen` of the client. */
   readonly failOpen?: boolean | undefined
-  /** Time to live of what is stored without one. Default: it never expires. */
+  /** The TTL in milliseconds for writes that do not specify one. Default: no expiry. */
   readonly ttlMs?: number | undefined
-  /** Keeps values that are read in this process; nodes tell which have changed. Objects come frozen then. Default: none are kept. */
+  /**
+   * Enables a near cache, which keeps read values in this process until a node invalidates them. Objects are then
+   * returned frozen. Default: disabled.
+   */
   readonly nearCache?: NearCacheOptions | undefined
-  /** How objects are stored: see `codec` of the client, which is the default. */
+  /** The codec for objects. Default: `codec` of the client. */
   readonly codec?: Codec | undefined
 }
 
-/** CallSettings are the options of a call with what was not given filled in. */
+/** The options of a call, with defaults applied. */
 export interface CallSettings {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly failOpen: boolean
 }
 
-/** CacheSettings are what holds for calls without options, and for writes without a time to live. */
+/** The settings of a cache, which apply to calls without options and to writes without a TTL. */
 export interface CacheSettings extends CallSettings {
   readonly ttlMs: number | undefined
   readonly codec: Codec | undefined
 }
 
-/** timeoutMsMax is the longest timeout: a day. */
+/** The longest allowed timeout: one day. */
 export const timeoutMsMax = 86_400_000
 
-/** noOptions are those of a call without any, which need no check. */
+/** The default for an omitted options argument. Calls recognize this object and skip validation. */
 export const noOptions: CallOptions = Object.freeze({})
 
 const callNames = new Set([
@@ -83,14 +90,14 @@ const callNames = new Set([
 const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', 'initial', 'min', 'max'])
 const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec'])
 
-/** callSettingsOf checks the options of a call. Throws RINGHOLD_BAD_OPTION. */
+/** Validates the options of a call and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
 export function callSettingsOf(options: CallOptions, usual: CallSettings): CallSettings {
   if (options === noOptions) return usual
   checkCallOptions(options)
   return givenSettings(options, usual)
 }
 
-/** givenSettings is callSettingsOf for options whose names were checked. */
+/** Works like `callSettingsOf`, for options whose names have already been validated. */
 export function givenSettings(options: CallOptions, usual: CallSettings): CallSettings {
   const { timeoutMs = usual.timeoutMs, failOpen = usual.failOpen, signal } = options
   if (timeoutMs !== usual.timeoutMs) checkTimeoutMs(timeoutMs)
@@ -114,18 +121,21 @@ export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, ca
 }
 
 /**
- * Returns the settings of a call that fails open only if it says so itself: the whole cache or one node is concerned.
+ * Returns the settings for a call on a whole cache or on one node. Such a call fails open only if its own options say
+ * so.
  */
 export function strictSettingsOf(options: CallOptions, cache: CallSettings): CallSettings {
   return { ...callSettingsOf(options, cache), failOpen: options.failOpen === true }
 }
 
-/** checkCountOptions throws RINGHOLD_BAD_OPTION for an option that counting does not have. */
+/** Throws RINGHOLD_BAD_OPTION for an option that `increment` and `decrement` do not accept. */
 export function checkCountOptions(options: unknown): void {
   checkNames(options, countNames, 'a count')
 }
 
-/** cacheSettingsOf checks the options of a key space. Throws RINGHOLD_BAD_OPTION and RINGHOLD_BAD_TTL. */
+/**
+ * Validates the options of a cache and applies the client's defaults. Throws RINGHOLD_BAD_OPTION or RINGHOLD_BAD_TTL.
+ */
 export function cacheSettingsOf(
   options: CacheOptions,
   client: Pick<CacheSettings, 'timeoutMs' | 'failOpen' | 'codec'>,
@@ -139,12 +149,15 @@ export function cacheSettingsOf(
   return { timeoutMs, failOpen, ttlMs, codec, signal: undefined }
 }
 
-/** checkCallOptions throws RINGHOLD_BAD_OPTION for an option that no call has: `ttl` for `ttlMs`, or a number, would store for ever. */
+/**
+ * Throws RINGHOLD_BAD_OPTION for an unknown call option. If `ttl` or a bare number were ignored, the entry would never
+ * expire.
+ */
 export function checkCallOptions(options: unknown): void {
   checkNames(options, callNames, 'a call')
 }
 
-/** checkTimeoutMs throws RINGHOLD_BAD_OPTION unless a timeout is a number of milliseconds above 0, at most a day. */
+/** Throws RINGHOLD_BAD_OPTION unless the timeout is a positive number of milliseconds, at most one day. */
 export function checkTimeoutMs(timeoutMs: unknown, name = 'timeoutMs'): asserts timeoutMs is number {
   if (!isTimeoutMs(timeoutMs)) {
     throw badOption(
@@ -157,12 +170,12 @@ function isTimeoutMs(timeoutMs: unknown): timeoutMs is number {
   return typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= timeoutMsMax
 }
 
-/** checkFailOpen throws RINGHOLD_BAD_OPTION for what is neither true nor false, like the text of a variable. */
+/** Throws RINGHOLD_BAD_OPTION unless `failOpen` is a boolean. This catches strings from environment variables. */
 export function checkFailOpen(failOpen: unknown): asserts failOpen is boolean {
   if (typeof failOpen !== 'boolean') throw badOption('`failOpen` must be true or false')
 }
 
-/** checkNames throws RINGHOLD_BAD_OPTION for what is no object, and for options of other names. */
+/** Throws RINGHOLD_BAD_OPTION if `options` is not an object, or has a property that is not in `names`. */
 export function checkNames(options: unknown, names: ReadonlySet<string>, whose: string): void {
   if (typeof options !== 'object' || options === null) {
     throw badOption(`the options of ${whose} must be an object like { ttlMs: 60000 }, not ${String(options)}`)

@@ -8,21 +8,21 @@ import { type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
 import type { Ring } from './ring/index.ts'
 
-/** closeTimeoutMs is how long close() waits for calls under way unless it is told otherwise. */
+/** How long `close()` waits for calls in flight by default. */
 export const closeTimeoutMs = 5000
 
 /**
- * Ringhold is a client of a fleet, and at the same time its key space `cache` (default: 'default').
+ * A client of a fleet (cluster). It is also a handle for the cache named by the `cache` option (default: 'default').
  *
- *      await using cache = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'] })
+ *       await using cache = await Ringhold.connect({ nodes: ['http://127.0.0.1:7001'] })
  *
- * It learns the ring from any one seed, sends each key straight to its owner and follows changes. One client serves a
- * whole process. An idle client does not keep the process alive; a call under way does.
+ * The client learns the ring from any seed, sends each key directly to its owner, and follows topology changes. One
+ * client is enough for a process. An idle client does not keep the process alive, but a call in flight does.
  */
 export class Ringhold extends Cache {
   readonly #engine: Engine
 
-  /** Makes a client that connects with its first call. Throws RINGHOLD_BAD_OPTION at once for a wrong option. */
+  /** Creates a client that connects on its first call. Throws RINGHOLD_BAD_OPTION for an invalid option. */
   constructor(options: RingholdOptions) {
     const settings = settingsOf(options)
     const engine = new Engine(settings)
@@ -31,8 +31,9 @@ export class Ringhold extends Cache {
   }
 
   /**
-   * connect makes a client and reads the topology from whichever seed answers first. Rejects with RINGHOLD_BAD_OPTION,
-   * and with RINGHOLD_NO_NODES within `connectTimeoutMs` where none answers (with `failOpen` it resolves all the same).
+   * Creates a client and fetches the topology from whichever seed answers first. Rejects with RINGHOLD_BAD_OPTION for
+   * an invalid option, and with RINGHOLD_NO_NODES if no seed answers within `connectTimeoutMs`, unless `failOpen` is
+   * set.
    */
   static async connect(options: RingholdOptions): Promise<Ringhold> {
     const client = new Ringhold(options)
@@ -45,15 +46,17 @@ export class Ringhold extends Cache {
     }
   }
 
-  /** connect reads the first topology, as the first call would. For clients made with `new`. */
+  /**
+   * Connects a client that was created with `new`, without waiting for its first call. Rejects like `Ringhold.connect`.
+   */
   async connect(): Promise<this> {
     await this.#engine.connect()
     return this
   }
 
   /**
-   * cache returns another key space over the same connections, with options that hold for its calls. Throws
-   * RINGHOLD_BAD_CACHE for a name that is not usable, and RINGHOLD_BAD_OPTION.
+   * Returns a handle for another named cache, which shares the client's connections. Throws RINGHOLD_BAD_CACHE for an
+   * invalid name, and RINGHOLD_BAD_OPTION or RINGHOLD_BAD_TTL for an invalid option.
    */
   cache<Value = unknown>(name: string, options?: CacheOptions): Cache<Value> {
     return new Cache(this.#engine, name, options)
@@ -63,27 +66,30 @@ export class Ringhold extends Cache {
     return this.#engine.status
   }
 
-  /** topology is the newest that was read; undefined before the first. */
+  /** The latest topology, or undefined before the client has connected. */
   get topology(): Topology | undefined {
     return this.#engine.fleet.routes?.topology
   }
 
-  /** ring is the ring of the topology; undefined before the first. */
+  /** The ring computed from the latest topology, or undefined before the client has connected. */
   get ring(): Ring | undefined {
     return this.#engine.fleet.routes?.ring
   }
 
-  /** ownerOf returns the name of the node that a key is sent to; undefined before the first topology. Throws RINGHOLD_BAD_KEY. */
+  /**
+   * Returns the name of the node that a key's commands are sent to, or undefined before the client has connected.
+   * Throws RINGHOLD_BAD_KEY.
+   */
   ownerOf(key: string): string | undefined {
     return this.#engine.fleet.ownerOf(storedKeyOf(key, this.#engine.limits))
   }
 
-  /** nodeUrl returns where the client reaches a node, after the addressMap; undefined for a name that is not on the ring. */
+  /** Returns the URL of a node after applying `addressMap`, or undefined if the node is not on the ring. */
   nodeUrl(name: string): string | undefined {
     return this.#engine.fleet.urls.get(name)
   }
 
-  /** stats returns the counters of the client. */
+  /** Returns the client's current state and its counters. */
   stats(): ClientStats {
     return this.#engine.stats()
   }
@@ -103,13 +109,15 @@ export class Ringhold extends Cache {
     return this
   }
 
-  /** close refuses new calls, lets those under way end (for `timeoutMs` at most, default 5,000) and closes all connections. */
+  /**
+   * Rejects new calls, waits up to `timeoutMs` (default: 5,000) for the calls in flight, and closes all connections.
+   */
   async close({ timeoutMs = closeTimeoutMs }: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     checkTimeoutMs(timeoutMs)
     return this.#engine.close(timeoutMs)
   }
 
-  /** destroy closes at once: calls under way reject with RINGHOLD_CLOSED. */
+  /** Closes all connections immediately. Calls in flight reject with RINGHOLD_CLOSED. */
   destroy(): Promise<void> {
     return this.#engine.destroy()
   }

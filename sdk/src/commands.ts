@@ -1,4 +1,7 @@
-/** What callers pass, checked and turned into commands. Whatever is wrong is found here, before anything is sent. */
+/**
+ * Validates the caller's arguments and turns them into commands, so that invalid input is rejected before anything is
+ * sent.
+ */
 
 import { createHash } from 'node:crypto'
 import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
@@ -26,35 +29,38 @@ import {
 } from './protocol/index.ts'
 import type { ValueDecoders } from './readings.ts'
 
-/** WriteOptions are the options of calls that write. */
+/** The options that every write accepts. */
 export interface WriteOptions extends CallOptions {
   /**
-   * When the write counts as done. 'all': every owner that can be reached holds it. 'one': one node holds it, the copies
-   * follow; a crash in that moment may lose it. 'none': a node has taken it; what becomes of it nobody hears, and the call
-   * never rejects: a failure is counted in `stats().failures` and emitted as `error`. Default: 'all'.
+   * When the write resolves. 'all': every reachable owner holds it. 'one': one node holds it and replication follows,
+   * so a crash can lose it. 'none': a node has accepted it; failures are counted in `stats().failures` and emitted as
+   * `error` instead of rejecting. Default: 'all'.
    */
   readonly ack?: Ack | undefined
 }
 
 export interface SetOptions extends WriteOptions {
-  /** Whole milliseconds above 0 from now until the entry expires, at most ten years. Default: it never does. */
+  /** The TTL in milliseconds: a positive integer, at most ten years. Default: `ttlMs` of the cache, or no expiry. */
   readonly ttlMs?: number | undefined
-  /** Store only where the key has no value. */
+  /** Writes only if the key has no value, like Redis `SET NX`. */
   readonly ifAbsent?: boolean | undefined
-  /** Store only where the key has a value. */
+  /** Writes only if the key has a value, like Redis `SET XX`. */
   readonly ifPresent?: boolean | undefined
-  /** Store only where the value has this version, or one of these. */
+  /** Writes only if the entry has this version, or one of these (compare-and-set). */
   readonly ifVersion?: Version | readonly Version[] | undefined
-  /** With fewer copies than this the call rejects with RINGHOLD_TOO_FEW_COPIES, though the value is stored. Default: any number will do. */
+  /**
+   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes hold the write, which is stored nevertheless. Default: any
+   * number.
+   */
   readonly minCopies?: number | undefined
-  /** By which the value can be invalidated together with others, see invalidateTag: at most 128, of up to 256 bytes each. */
+  /** Tags for `invalidateTag`: at most 128, of up to 256 bytes each. */
   readonly tags?: readonly string[] | undefined
-  /** Content type to store instead of the usual one. It decides what a reader gets: JSON, text or bytes. */
+  /** Overrides the content type, which determines whether readers get JSON, a string or bytes. */
   readonly contentType?: string | undefined
 }
 
 export interface DeleteOptions extends WriteOptions {
-  /** Delete only where the value has this version, or one of these. */
+  /** Deletes only if the entry has this version, or one of these. */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
    * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes have recorded the delete, which takes effect all the same. It
@@ -71,20 +77,26 @@ export interface TakeOptions extends WriteOptions {
   readonly ifVersion?: Version | readonly Version[] | undefined
 }
 
-/** CountOptions are the options of increment and decrement. */
+/** The options of `increment` and `decrement`. */
 export interface CountOptions extends WriteOptions {
-  /** What a key without a value counts as. Default: 0. */
+  /** The number that a missing key starts from. Default: 0. */
   readonly initial?: number | bigint | undefined
-  /** Least and greatest number that may come of it, otherwise the call rejects with RINGHOLD_OUT_OF_RANGE. Default: 64 bits. */
+  /**
+   * Inclusive bounds for the result; outside them the call rejects with RINGHOLD_OUT_OF_RANGE. Default: the signed
+   * 64-bit range.
+   */
   readonly min?: number | bigint | undefined
   readonly max?: number | bigint | undefined
-  /** Whole milliseconds until a number that is created here expires. One that is there keeps its time. Default: `ttlMs` of the key space. */
+  /**
+   * The TTL in milliseconds of a newly created counter. An existing counter keeps its expiry. Default: `ttlMs` of the
+   * cache.
+   */
   readonly ttlMs?: number | undefined
 }
 
-/** TouchOptions are the options of touch and getAndTouch. */
+/** The options of `touch` and `getAndTouch`. */
 export interface TouchOptions extends WriteOptions {
-  /** Whole milliseconds from now until the entry expires. Default: `ttlMs` of the key space, or never. */
+  /** The new TTL in milliseconds, counted from now. Default: `ttlMs` of the cache, or no expiry. */
   readonly ttlMs?: number | undefined
   /**
    * Changes the entry only if it has this version, or one of these. Otherwise `touch` returns false, and `getAndTouch`
@@ -101,11 +113,11 @@ export interface TouchOptions extends WriteOptions {
 /** One entry of setMany. Its options override those of the call; aborting its `signal` rejects the whole call. */
 export type SetEntry<Value = unknown> = readonly [key: string, value: Value, options?: SetOptions]
 
-/** Target is where a command goes, and the limits it keeps. */
+/** The cache that a command addresses, with the limits and defaults that apply to the command. */
 export interface Target {
   readonly cache: string
   readonly limits: Limits
-  /** Time to live of what is stored without one; undefined: none. */
+  /** The TTL for writes that do not specify one, or undefined for no expiry. */
   readonly ttlMs: number | undefined
   readonly codec: Codec | undefined
 }
@@ -114,10 +126,10 @@ export interface Target {
 export type WithMinCopies<C> = C & { readonly minCopies?: number | undefined }
 export type CountedSet = WithMinCopies<SetCommand>
 
-/** A fleet keeps at most so many copies of an entry. */
+/** The highest possible replication factor. */
 const copiesMax = 16
 
-/** Place is a key space with the client that it belongs to. */
+/** A cache's settings together with the client state that its operations need. */
 export interface CacheContext {
   readonly engine: Engine
   readonly target: Target
@@ -130,7 +142,7 @@ export function getCommand({ cache, limits }: Target, key: unknown): GetCommand 
   return { type: 'get', cache, key: storedKeyOf(key, limits) }
 }
 
-/** wholeCommand is a get that brings the tags, too. */
+/** Returns a get command that also fetches the entry's tags and stale values. */
 export function getWithTagsCommand(target: Target, key: unknown): GetCommand {
   return { ...getCommand(target, key), isWhole: true }
 }
@@ -217,9 +229,9 @@ export function takeCommand({ cache, limits }: Target, key: unknown, options: Ta
   }
 }
 
-/** setCommandOf is setCommand for an entry of setMany, whose own options win over those of the call. */
+/** Builds the set command for one entry of setMany. The entry's options override the call's. */
 export function setCommandOf(target: Target, entry: SetEntry, options: SetOptions): CountedSet {
-  // A text would be taken apart into its characters.
+  // Destructuring a string would split it into characters.
   if (!Array.isArray(entry)) {
     throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'an entry must be [key, value] or [key, value, options]' })
   }
@@ -230,7 +242,10 @@ export function setCommandOf(target: Target, entry: SetEntry, options: SetOption
   return setCommand(target, key, value, { ...options, ...Object.fromEntries(given) })
 }
 
-/** listOf returns what a multi-key call is given as an array. Throws RINGHOLD_BAD_OPTION for a text, whose characters would be taken for keys, and for an object, which would be taken for empty. */
+/**
+ * Converts the argument of a multi-key call to an array. Throws RINGHOLD_BAD_OPTION for a string, whose characters
+ * would be treated as keys, and for a plain object, which would be treated as empty.
+ */
 export function listOf<T>(items: Iterable<T>, what: string): T[] {
   if (typeof items === 'object' && items !== null && Symbol.iterator in items) return Array.from(items)
   throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: `${what} must be an array or another iterable` })
@@ -242,7 +257,7 @@ function ackOf({ ack }: WriteOptions): 'one' | 'none' | undefined {
   throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: "`ack` must be 'all', 'one' or 'none'" })
 }
 
-/** A fraction, or a number that is not exact any more, would be another one on its way. */
+/** Converts an argument to a 64-bit integer. Rejects fractions and unsafe integers, which would be silently changed. */
 function integerOf(value: unknown, what: string): bigint {
   const number = typeof value === 'bigint' ? value : Number.isSafeInteger(value) ? BigInt(value as number) : undefined
   if (number !== undefined && BigInt.asIntN(64, number) === number) return number
@@ -278,7 +293,7 @@ function entryConditionOf({ ifAbsent, ifVersion }: SetOptions): Condition | unde
 }
 
 function conditionOf({ ifAbsent, ifPresent, ifVersion }: SetOptions): Condition | undefined {
-  // Nearly always there is none, and a list of those that there are would be left to the garbage collector.
+  // Most writes have no condition, so avoid allocating the array.
   if (!ifAbsent && !ifPresent && ifVersion === undefined) return undefined
   const conditions: Condition[] = []
   if (ifAbsent) conditions.push({ type: 'absent' })
@@ -289,7 +304,7 @@ function conditionOf({ ifAbsent, ifPresent, ifVersion }: SetOptions): Condition 
 }
 
 function versionsOf(ifVersion: unknown): readonly Version[] {
-  // A copy: that of the caller may change before it is sent.
+  // Copy the array, because the caller may modify it before the command is sent.
   const versions: unknown[] = Array.isArray(ifVersion) ? ifVersion.slice() : [ifVersion]
   const isUsable = versions.length > 0 && versions.length <= conditionVersionsMax && versions.every(isVersion)
   if (isUsable) return versions as Version[]

@@ -4,33 +4,37 @@ import type { ClientStatus } from './engine.ts'
 import type { RingholdError } from './protocol/index.ts'
 import { now, soon } from './time/timers.ts'
 
-/** RingholdEvents are the events of a client and what their listeners get. */
+/** The events that a client emits, with the arguments of their listeners. */
 export interface RingholdEvents {
-  /** The first topology was read; calls are routed. */
+  /** The client has fetched its first topology and can route calls. */
   ready: []
-  /** The ring changed: its checksum, and the names of the nodes that came to it and left it. */
+  /** The ring changed. The listener gets the new checksum and the names of the nodes that joined and left. */
   ring: [change: { readonly checksum: string; readonly joined: readonly string[]; readonly left: readonly string[] }]
-  /** `status` has changed: the fleet is away, or back. */
+  /** The client's `status` changed, for example to 'away' and back to 'ready'. */
   status: [change: { readonly status: ClientStatus; readonly before: ClientStatus }]
   /**
-   * Something failed that no call reports: fetching the topology, or a call that `failOpen` swallowed. Never thrown. Of the same
-   * failure at the same node there is one in ten seconds; `stats()` counts all.
+   * A failure that no call reports, such as a failed topology fetch or one suppressed by `failOpen`. It is never
+   * thrown. Repeats of the same failure on the same node are emitted once every ten seconds; `stats()` counts all of
+   * them.
    */
   error: [error: RingholdError]
-  /** A delete whose failure was swallowed waits for a node to take it, got through, or is given up. */
+  /** A delete that failed open was queued for a retry, completed or abandoned. */
   lateDelete: [change: LateDelete]
   /** The client is closed. */
   close: []
 }
 
 const quietMs = 10_000
-/** How many failures are told apart. */
+/** How many distinct failures are tracked for rate-limiting the `error` event. */
 const failuresMax = 1_000
 
-/** Events emits without ever failing the emitting code: listeners run in a microtask of their own, and nobody needs to listen to `error`. */
+/**
+ * An event emitter that never throws into the emitting code. Listeners run in a separate microtask, and `error` needs
+ * no listener.
+ */
 export class Events {
   readonly #emitter = new EventEmitter()
-  /** When each failure was told last. */
+  /** When each failure was last emitted. */
   readonly #toldMs = new Map<string, number>()
 
   on<E extends keyof RingholdEvents>(event: E, listener: (...args: RingholdEvents[E]) => void): void {
@@ -45,13 +49,13 @@ export class Events {
     this.#emitter.off(event, listener as (...args: unknown[]) => void)
   }
 
-  /** report emits an error, unless the same was told just now. */
+  /** Emits an error, unless the same failure was emitted within the last ten seconds. */
   report(error: RingholdError): void {
     const failure = `${error.code} ${error.facts.node}`
     const nowMs = now()
     if (nowMs - (this.#toldMs.get(failure) ?? Number.NEGATIVE_INFINITY) < quietMs) return
     if (this.#toldMs.size >= failuresMax) this.#toldMs.clear()
-    // What nobody heard was not told.
+    // An error without a listener does not count as emitted, so a listener that is added later gets the next one.
     if (this.#emitter.listenerCount('error') > 0) this.#toldMs.set(failure, nowMs)
     this.emit('error', error)
   }

@@ -11,81 +11,96 @@ import type { TlsOptions } from './transport/upgrade.ts'
 
 export interface RingholdOptions {
   /**
-   * Seeds: URLs of some nodes, e.g. `['http://127.0.0.1:7001']`; three are enough for any fleet. They are only where
-   * the client starts and what it falls back to for ever; all other nodes are learnt. Only scheme, host and port.
+   * The URLs of the seed nodes, such as `['http://127.0.0.1:7001']`, with only a scheme, host and port. The client
+   * discovers the other nodes from them, and can always fall back to them. Three are enough for any fleet.
    */
   readonly nodes: string | readonly string[]
-  /** Name of the key space of the client's own methods. Default: 'default'. */
+  /** The name of the cache that the client's own methods use. Default: 'default'. */
   readonly cache?: string | undefined
   /**
-   * Where nodes are reached when their advertised URLs do not work from here (containers, tunnels): an object from
-   * advertised URL or node name to URL, or a function, which may return undefined to leave the URL as it is.
+   * Overrides the URLs that nodes advertise, for containers and tunnels. Either an object that maps a node's name or
+   * URL to a URL, or a function, which may return undefined to keep the advertised URL.
    */
   readonly addressMap?: AddressMap | undefined
   /**
-   * Milliseconds until a call rejects with RINGHOLD_TIMEOUT, retries included. Of a time that the process stands still, 250
-   * count at most: it could not hear the answer then. Default: 2,000.
+   * Milliseconds until a call rejects with RINGHOLD_TIMEOUT, including retries. If the event loop stalls, at most 250
+   * ms of the stall count. Default: 2,000.
    */
   readonly timeoutMs?: number | undefined
-  /** Milliseconds for the first topology in `connect()`, for each later refresh and for each new connection. Default: 1,000. */
+  /** The timeout in milliseconds for each new connection and each fetch of the topology. Default: 1,000. */
   readonly connectTimeoutMs?: number | undefined
-  /** Milliseconds between checks of the topology at rest; changes are mostly seen earlier, in replies. Default: 5,000. */
+  /**
+   * How often an idle client polls the topology, in milliseconds. It learns of most changes sooner, from replies.
+   * Default: 5,000.
+   */
   readonly checkIntervalMs?: number | undefined
   /**
-   * By which nodes know who the client is, where they ask for it: the token, or a function that gives the present one. The function
-   * is called for each new connection, and for requests every ten seconds at most. Default: none is shown.
+   * The access token, or a function that returns the current one. The function is called for each new connection, and
+   * at most every ten seconds for HTTP requests. Default: none.
    */
   readonly token?: Token | undefined
   /**
-   * For nodes with https URLs, as `tls.connect` of Node.js takes them: the authority `ca`, and `cert` and `key` where nodes want to
-   * see a certificate. Default: the authorities that Node.js trusts.
+   * Options of `tls.connect` for nodes with https URLs: `ca` for a private certificate authority, and `cert` and `key`
+   * for mutual TLS. Default: the CAs that Node.js trusts.
    */
   readonly tls?: TlsOptions | undefined
   /**
-   * How commands travel. 'stream': as frames over one upgraded connection to each node; where something on the way
-   * declines the upgrade, as frames in requests, until a later try succeeds. 'post': in requests only. Default: 'stream'.
+   * How commands are sent. 'stream' uses an upgraded connection to each node; if a proxy declines the upgrade, it uses
+   * HTTP requests until a later upgrade succeeds. 'post' always uses HTTP requests. Default: 'stream'.
    */
   readonly transport?: TransportName | undefined
-  /** Streams to each node; more than one only helps where one connection is limited on its way. Default: 1. */
+  /**
+   * Upgraded connections per node, up to 64. More than one helps only if the network throttles each connection.
+   * Default: 1.
+   */
   readonly streams?: number | undefined
-  /** Most connections to each node for commands in requests. Default: 16. */
+  /** The maximum number of connections per node for HTTP requests. Default: 16. */
   readonly connectionsMax?: number | undefined
-  /** Most calls under way at once (each key of a multi-key call counts); more reject with RINGHOLD_QUEUE_FULL. Default: 10,000. */
+  /**
+   * The maximum number of calls in flight; each key of a multi-key call counts. Further calls reject with
+   * RINGHOLD_QUEUE_FULL. Default: 10,000.
+   */
   readonly inFlightMax?: number | undefined
   /**
-   * Most bytes of values on their way to nodes; a text or JSON of up to 1,024 characters counts these. More reject with
-   * RINGHOLD_QUEUE_FULL. Default: 67,108,864 (64 MiB).
+   * The maximum total bytes of the values being sent. A string or JSON value of up to 1,024 characters counts as one
+   * byte per character. Further calls reject with RINGHOLD_QUEUE_FULL. Default: 67,108,864 (64 MiB).
    */
   readonly inFlightBytesMax?: number | undefined
   /**
-   * Microseconds for which the process stays awake, its event loop turning, while a single call waits for its answer: on an
-   * idle machine that halves the time of a lone call. It is done only where measurements of its own say that it pays, and
-   * never with one processor. 0: the process sleeps. Default: 100.
+   * How many microseconds the event loop busy-waits for the reply when a single call is in flight, which halves the
+   * latency on an idle machine. The client does this only while it measures a gain, and never with one CPU. 0 disables
+   * it. Default: 100.
    */
   readonly awakeUs?: number | undefined
-  /** Largest value in bytes that is sent or read; what the cache takes, 1 to 8 MiB, bounds it as well. Default: 1,048,576 (1 MiB). */
+  /**
+   * The largest value in bytes that the client sends or reads. The cache's own limit of 1 to 8 MiB also applies.
+   * Default: 1,048,576 (1 MiB).
+   */
   readonly valueBytesMax?: number | undefined
   /**
-   * Whether a fleet that cannot be reached is a miss: `get` answers undefined, writes answer that nothing was stored,
-   * `connect()` resolves and goes on trying. What was swallowed is counted in `stats().failedOpen` and emitted as
-   * `error`. Mistakes of the caller still reject. Key spaces and calls may say otherwise. Default: false.
+   * Treats an unreachable fleet as a miss: reads return undefined, writes report that nothing was stored, and
+   * `connect()` resolves and keeps trying. Suppressed failures are counted in `stats().failedOpen` and emitted as
+   * `error`. Invalid arguments still reject. Caches and calls can override this. Default: false.
    */
   readonly failOpen?: boolean | undefined
-  /** Time to live in milliseconds of what the client's own methods store without one. Default: it never expires. */
+  /**
+   * The TTL in milliseconds for writes through the client's own methods that do not specify one. Default: no expiry.
+   */
   readonly ttlMs?: number | undefined
   /**
-   * Keeps values that the client's own methods read in this process; nodes tell which have changed. Objects come frozen then.
-   * Default: none are kept.
+   * Enables a near cache for the client's own methods. It keeps read values in this process until a node invalidates
+   * them, and objects are then returned frozen. Default: disabled.
    */
   readonly nearCache?: NearCacheOptions | undefined
   /**
-   * How objects and BigInts are stored, in all key spaces that do not say otherwise: `typedJson` keeps Date, Map, Set and BigInt,
-   * and so does `msgpack` of `@ringhold/sdk/msgpack`. What it cannot read is a miss, and emitted as `error`. Default: as JSON.
+   * The codec for objects and BigInts, in every cache that does not set its own. `typedJson` and `msgpack` (from
+   * `@ringhold/sdk/msgpack`) preserve Date, Map, Set and BigInt. A value that cannot be decoded is a miss, and is
+   * emitted as `error`. Default: JSON.
    */
   readonly codec?: Codec | undefined
 }
 
-/** Settings are options with their defaults filled in and their URLs in normal form. */
+/** The client's options, with defaults applied and URLs normalized. */
 export interface Settings {
   readonly seeds: readonly string[]
   readonly cache: unknown
@@ -108,10 +123,10 @@ export interface Settings {
   readonly codec: Codec | undefined
 }
 
-/** seedsMax bounds the list of seeds: it is a way in, not the list of nodes. */
+/** The maximum number of seeds. Seeds are only entry points, so they need not list every node. */
 export const seedsMax = 256
 
-/** NumberName is the name of an option that is a whole number and has a default. */
+/** The names of the integer options that have a default. */
 type NumberName = Exclude<
   {
     [Name in keyof RingholdOptions]-?: RingholdOptions[Name] extends number | undefined ? Name : never
@@ -146,7 +161,10 @@ const names = new Set<string>([
   ...Object.keys(numbers),
 ])
 
-/** settingsOf checks options and fills in the defaults. Throws RINGHOLD_BAD_OPTION, saying which one and what is allowed. */
+/**
+ * Validates the client's options and applies the defaults. Throws RINGHOLD_BAD_OPTION with the option's name and
+ * allowed values.
+ */
 export function settingsOf(options: RingholdOptions): Settings {
   if (typeof options !== 'object' || options === null) throw badOption('the options must be an object with `nodes`')
   for (const name of Object.keys(options)) {
