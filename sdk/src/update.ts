@@ -16,11 +16,11 @@ import { setTimeout } from './time/timers.ts'
 
 const ownNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
 
-/** UpdateOptions are the options of update. `timeoutMs` is for all of it, the function included. */
+/** The options of `update`. `timeoutMs` covers all attempts, including the time spent in `compute`. */
 export interface UpdateOptions extends Omit<SetOptions, (typeof ownNames)[number]> {
-  /** Whole milliseconds from now until the entry expires. Default: what the old value has left; `ttlMs` of the key space for a new one. */
+  /** The TTL in milliseconds. Default: the entry's remaining TTL, or `ttlMs` of the cache for a new entry. */
   readonly ttlMs?: number | undefined
-  /** Default: those of the old value. */
+  /** The tags of the new value. Default: the entry's current tags. */
   readonly tags?: readonly string[] | undefined
 }
 

@@ -41,19 +41,31 @@ import { now } from '../time/timers.ts'
 import { Lease } from './lease.ts'
 import type { Progress } from './singleflight.ts'
 
-/** LoadOptions are the options of getOrSet. `timeoutMs` and `signal` end the wait for the cache, and `signal` that for the load. */
+/**
+ * The options of `getOrSet`. `timeoutMs` and `signal` limit the wait for the cache; `signal` also ends the wait for the
+ * load.
+ */
 export interface LoadOptions extends Omit<CallOptions, 'failOpen'> {
-  /** Milliseconds for which a loaded value is served. Default: `ttlMs` of the key space, or for ever. */
+  /** How long a loaded value is fresh, in milliseconds. Default: `ttlMs` of the cache, or no expiry. */
   readonly ttlMs?: number | undefined
-  /** Milliseconds after that in which the old value is still served at once, while one caller loads a new one. Default: 0. */
+  /**
+   * Stale-while-revalidate: for this many milliseconds after `ttlMs`, the stale value is returned while one caller
+   * reloads it. Default: 0.
+   */
   readonly staleMs?: number | undefined
   /** Milliseconds after `ttlMs` in which the old value is served if the load fails. Default: 0. */
   readonly staleIfErrorMs?: number | undefined
-  /** Milliseconds that a load may take; its signal is aborted then. Default: 30,000. */
+  /** The timeout for a load in milliseconds, after which its signal is aborted. Default: 30,000. */
   readonly loadTimeoutMs?: number | undefined
-  /** Milliseconds for which it is remembered that the source has nothing (undefined or null). Default: undefined is not stored, null like any value. */
+  /**
+   * How many milliseconds to cache a load result of undefined or null. By default undefined is not stored, and null is
+   * stored like any value.
+   */
   readonly missingTtlMs?: number | undefined
-  /** By how much of `ttlMs` a value may expire earlier, at random, so that what was stored together is not loaded together: 0 to 1. Default: 0. */
+  /**
+   * The largest fraction of `ttlMs` (0 to 1) by which the TTL is randomly shortened, so that entries do not expire
+   * together. Default: 0.
+   */
   readonly jitter?: number | undefined
   /** Tags of a loaded value, as for set. */
   readonly tags?: readonly string[] | undefined

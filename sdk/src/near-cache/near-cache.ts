@@ -23,11 +23,14 @@ import { nearCacheChannel } from '../tracing/channels.ts'
 import type { InvalidationStream } from '../transport/invalidation-stream.ts'
 import type { NearCaches } from './near-caches.ts'
 
-/** NearCacheOptions bound a near cache. */
+/** The limits of a near cache. */
 export interface NearCacheOptions {
-  /** Bytes of keys and values as they are stored; objects take several times as much. Default: 67,108,864 (64 MiB). */
+  /**
+   * The limit for keys and values in their stored form; parsed objects take several times as much memory. Default:
+   * 67,108,864 (64 MiB).
+   */
   readonly bytesMax?: number | undefined
-  /** Milliseconds after which a value is asked for again, by its version, though no change was told. Default: 60,000. */
+  /** Milliseconds after which a value is revalidated by its version, even without an invalidation. Default: 60,000. */
   readonly ttlMs?: number | undefined
 }
 
