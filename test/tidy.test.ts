@@ -62,7 +62,7 @@ function specifierOf(statement: ts.Statement): string | undefined {
 /** These files assemble the folders next to them, which may in turn use the other files of the same folder. */
 const assemblers = new Set([
   ...['index', 'client', 'cache', 'engine'].map((name) => `sdk/src/${name}.ts`),
-  ...['engine', 'context', 'data-parts'].map((name) => `services/cache-node/src/replication/${name}.ts`),
+  ...['engine', 'context'].map((name) => `services/cache-node/src/replication/${name}.ts`),
 ])
 
 function layerOf(file: string): string {

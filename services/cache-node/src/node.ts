@@ -40,7 +40,7 @@ import { Executor } from './replication/commands/executor.ts'
 import type { Watches } from './replication/commands/watches.ts'
 import { Copies } from './replication/engine.ts'
 import { isHandedOver } from './replication/handover.ts'
-import type { Answers } from './replication/ownership/decide.ts'
+import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultCopiesSettings } from './replication/settings.ts'
 import type { CopiesStatus } from './replication/status.ts'
 import { Upkeep } from './runtime/maintenance.ts'
@@ -275,7 +275,7 @@ export class CacheNode {
     return this.#clients.streams.unsentBytes
   }
 
-  answers(now: number): Answers {
+  answers(now: number): Readiness {
     return this.#membership?.answers(now + this.clock.doubtMs) ?? 'joining'
   }
 

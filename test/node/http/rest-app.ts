@@ -14,7 +14,7 @@ import { newListener } from '#node/net/listener.js'
 import { newCounters } from '#node/replication/commands/counters.js'
 import { Executor } from '#node/replication/commands/executor.js'
 import { Copies } from '#node/replication/engine.js'
-import type { Answers } from '#node/replication/ownership/decide.js'
+import type { Readiness } from '#node/replication/ownership/decide.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Store } from '#node/store/store.js'
 import { smallStore } from '../store/small-store.ts'
@@ -27,7 +27,7 @@ export interface RestApp {
   readonly ring: Ring
   /** The monotonic clock, in milliseconds; set it to let time pass. */
   now: number
-  answers: Answers
+  answers: Readiness
   readonly pools: BufferPools
 }
 

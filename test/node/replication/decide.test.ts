@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { type Answers, decide, type Origin } from '#node/replication/ownership/decide.js'
+import { decide, type Origin, type Readiness } from '#node/replication/ownership/decide.js'
 import type { TokenState } from '#node/replication/parts.js'
 
 const here = { type: 'here' }
@@ -33,7 +33,7 @@ test('who executes a command follows from what the node is to the token and who 
 })
 
 test('a node that may not speak for its fleet refuses, whatever it holds', async (t) => {
-  for (const answers of ['joining', 'fenced'] satisfies Answers[]) {
+  for (const answers of ['joining', 'fenced'] satisfies Readiness[]) {
     t.match(decide({ self: 'a', answers, origin: 'direct', state: 'held', owners: ['a', 'b'] }), notReady)
   }
   t.match(decide({ self: 'a', answers: 'yes', origin: 'plain', state: 'none', owners: [] }), notReady)

@@ -1,7 +1,7 @@
 /** Commands that one client sends to one key, none of them awaited, come to what they would one after another. */
 import fc from 'fast-check'
 import { test } from 'tap'
-import { dataParts } from '#node/replication/data-parts.js'
+import { dataParts } from '#node/replication/engine.js'
 import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
 import { type ByteCommand, CommandView, packTags, RingholdError } from '#sdk/protocol/index.js'
 import { holds } from '../../property.ts'

@@ -5,9 +5,10 @@
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
 import { Ring } from '@ringhold/sdk/ring'
+import type { DataRequest } from '#node/replication/anti-entropy/peer-request-handler.js'
 import { Core } from '#node/replication/context.js'
-import { dataParts } from '#node/replication/data-parts.js'
-import type { DataParts, DataRequest, Holdings, TokenState } from '#node/replication/parts.js'
+import { type DataParts, dataParts } from '#node/replication/engine.js'
+import { Ownership, type TokenState } from '#node/replication/ownership/ownership.js'
 import { type CopiesSettings, defaultCopiesSettings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, TokenDigest } from '#node/replication/wire/messages.js'
@@ -19,15 +20,14 @@ import { lent } from '../../sim/copies/messages.ts'
 export const seed = 7
 const tickMs = 20
 
-export class Holder implements Holdings {
+export class Holder extends Ownership {
   readonly tokens = new TokenSet()
-  isClaiming = false
 
-  holds(token: number): boolean {
+  override holds(token: number): boolean {
     return this.tokens.has(token)
   }
 
-  state(token: number): TokenState {
+  override state(token: number): TokenState {
     return this.tokens.has(token) ? 'held' : 'none'
   }
 }
@@ -83,8 +83,8 @@ export class Peers {
     const store = new ByteStore({ bytesMax, secret: [this.nodes.size + 1, this.now], now: this.now })
     const core = new Core({ self: name, seed, store, clock: new HybridClock(name), settings, random: () => 0.5 })
     core.now = this.now
-    const holder = new Holder()
-    const node: Node = { name, core, holder, store, parts: dataParts({ core, holdings: holder }), isCutOff: false }
+    const holder = new Holder(core)
+    const node: Node = { name, core, holder, store, parts: dataParts({ core, ownership: holder }), isCutOff: false }
     this.nodes.set(name, node)
     const incarnation = (this.#members.get(name)?.incarnation ?? 0) + 1
     const urls = { client: `http://${name}`, peer: `http://${name}` }

@@ -1,7 +1,7 @@
 /** What a retried write is told, and how writes with a missing copy are reported. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { dataParts } from '#node/replication/data-parts.js'
+import { dataParts } from '#node/replication/engine.js'
 import { defaultCopiesSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 

@@ -1,5 +1,5 @@
 /** Parts as in production, but whatever is claimed is settled at once, and nothing is mended: for tests of claims and writes alone. */
-import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
+import { dataParts, type PartsFactory } from '#node/replication/engine.js'
 
 const nothing = () => {}
 

@@ -8,10 +8,10 @@ import { RingOfView } from '#node/membership/ring-of-view.js'
 import { newCounters } from '#node/replication/commands/counters.js'
 import { type Executed, HIT_IN_SINK } from '#node/replication/commands/executed.js'
 import type { ValueMemory } from '#node/replication/commands/value-memory.js'
-import type { PartsFactory } from '#node/replication/data-parts.js'
 import type { Effect } from '#node/replication/effect.js'
+import type { PartsFactory } from '#node/replication/engine.js'
 import { Copies } from '#node/replication/engine.js'
-import type { Answers, Origin } from '#node/replication/ownership/decide.js'
+import type { Origin, Readiness } from '#node/replication/ownership/decide.js'
 import type { CopiesSettings } from '#node/replication/settings.js'
 import type { AskSettled, Envelope, PeerRequest } from '#node/replication/wire/messages.js'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
@@ -113,7 +113,7 @@ export class SmallNode {
   readonly store: ByteStore
   readonly copies: Copies
   readonly counters = newCounters()
-  answers: Answers = 'yes'
+  answers: Readiness = 'yes'
   incarnation = 1
   /** How far its wall clock is ahead. */
   aheadMs = 0

@@ -1,7 +1,7 @@
 /** Fleets whose budgets for deletion records hold only a few records. */
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { dataParts } from '#node/replication/data-parts.js'
+import { dataParts } from '#node/replication/engine.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { SmallNet } from './small-net.ts'
 

@@ -4,7 +4,7 @@
  *      execute ─┬─► read                                       one array read says whether this node may
  *               ├─► Writes ─► Replicas ─► peers                replicate, apply, acknowledge
  *               └─► Routing ─► peers, Waiting                  what cannot be done here and now
- *      receive ─► Handoff, Reclaims, PeerRequestHandler, the store          what peers ask
+ *      receive ─► Claims, PeerRequestHandler, the store          what peers ask
  *      settled ─► whoever asked                                what peers answered
  *      viewChanged ─► Claims ─► Sync ─► Repair, Strays         who coordinates what, and moving what goes with it
  *
@@ -16,6 +16,9 @@ import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { rangeOf } from '../store/key-range.ts'
 import type { Applied, ReplicatedStore, Written } from '../store/store.ts'
+import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
+import { Repair } from './anti-entropy/repair.ts'
+import { Strays } from './anti-entropy/strays.ts'
 import { CommandCheck } from './commands/command-check.ts'
 import type { Counters } from './commands/counters.ts'
 import { type Done, type Executed, HIT_IN_SINK } from './commands/executed.ts'
@@ -31,18 +34,21 @@ import { Waiting } from './commands/waiting.ts'
 import type { Watches } from './commands/watches.ts'
 import { Writes } from './commands/writes.ts'
 import { Core } from './context.ts'
-import { dataParts } from './data-parts.ts'
 import type { OutcomeType } from './dedup/dedup-table.ts'
 import type { Effect } from './effect.ts'
 import type { HitSink } from './hit-sink.ts'
 import { Cuts, type Cutting } from './invalidation/invalidations.ts'
 import { Claims } from './ownership/claims.ts'
-import type { Answers, Origin } from './ownership/decide.ts'
+import type { Origin, Readiness } from './ownership/decide.ts'
 import { Failover } from './ownership/failover.ts'
-import { Handoff } from './ownership/handoff.ts'
-import { Ownership } from './ownership/ownership.ts'
-import { Reclaims } from './ownership/reclaims.ts'
-import type { DataParts, TokenState } from './parts.ts'
+import { Ownership, type TokenState } from './ownership/ownership.ts'
+import { type Acceptance, CopyApplier } from './rebalance/copy-applier.ts'
+import { Differences } from './rebalance/differences.ts'
+import { Evictions } from './rebalance/evictions.ts'
+import { FetchedKeys } from './rebalance/fetched-keys.ts'
+import { PullFilter } from './rebalance/pull-filter.ts'
+import { Pulls } from './rebalance/pulls.ts'
+import { Sync } from './rebalance/sync.ts'
 import { changeOf } from './record.ts'
 import { type CopiesSettings, defaultCopiesSettings } from './settings.ts'
 import type { CopiesStatus } from './status.ts'
@@ -65,7 +71,7 @@ export interface CopiesOptions {
   readonly settings?: Partial<CopiesSettings>
   /** A number in [0, 1). */
   readonly random: () => number
-  readonly answers: (now: number) => Answers
+  readonly answers: (now: number) => Readiness
   /** Where values lie that wait for replicas. Default: in memory that is left to the garbage collector. */
   readonly memory?: ValueMemory
 }
@@ -85,14 +91,12 @@ const gatheredMax = 64
 
 export class Copies {
   readonly #core: Core
-  readonly #answers: (now: number) => Answers
+  readonly #answers: (now: number) => Readiness
   readonly #check: CommandCheck
   readonly #ownership: Ownership
   readonly #data: DataParts
   readonly #claims: Claims
   readonly #cuts: Cuts
-  readonly #handoff: Handoff
-  readonly #reclaims: Reclaims
   readonly #hints: Hints
   readonly #replicas: Replicas
   readonly #waiting: Waiting
@@ -112,11 +116,11 @@ export class Copies {
     const settings = { ...defaultCopiesSettings, ...options.settings }
     const core = new Core({ self, seed: fleet.seed, store, clock, settings, random })
     const ownership = new Ownership(core)
-    const data = parts({ core, holdings: ownership })
+    const data = parts({ core, ownership })
     const { sync, repair, evictions } = data
     const waiting = new Waiting(core)
     const cuts = new Cuts(core)
-    const claims = new Claims({ core, ownership, sync, cuts })
+    const claims = new Claims({ core, ownership, sync, cuts, answers })
     const hints = new Hints({ core, repair })
     const replicas = new Replicas({ core, hints })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
@@ -129,8 +133,6 @@ export class Copies {
     this.#data = data
     this.#claims = claims
     this.#cuts = cuts
-    this.#handoff = new Handoff({ core, ownership, claims, sync, cuts, answers })
-    this.#reclaims = new Reclaims({ core, ownership, claims })
     this.#hints = hints
     this.#replicas = replicas
     this.#waiting = waiting
@@ -238,7 +240,7 @@ export class Copies {
     this.#begin(moment)
     this.#core.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions } = this.#data
-    for (const part of [this.#core.asks, this.#claims, this.#reclaims, this.#hints, this.#cuts]) part.tick()
+    for (const part of [this.#core.asks, this.#claims, this.#hints, this.#cuts]) part.tick()
     this.#replicas.flush()
     this.#core.leases.tick(moment.now)
     this.#core.outcomes.tick(moment.now)
@@ -267,7 +269,7 @@ export class Copies {
     if (isOtherRing) this.#standDown(before)
     if (isOtherRing || (isRefuted && mayHaveBeenDead)) this.#claims.restart()
     else this.#claims.peersChanged()
-    if (isRefuted && !mayHaveBeenDead) this.#claims.claimAnew(this.#held(), 'owners')
+    if (isRefuted && !mayHaveBeenDead) this.#claims.claimAgain(this.#held(), 'owners')
     this.#data.sync.ringChanged()
     if (isOtherRing) {
       this.#data.repair.ringChanged()
@@ -281,7 +283,7 @@ export class Copies {
     this.#begin(moment)
     this.#ownership.epoch++
     this.#claims.restart()
-    this.#claims.claimAnew(this.#held(), 'owners')
+    this.#claims.claimAgain(this.#held(), 'owners')
     return this.#end()
   }
 
@@ -392,16 +394,16 @@ export class Copies {
   #serve(requestId: number, { from, clock }: Envelope, request: PeerRequest): void {
     const reply = (what: PeerReply) => this.#core.answer(requestId, what)
     if (request.type === 'command') this.#command(request, clock, reply)
-    else if (request.type === 'claim') this.#handoff.claimed(request, from, reply)
+    else if (request.type === 'claim') this.#claims.handleClaim(request, from, reply)
     else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#cuts.serve(request))
     else if (request.type === 'scan') reply(this.#scan.serve(request))
     else if (request.type === 'apply') reply({ type: 'applied', results: this.#apply(request.copies, from) })
     else if (request.type === 'reclaim') {
-      this.#failovers.told(request.tokens, from)
-      this.#reclaims.reclaimed(request.tokens, from)
+      this.#failovers.announced(request.tokens, from)
+      this.#claims.handleReclaim(request.tokens, from)
       reply({ type: 'noted' })
     } else {
-      if (request.type === 'compare') this.#failovers.told(tokensIn(request.digests), from)
+      if (request.type === 'compare') this.#failovers.announced(tokensIn(request.digests), from)
       reply(this.#data.peerRequests.serve(request, from))
     }
   }
@@ -461,18 +463,18 @@ export class Copies {
       return 'held'
     })
     // Whoever writes what this node coordinates took it for unreachable.
-    if (contested !== undefined) this.#reclaims.reclaimed(contested, from)
+    if (contested !== undefined) this.#claims.handleReclaim(contested, from)
     return results
   }
 
   #held(): TokenSet {
-    return this.#ownership.tokens('held', 'provisional')
+    return this.#ownership.tokensInState('held', 'provisional')
   }
 
   /** Who stands in for another and is an owner no more leaves it to the next, who would do so beside it. Who is new does not. */
   #standDown(before: Ring): void {
     const { ring, self } = this.#core
-    for (const token of this.#ownership.tokens('provisional')) {
+    for (const token of this.#ownership.tokensInState('provisional')) {
       const [, ...others] = ring.owners(token)
       const ownersBefore = before.owners(token)
       if (!ring.owners(token).includes(self) && others.some((other) => ownersBefore.includes(other))) {
@@ -540,4 +542,50 @@ function newPendingCommand(
     code: 'RINGHOLD_RING_UNSETTLED',
     why: '',
   }
+}
+
+/** The components that move and compare entries between nodes. Tests of claims and writes replace them with stubs. */
+export interface DataParts {
+  readonly sync: Omit<Sync, 'onClaimed' | 'pulled' | 'lost'>
+  readonly repair: Pick<
+    Repair,
+    'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'countUnderReplicated' | 'bytesSent'
+  >
+  readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
+  readonly evictions: Pick<Evictions, 'overwrote' | 'tick' | 'isQuiet'>
+  readonly peerRequests: PeerRequestHandler
+}
+
+export type PartsFactory = (dependencies: { core: Core; ownership: Ownership }) => DataParts
+
+/** Creates the rebalancing and anti-entropy components of one node. */
+export const dataParts: PartsFactory = ({ core, ownership }) => {
+  const applier = new CopyApplier(core)
+  const differences = new Differences(core)
+  const evictions = new Evictions(core, ownership)
+  const fetched = new FetchedKeys({ ...core.settings, storeBytes: core.store.stats(core.now).bytesMax })
+  const pullFilter = new PullFilter({ core, ownership, differences, evictions, fetched })
+  const pulls = new Pulls({
+    core,
+    ownership,
+    applier,
+    lacks: (place, keyVersion, pull) => pullFilter.lacks(place, keyVersion, pull),
+    accepts: (place, copy, pull) => pullFilter.accepts(place, copy, pull),
+  })
+  const acceptsFetched: Acceptance = (place, copy) => pullFilter.acceptsFetched(place, copy)
+  const sync = new Sync({ core, ownership, pulls, applier, fetched, acceptsFetched })
+  const repair = new Repair({ core, ownership, sync, pulls, differences })
+  sync.onClaimed = (tokens) => repair.claimed(tokens)
+  applier.onHigher = (token) => repair.outgrew(token)
+  const strays = new Strays({ core, ownership, applier })
+  const peerRequests = new PeerRequestHandler({
+    core,
+    ownership,
+    sync,
+    pulls,
+    repair,
+    differences,
+    pullFilter,
+  })
+  return { sync, repair, strays, evictions, peerRequests }
 }

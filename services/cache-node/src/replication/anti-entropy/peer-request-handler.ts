@@ -7,16 +7,16 @@ import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
 import { copyBytes, keyReferenceBytes } from '../key-reference.ts'
-import type { Standing } from '../ownership/standing.ts'
-import type { DataRequest, Holdings, PeerRequestHandler as ShelfPart, Sync } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import { expiryMarginMs } from '../rebalance/copy-applier.ts'
 import type { Differences } from '../rebalance/differences.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
+import type { Sync } from '../rebalance/sync.ts'
 import { copyOf } from '../record.ts'
 import { pulledPageFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
-import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, TokenDigest } from '../wire/messages.ts'
+import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenDigest } from '../wire/messages.ts'
 import { DigestBuckets } from './digest-buckets.ts'
 import type { Repair } from './repair.ts'
 
@@ -31,8 +31,7 @@ const bucketBytes = 2
 
 export interface PeerRequestHandlerOptions {
   readonly core: Core
-  readonly standing: Standing
-  readonly holdings: Holdings
+  readonly ownership: Ownership
   readonly sync: Pick<Sync, 'isSettled'>
   readonly pulls: Pulls
   readonly repair: Repair
@@ -40,10 +39,16 @@ export interface PeerRequestHandlerOptions {
   readonly pullFilter: PullFilter
 }
 
+/** The peer requests that read or compare the local store. */
+export type DataRequest = Extract<
+  PeerRequest,
+  { type: 'compare' | 'compare-buckets' | 'list' | 'pull' | 'fetch' | 'evict' }
+>
+
 type BlocksOf = Extract<DataRequest, { type: 'compare-buckets' }>
 type PageOf = Extract<DataRequest, { type: 'list' | 'pull' }>
 
-export class PeerRequestHandler implements ShelfPart {
+export class PeerRequestHandler {
   readonly #options: PeerRequestHandlerOptions
   readonly #core: Core
 
@@ -70,8 +75,8 @@ export class PeerRequestHandler implements ShelfPart {
   }
 
   #compare(digests: readonly TokenDigest[], from: string): PeerReply {
-    const { standing, differences, pulls, sync, pullFilter, holdings } = this.#options
-    if (!digests.every(({ token }) => standing.isOwner(token))) return { type: 'refused', error: this.#unsettled() }
+    const { ownership, differences, pulls, sync, pullFilter } = this.#options
+    if (!digests.every(({ token }) => ownership.isOwner(token))) return { type: 'refused', error: this.#unsettled() }
     const differing: TokenDigest[] = []
     const known: TokenDigest[] = []
     for (const theirs of digests) {
@@ -91,11 +96,11 @@ export class PeerRequestHandler implements ShelfPart {
       differing.push(mine)
       const isPulled = mine.entries === 0 || verdict === 'again'
       // Of what strays have, the coordinator decides; the other owners hear of it from it.
-      const isAuthority = holdings.holds(token) || isFromCoordinator
+      const isAuthority = ownership.holds(token) || isFromCoordinator
       if (
         !isPulled ||
         !isAuthority ||
-        !(holdings.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
+        !(ownership.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
         !sync.isSettled(token)
       )
         continue
@@ -125,7 +130,7 @@ export class PeerRequestHandler implements ShelfPart {
 
   /** Records that this replica holds the same as its coordinator. */
   #confirmComplete(token: number): void {
-    if (this.#options.holdings.state(token) === 'none') this.#core.store.floors.seal(token)
+    if (this.#options.ownership.state(token) === 'none') this.#core.store.floors.seal(token)
   }
 
   #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
@@ -195,12 +200,12 @@ export class PeerRequestHandler implements ShelfPart {
    */
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
     const { store, now } = this.#core
-    const { holdings, standing } = this.#options
+    const { ownership } = this.#options
     const tombstones: Copy[] = []
     for (const keyVersion of keyVersions) {
       const place = this.#placeOf(keyVersion)
-      if (holdings.holds(place.token)) continue
-      if (!standing.isOwner(place.token)) {
+      if (ownership.holds(place.token)) continue
+      if (!ownership.isOwner(place.token)) {
         const here = store.version(place, now)
         if (here !== undefined && here <= keyVersion.version) store.discard(place, here, now)
       } else if (!store.evict(place, keyVersion.version, now)) {

@@ -18,11 +18,11 @@ import type { View } from '@ringhold/sdk/membership'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
-import type { Standing } from '../ownership/standing.ts'
-import type { Holdings, Repair as RepairPart, Sync } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import type { Differences } from '../rebalance/differences.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
+import type { Sync } from '../rebalance/sync.ts'
 import { TokenSet } from '../token-set.ts'
 import type { AskSettled, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
@@ -43,8 +43,7 @@ const jitter = 0.1
 
 export interface RepairOptions {
   readonly core: Core
-  readonly standing: Standing
-  readonly holdings: Holdings
+  readonly ownership: Ownership
   readonly sync: Pick<Sync, 'isSettled'>
   readonly pulls: Pulls
   readonly differences: Differences
@@ -60,7 +59,7 @@ interface Round {
   readonly due: number
 }
 
-export class Repair implements RepairPart, PullListener {
+export class Repair implements PullListener {
   bytesSent = 0
   readonly #options: RepairOptions
   readonly #core: Core
@@ -82,13 +81,13 @@ export class Repair implements RepairPart, PullListener {
   }
 
   countUnderReplicated(hinted?: TokenSet): number {
-    const { standing, holdings } = this.#options
+    const { ownership } = this.#options
     let count = 0
     for (let token = 0; token < tokenCount; token++) {
-      if (!holdings.holds(token)) continue
+      if (!ownership.holds(token)) continue
       // After a failover, the token's first owner is unreachable and receives none of its writes.
-      const isLacking = holdings.state(token) === 'provisional' || hinted?.has(token)
-      if (isLacking || (standing.rank(token) === 0 && this.#confirmations.lacking(token) > 0)) count++
+      const isLacking = ownership.state(token) === 'provisional' || hinted?.has(token)
+      if (isLacking || (ownership.rank(token) === 0 && this.#confirmations.lacking(token) > 0)) count++
     }
     return count
   }
@@ -189,7 +188,7 @@ export class Repair implements RepairPart, PullListener {
   }
 
   #isMine(token: number): boolean {
-    return this.#options.standing.rank(token) === 0 && this.#options.holdings.holds(token)
+    return this.#options.ownership.rank(token) === 0 && this.#options.ownership.holds(token)
   }
 
   #comparisonWith(peer: string): Comparison {
@@ -207,14 +206,14 @@ export class Repair implements RepairPart, PullListener {
 
   #begin(peer: string, comparison: Comparison): void {
     const { now, settings, random, ring, store, floors } = this.#core
-    const { standing, sync } = this.#options
+    const { ownership, sync } = this.#options
     const isWhole = comparison.wholeAt <= now
     if (isWhole) comparison.beginWhole(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
     const tokens: number[] = []
     const changed: number[] = []
     let due = 0
     // Where all is confirmed there is nothing to look for but what differed.
-    const candidates = isWhole || !this.#isConfirmed(comparison) ? standing.coordinated : [...comparison.doubtful]
+    const candidates = isWhole || !this.#isConfirmed(comparison) ? ownership.coordinated : [...comparison.doubtful]
     for (const token of candidates) {
       // Of what the peer does not own it could say nothing, and would refuse the rest with it.
       if (!this.#confirmations.isOwner(token, peer) || !this.#isMine(token) || !sync.isSettled(token)) continue
@@ -380,8 +379,8 @@ export class Repair implements RepairPart, PullListener {
   #countDue(peer: string, comparison: Comparison): number {
     if (this.#isConfirmed(comparison)) return 0
     let due = 0
-    for (const token of this.#options.standing.coordinated) {
-      if (this.#options.holdings.holds(token) && this.#confirmations.isDue(token, peer)) due++
+    for (const token of this.#options.ownership.coordinated) {
+      if (this.#options.ownership.holds(token) && this.#confirmations.isDue(token, peer)) due++
     }
     comparison.confirmedAt = due === 0 ? this.#confirmations.revocations : undefined
     return due

@@ -8,8 +8,7 @@
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
-import type { Standing } from '../ownership/standing.ts'
-import type { Holdings, Strays as StraysPart } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import type { CopyApplier } from '../rebalance/copy-applier.ts'
 import { StrayRound } from './stray-round.ts'
 
@@ -34,15 +33,13 @@ interface Portion {
 
 export interface StraysOptions {
   readonly core: Core
-  readonly standing: Standing
-  readonly holdings: Holdings
+  readonly ownership: Ownership
   readonly applier: CopyApplier
 }
 
-export class Strays implements StraysPart {
+export class Strays {
   readonly #core: Core
-  readonly #standing: Standing
-  readonly #holdings: Holdings
+  readonly #ownership: Ownership
   readonly #applier: CopyApplier
   /** Under which ring it began, in changes. */
   #ringChanges: number
@@ -53,10 +50,9 @@ export class Strays implements StraysPart {
   #portions: Portion[] = []
   #droppedInPass = 0
 
-  constructor({ core, standing, holdings, applier }: StraysOptions) {
+  constructor({ core, ownership, applier }: StraysOptions) {
     this.#core = core
-    this.#standing = standing
-    this.#holdings = holdings
+    this.#ownership = ownership
     this.#applier = applier
     this.#ringChanges = core.ringChanges
   }
@@ -119,7 +115,7 @@ export class Strays implements StraysPart {
   }
 
   #isForeign(token: number): boolean {
-    return !this.#standing.isOwner(token) && this.#holdings.state(token) === 'none'
+    return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none'
   }
 
   /** All strays whose owners are there, those with the same owners together. */

@@ -7,9 +7,9 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Change, Place } from '../../store/store.ts'
+import type { Repair } from '../anti-entropy/repair.ts'
 import type { Core } from '../context.ts'
 import type { Identity } from '../dedup/dedup-table.ts'
-import type { Repair } from '../parts.ts'
 import { copyOf } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { AskSettled, Copy } from '../wire/messages.ts'

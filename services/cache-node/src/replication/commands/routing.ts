@@ -13,10 +13,10 @@ import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } f
 import type { Core } from '../context.ts'
 import type { Cuts } from '../invalidation/invalidations.ts'
 import type { Claims } from '../ownership/claims.ts'
-import { type Answers, type Decision, decide } from '../ownership/decide.ts'
+import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { Sync } from '../parts.ts'
+import type { Sync } from '../rebalance/sync.ts'
 import type { AskSettled } from '../wire/messages.ts'
 import type { Counters } from './counters.ts'
 import { isDerived } from './derive.ts'
@@ -43,7 +43,7 @@ export interface RoutingOptions {
   readonly cuts: Pick<Cuts, 'isKept'>
   readonly failovers: Failover
   readonly counters: Counters
-  readonly answers: (now: number) => Answers
+  readonly answers: (now: number) => Readiness
 }
 
 export class Routing {
@@ -174,7 +174,7 @@ export class Routing {
       const owner = owners[rank] as string
       if (owner === self) {
         const isBack = owners.slice(0, rank).some((before) => failovers.hasHeard(before, pending.firstTriedAt))
-        if (!isBack && failovers.may(pending.token)) return this.#standIn(pending)
+        if (!isBack && failovers.mayFailOver(pending.token)) return this.#standIn(pending)
         break
       }
       if (this.#core.isAway(owner) || this.#isUnreachable(owner)) continue

@@ -24,9 +24,9 @@ import { type KeyRange, rangeOf } from '../../store/key-range.ts'
 import type { Change, Entry, Place, Refused, Written } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { isSameKey } from '../key-reference.ts'
-import type { Answers } from '../ownership/decide.ts'
+import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { Evictions } from '../parts.ts'
+import type { Evictions } from '../rebalance/evictions.ts'
 import { copyOf } from '../record.ts'
 import { holds } from './condition.ts'
 import type { Counters } from './counters.ts'
@@ -51,7 +51,7 @@ export interface WritesOptions {
   readonly replicas: Replicas
   readonly evictions: Pick<Evictions, 'overwrote'>
   readonly counters: Counters
-  readonly answers: (now: number) => Answers
+  readonly answers: (now: number) => Readiness
   readonly memory: ValueMemory
   /** Called when a pending command that was queued behind a write may go on. */
   readonly resume: (pending: PendingCommand) => void
@@ -103,7 +103,7 @@ export class Writes {
   /** isAhead tells whether the client of a read has sent a write of its key before, which is not applied yet. */
   isAhead(command: CommandView): boolean {
     const { client, token } = command
-    if (this.#size === 0 || !this.#options.ownership.isWritten(token)) return false
+    if (this.#size === 0 || !this.#options.ownership.hasWritesInFlight(token)) return false
     const slot = slotOf(command.key)
     if ((this.#unapplied[ownSlotOf(slot, client)] as number) > 0) return true
     return this.#queues.get(slot)?.some(({ command }) => command.client === client && command.isWrite) ?? false

@@ -27,12 +27,13 @@
  * A node that was suspected or paused claims its tokens again. Only the other owners can have taken them over in the
  * meantime, so only they must reply, unless the node may have been declared dead.
  */
-import { tokenCount } from '@ringhold/sdk/ring'
+import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
 import type { Cuts } from '../invalidation/invalidations.ts'
-import type { Sync } from '../parts.ts'
+import type { Sync } from '../rebalance/sync.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, PeerReply, TokenDigest } from '../wire/messages.ts'
+import type { AskSettled, PeerReply, PeerRequest, TokenDigest } from '../wire/messages.ts'
+import type { Readiness } from './decide.ts'
 import type { Ownership } from './ownership.ts'
 
 /**
@@ -43,7 +44,7 @@ const otherRingPauseMsMax = 80
 /**
  * A reply to a claim is accepted for this many request timeouts, because a node that has just started replies slowly.
  */
-const latestAnswer = 5
+const claimTimeoutFactor = 5
 /** A claim that takes longer than this is logged, with the peers that have not replied. */
 const slowClaimMs = 500
 
@@ -51,14 +52,14 @@ const slowClaimMs = 500
  * Tokens that another node still serves are claimed this many batches at a time. After `nextBatchAfterMs` the next
  * batch starts even if the earlier ones have not finished.
  */
-const portionsAtATime = 2
-const patienceMs = 500
+const concurrentBatches = 2
+const nextBatchAfterMs = 500
 
 /** The peers that must reply to a claim: all of them, or only the owners of each token. */
-export type Needed = 'everybody' | 'owners'
+export type RequiredReplies = 'everybody' | 'owners'
 
 /** The progress of one claim with one peer. */
-interface Asked {
+interface PeerProgress {
   hasAnswered: boolean
   /** When to resend the claim. Replies to the earlier requests are still accepted. */
   retryAt: number
@@ -76,31 +77,40 @@ interface Asked {
 interface Claim {
   /** The tokens of the batch that this node does not hold yet. */
   readonly tokens: TokenSet
-  readonly needed: Needed
-  readonly asked: Map<string, Asked>
+  readonly needed: RequiredReplies
+  readonly asked: Map<string, PeerProgress>
   readonly begunAt: number
 }
 
 export interface ClaimsOptions {
   readonly core: Core
   readonly ownership: Ownership
-  readonly sync: Pick<Sync, 'claimed' | 'alsoHeld' | 'syncingTokens'>
-  readonly cuts: Pick<Cuts, 'fromClaim'>
+  readonly sync: Pick<Sync, 'claimed' | 'alsoHeld' | 'released' | 'isSettled' | 'syncingTokens'>
+  readonly cuts: Pick<Cuts, 'fromClaim' | 'forClaim'>
+  readonly answers: (now: number) => Readiness
 }
 
 export class Claims {
   readonly #core: Core
   readonly #ownership: Ownership
   readonly #sync: ClaimsOptions['sync']
-  readonly #cuts: Pick<Cuts, 'fromClaim'>
+  readonly #cuts: ClaimsOptions['cuts']
+  readonly #answers: ClaimsOptions['answers']
   readonly #open = new Set<Claim>()
   /** The tokens for which no claim has been sent yet. */
   readonly #queued = new TokenSet()
   #begunAt = 0
   /** Whether the warning about the current slow claims has been logged. */
-  #isToldOf = false
+  #isSlowLogged = false
+  #failbackAt = 0
+  /**
+   * The ring and the ownership change count at the last scan that found nothing to fail back. The scan is skipped until
+   * either changes.
+   */
+  #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
-  constructor({ core, ownership, sync, cuts }: ClaimsOptions) {
+  constructor({ core, ownership, sync, cuts, answers }: ClaimsOptions) {
+    this.#answers = answers
     this.#cuts = cuts
     this.#core = core
     this.#ownership = ownership
@@ -120,7 +130,7 @@ export class Claims {
       if (state === 'held') continue
       if (!this.#ownership.isMine(token)) {
         if (state === 'claiming') this.#ownership.set(token, 'none')
-      } else if (state === 'none' && this.#formerOf(token) !== undefined) later.push(token)
+      } else if (state === 'none' && this.#previousCoordinator(token) !== undefined) later.push(token)
       else tokens.add(token)
     }
     this.#queued.clear()
@@ -137,7 +147,7 @@ export class Claims {
    * serves it.
    */
   holderOf(token: number): string | undefined {
-    return this.#queued.has(token) ? this.#formerOf(token) : undefined
+    return this.#queued.has(token) ? this.#previousCoordinator(token) : undefined
   }
 
   /** Sends the claim for a queued token immediately, in a batch with the queued tokens that follow it. */
@@ -152,13 +162,13 @@ export class Claims {
       for (const [name, asked] of claim.asked) {
         if (asked.incarnation !== this.#incarnation(name) || !peers.has(name)) claim.asked.delete(name)
       }
-      for (const name of peers) if (!claim.asked.has(name)) this.#ask(claim, name)
-      this.#settleIfAnswered(claim)
+      for (const name of peers) if (!claim.asked.has(name)) this.#send(claim, name)
+      this.#completeIfAnswered(claim)
     }
   }
 
   /** Gives up the given tokens that this node coordinates, and claims again those that the ring assigns to it. */
-  claimAnew(tokens: TokenSet, needed: Needed): void {
+  claimAgain(tokens: TokenSet, needed: RequiredReplies): void {
     const mine = new TokenSet()
     for (const token of tokens) {
       if (!this.#ownership.holds(token)) continue
@@ -169,7 +179,7 @@ export class Claims {
   }
 
   /** Stops claiming the given tokens, because another node has claimed them. */
-  abort(tokens: TokenSet): void {
+  #abort(tokens: TokenSet): void {
     if (this.#ownership.count('claiming') === 0) return
     for (const token of tokens) this.#queued.delete(token)
     for (const claim of this.#open) {
@@ -183,20 +193,98 @@ export class Claims {
     let isSlow = false
     for (const claim of this.#open) {
       for (const [name, { hasAnswered, retryAt }] of claim.asked) {
-        if (!hasAnswered && retryAt <= now) this.#ask(claim, name)
+        if (!hasAnswered && retryAt <= now) this.#send(claim, name)
       }
       isSlow ||= now - claim.begunAt > slowClaimMs
     }
-    if (isSlow && !this.#isToldOf) this.#tell()
-    this.#isToldOf = isSlow
+    if (isSlow && !this.#isSlowLogged) this.#logSlowClaim()
+    this.#isSlowLogged = isSlow
     this.#next()
+    this.#failBack()
+  }
+
+  /**
+   * Claims tokens again because peer `by` has been coordinating them too, even if this node held them all along and was
+   * only unreachable. Tokens acquired a moment ago are skipped: the peer's message may predate its release, and another
+   * claim would delay commands again. The peer repeats its message if it still applies.
+   */
+  handleReclaim(tokens: TokenSet, by: string): void {
+    const { ring, now, settings } = this.#core
+    const [asOwner, asNonOwner] = [new TokenSet(), new TokenSet()]
+    for (const token of tokens) {
+      const isNew =
+        this.#ownership.state(token) === 'held' && now - this.#ownership.heldSince(token) < settings.recallIntervalMs
+      if (!isNew && this.#ownership.isMine(token)) (ring.owners(token).includes(by) ? asOwner : asNonOwner).add(token)
+    }
+    this.claimAgain(asOwner, 'owners')
+    this.claimAgain(asNonOwner, 'everybody')
+  }
+
+  /**
+   * Asks the ring's coordinator to claim the tokens that this node coordinates in its place, and repeats that until it
+   * does. This also resolves two fleets that started separately and then merged, in which both sides held every token.
+   */
+  #failBack(): void {
+    const { now, settings } = this.#core
+    if (now < this.#failbackAt) return
+    this.#failbackAt = now + settings.recallIntervalMs
+    const { ring } = this.#core
+    const { changes } = this.#ownership
+    if (this.#idleScan?.ring === ring && this.#idleScan.changes === changes) return
+    const tokensOf = new Map<string, TokenSet>()
+    for (let token = 0; token < tokenCount; token++) {
+      if (!this.#ownership.holds(token) || this.#ownership.isMine(token)) continue
+      const coordinator = ring.coordinator(token)
+      if (coordinator === undefined) continue
+      const tokens = tokensOf.get(coordinator) ?? new TokenSet()
+      tokens.add(token)
+      tokensOf.set(coordinator, tokens)
+    }
+    this.#idleScan = tokensOf.size === 0 ? { ring, changes } : undefined
+    for (const [coordinator, tokens] of tokensOf) this.#core.ask(coordinator, { type: 'reclaim', tokens }, () => {})
+  }
+
+  /** Releases the tokens that a peer claims, and replies once the writes in flight on them have completed. */
+  handleClaim(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
+    if (claim.ring !== this.#core.ring.checksum) {
+      this.#core.effects.push({ type: 'suspect-ring', member: from })
+      reply({ type: 'other-ring', ring: this.#core.ring.checksum })
+      return
+    }
+    this.#abort(claim.tokens)
+    const held = this.#exclusivelyHeld(claim.tokens)
+    this.#sync.released(claim.tokens)
+    this.#ownership.release(claim.tokens, () => {
+      // Deletes that were in flight have been applied since the tokens were released.
+      for (const token of held) if (!this.#ownership.holds(token)) this.#core.store.floors.seal(token)
+      const outcomes = this.#core.outcomes.of(claim.tokens)
+      reply({ type: 'released', held, digests: this.#digests(claim.tokens), outcomes, ...this.#cuts.forClaim(claim) })
+    })
+  }
+
+  /** Returns the given tokens that only this node coordinates and that it has fully synced. */
+  #exclusivelyHeld(tokens: TokenSet): TokenSet {
+    const held = new TokenSet()
+    if (this.#answers(this.#core.now) === 'fenced') return held
+    for (const token of tokens)
+      if (this.#ownership.state(token) === 'held' && this.#sync.isSettled(token)) held.add(token)
+    return held
+  }
+
+  #digests(tokens: TokenSet): TokenDigest[] {
+    const digests: TokenDigest[] = []
+    for (const token of tokens) {
+      const digest = this.#core.floors.digest(token, true)
+      if (digest.entries > 0 || digest.floor !== undefined) digests.push(digest)
+    }
+    return digests
   }
 
   /**
    * Returns the token's previous coordinator if it is another live node. For a node that has just restarted, that is
    * the token's first replica.
    */
-  #formerOf(token: number): string | undefined {
+  #previousCoordinator(token: number): string | undefined {
     const { ring, ringBefore, self, view } = this.#core
     const former = ringBefore.members.length > 0 ? ringBefore.coordinator(token) : ring.owners(token)[1]
     const status = view.get(former ?? self)?.status
@@ -205,8 +293,8 @@ export class Claims {
 
   #next(): void {
     const { now, settings } = this.#core
-    const hasTime = () => this.#open.size < portionsAtATime && this.#sync.syncingTokens < settings.claimTokensMax
-    while (this.#queued.size > 0 && (hasTime() || now - this.#begunAt >= patienceMs)) this.#beginQueued(0)
+    const hasTime = () => this.#open.size < concurrentBatches && this.#sync.syncingTokens < settings.claimTokensMax
+    while (this.#queued.size > 0 && (hasTime() || now - this.#begunAt >= nextBatchAfterMs)) this.#beginQueued(0)
   }
 
   #beginQueued(from: number): void {
@@ -218,7 +306,7 @@ export class Claims {
     this.#begin(tokens, 'everybody')
   }
 
-  #tell(): void {
+  #logSlowClaim(): void {
     const waitsFor = new Set<string>()
     for (const { asked } of this.#open) {
       for (const [name, { hasAnswered, last }] of asked) if (!hasAnswered) waitsFor.add(`${name}: ${last}`)
@@ -227,26 +315,26 @@ export class Claims {
     this.#core.log('warn', 'token claim is slow: some peers have not replied', { tokens, waitsFor: [...waitsFor] })
   }
 
-  #claim(tokens: TokenSet, needed: Needed): void {
+  #claim(tokens: TokenSet, needed: RequiredReplies): void {
     const all = [...tokens]
     for (const token of all) this.#ownership.set(token, 'claiming')
     // A node without peers has no replies to wait for, so it claims all tokens in one batch.
-    const portion = this.#core.peers.length === 0 ? tokenCount : this.#core.settings.claimTokensMax
-    for (let at = 0; at < all.length; at += portion) {
-      this.#begin(TokenSet.of(all.slice(at, at + portion)), needed)
+    const batchSize = this.#core.peers.length === 0 ? tokenCount : this.#core.settings.claimTokensMax
+    for (let at = 0; at < all.length; at += batchSize) {
+      this.#begin(TokenSet.of(all.slice(at, at + batchSize)), needed)
     }
   }
 
-  #begin(tokens: TokenSet, needed: Needed): void {
+  #begin(tokens: TokenSet, needed: RequiredReplies): void {
     const claim: Claim = { tokens, needed, asked: new Map(), begunAt: this.#core.now }
     this.#open.add(claim)
-    for (const name of this.#core.peers) this.#ask(claim, name)
-    this.#settleIfAnswered(claim)
+    for (const name of this.#core.peers) this.#send(claim, name)
+    this.#completeIfAnswered(claim)
   }
 
-  #ask(claim: Claim, name: string): void {
+  #send(claim: Claim, name: string): void {
     const { now, settings, ring, ringChanges } = this.#core
-    const asked = claim.asked.get(name) ?? newAsked(this.#incarnation(name), settings.claimRetryMs)
+    const asked = claim.asked.get(name) ?? newPeerProgress(this.#incarnation(name), settings.claimRetryMs)
     claim.asked.set(name, asked)
     const request = ++asked.requests
     asked.retryAt = now + settings.askTimeoutMs
@@ -273,11 +361,11 @@ export class Claims {
       name,
       { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
       settled,
-      settings.askTimeoutMs * latestAnswer,
+      settings.askTimeoutMs * claimTimeoutFactor,
     )
   }
 
-  #refused(asked: Asked, name: string, outcome: AskSettled): void {
+  #refused(asked: PeerProgress, name: string, outcome: AskSettled): void {
     const { now, settings, effects } = this.#core
     const isOtherRing = outcome.type === 'reply' && outcome.reply.type === 'other-ring'
     if (isOtherRing) effects.push({ type: 'suspect-ring', member: name })
@@ -287,7 +375,7 @@ export class Claims {
   }
 
   #released(claim: Claim, name: string, reply: PeerReply & { type: 'released' }): void {
-    const asked = claim.asked.get(name) as Asked
+    const asked = claim.asked.get(name) as PeerProgress
     asked.hasAnswered = true
     asked.digests = reply.digests
     const held = intersection(claim.tokens, reply.held)
@@ -296,11 +384,11 @@ export class Claims {
       // Peers that replied earlier also have the holder's writes. They are fallback sources if it dies during the sync.
       for (const [other, { digests }] of claim.asked) if (other !== name) this.#sync.alsoHeld(other, digests)
     }
-    this.#settleIfAnswered(claim)
+    this.#completeIfAnswered(claim)
     this.#next()
   }
 
-  #settleIfAnswered(claim: Claim): void {
+  #completeIfAnswered(claim: Claim): void {
     if (claim.tokens.size === 0) this.#open.delete(claim)
     if (!this.#open.has(claim)) return
     const silent = new Set<string>()
@@ -351,7 +439,7 @@ export class Claims {
   }
 }
 
-function newAsked(incarnation: number | undefined, pauseMs: number): Asked {
+function newPeerProgress(incarnation: number | undefined, pauseMs: number): PeerProgress {
   return { hasAnswered: false, retryAt: 0, pauseMs, requests: 0, last: 'nothing', digests: [], incarnation }
 }
 

@@ -13,7 +13,7 @@
  * origin 'failover'. No other command is forwarded twice, so rings that disagree cause a rejection but never a loop.
  */
 import type { ErrorCode } from '@ringhold/sdk/protocol'
-import type { TokenState } from '../parts.ts'
+import type { TokenState } from './ownership.ts'
 
 /**
  * The sender of a command: a client that does not know the ring ('plain'), a ring-aware client ('direct'), or a peer
@@ -24,7 +24,7 @@ export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover'
 /**
  * Whether the node may serve commands. It may not while it is joining the fleet, or while it is fenced after a pause.
  */
-export type Answers = 'yes' | 'joining' | 'fenced'
+export type Readiness = 'yes' | 'joining' | 'fenced'
 
 export type Decision =
   | { readonly type: 'here' }
@@ -32,9 +32,9 @@ export type Decision =
   | { readonly type: 'pass-on' }
   | { readonly type: 'refuse'; readonly code: ErrorCode; readonly detail: string; readonly owner?: string }
 
-export interface Situation {
+export interface RoutingInput {
   readonly self: string
-  readonly answers: Answers
+  readonly answers: Readiness
   readonly origin: Origin
   readonly state: TokenState
   /** The token's owners according to this node's ring, with the coordinator first. */
@@ -46,14 +46,14 @@ const wait: Decision = { type: 'wait' }
 const passOn: Decision = { type: 'pass-on' }
 const joining = notReady('the node is still joining its fleet')
 const fenced = notReady('the node was paused or disconnected and has not reached a peer since')
-const nobody = notReady('the ring has no members')
+const emptyRing = notReady('the ring has no members')
 
 /** Returns whether this node should execute, delay, forward or reject a command. */
-export function decide({ self, answers, origin, state, owners }: Situation): Decision {
+export function decide({ self, answers, origin, state, owners }: RoutingInput): Decision {
   if (answers !== 'yes') return answers === 'joining' ? joining : fenced
   if (state === 'held' || state === 'provisional') return here
   const [coordinator] = owners
-  if (coordinator === undefined) return nobody
+  if (coordinator === undefined) return emptyRing
   if (state === 'claiming' || coordinator === self) return wait
   if (origin === 'plain') return passOn
   if (origin !== 'forwarded' && owners.includes(self)) return passOn

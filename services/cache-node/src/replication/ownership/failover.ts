@@ -15,7 +15,7 @@ import { TokenSet } from '../token-set.ts'
 export class Failover {
   readonly #core: Core
   /** The tokens that this node replicates and that their coordinator has announced it holds. */
-  readonly #told = new TokenSet()
+  readonly #announced = new TokenSet()
   readonly #heardAt = new Map<string, number>()
   #ring: Ring | undefined
 
@@ -29,7 +29,7 @@ export class Failover {
   }
 
   /** Records a member's announcement that it holds the given tokens. */
-  told(tokens: Iterable<number>, member: string): void {
+  announced(tokens: Iterable<number>, member: string): void {
     const { ring, self } = this.#core
     const { table, ownersPerToken } = ring
     const [index, own] = [indexIn(ring, member), indexIn(ring, self)]
@@ -37,7 +37,7 @@ export class Failover {
     for (const token of tokens) {
       const at = token * ownersPerToken
       if (table[at] !== index) continue
-      for (let rank = 1; rank < ownersPerToken; rank++) if (table[at + rank] === own) this.#told.add(token)
+      for (let rank = 1; rank < ownersPerToken; rank++) if (table[at + rank] === own) this.#announced.add(token)
     }
   }
 
@@ -50,10 +50,10 @@ export class Failover {
     this.#ring = ring
     const own = indexIn(ring, self)
     const { table, ownersPerToken } = ring
-    for (const token of this.#told) {
+    for (const token of this.#announced) {
       const at = token * ownersPerToken
       const isOwner = own >= 0 && table.subarray(at, at + ownersPerToken).includes(own)
-      if (!isOwner || ring.coordinator(token) !== before?.coordinator(token)) this.#told.delete(token)
+      if (!isOwner || ring.coordinator(token) !== before?.coordinator(token)) this.#announced.delete(token)
     }
   }
 
@@ -63,8 +63,8 @@ export class Failover {
   }
 
   /** Returns whether this node may take over a token from its unreachable coordinator. */
-  may(token: number): boolean {
-    return this.#told.has(token)
+  mayFailOver(token: number): boolean {
+    return this.#announced.has(token)
   }
 }
 

@@ -11,9 +11,15 @@
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
-import type { Holdings, TokenState } from '../parts.ts'
 import { TokenSet } from '../token-set.ts'
 
+/**
+ * This node's state for a token. It is 'held' once the node's claim has succeeded, and 'provisional' while the node has
+ * failed over from an unreachable coordinator.
+ */
+export type TokenState = 'none' | 'claiming' | 'held' | 'provisional'
+
+const noOwner = -1
 const states = ['none', 'claiming', 'held', 'provisional'] as const
 const codes: Record<TokenState, number> = { none: 0, claiming: 1, held: 2, provisional: 3 }
 const heldCode = codes.held
@@ -24,7 +30,7 @@ interface Release {
   readonly done: () => void
 }
 
-export class Ownership implements Holdings {
+export class Ownership {
   readonly #core: Core
   readonly #states = new Uint8Array(tokenCount)
   /**
@@ -34,10 +40,11 @@ export class Ownership implements Holdings {
   readonly #writes = new Uint32Array(tokenCount)
   readonly #counts = [tokenCount, 0, 0, 0]
   readonly #heldSince = new Float64Array(tokenCount)
-  readonly #handoff = new Set<Release>()
+  readonly #releases = new Set<Release>()
   /** The ring from which the replica ranks were computed. */
   #ring: Ring | undefined
-  #self = -1
+  readonly #ranks = new Int16Array(tokenCount).fill(noOwner)
+  #coordinated: readonly number[] = []
   /**
    * Incremented when the node was paused or its store was emptied. Writes from an earlier epoch are not acknowledged.
    */
@@ -75,12 +82,41 @@ export class Ownership implements Holdings {
 
   /** Returns whether the ring makes this node the token's coordinator, even if it has not claimed the token yet. */
   isMine(token: number): boolean {
-    const { ring, self } = this.#core
-    if (ring !== this.#ring) {
-      this.#ring = ring
-      this.#self = ring.members.findIndex(({ name }) => name === self)
+    return this.rank(token) === 0
+  }
+
+  /** Returns this node's position among the token's owners: 0 for the coordinator, or −1 if it is not an owner. */
+  rank(token: number): number {
+    if (this.#ring !== this.#core.ring) this.#computeRanks(this.#core.ring)
+    return this.#ranks[token] as number
+  }
+
+  isOwner(token: number): boolean {
+    return this.rank(token) !== noOwner
+  }
+
+  /** The tokens for which the ring makes this node the coordinator, in ascending order. */
+  get coordinated(): readonly number[] {
+    if (this.#ring !== this.#core.ring) this.#computeRanks(this.#core.ring)
+    return this.#coordinated
+  }
+
+  #computeRanks(ring: Ring): void {
+    this.#ring = ring
+    this.#ranks.fill(noOwner)
+    this.#coordinated = []
+    const self = ring.members.findIndex(({ name }) => name === this.#core.self)
+    if (self < 0) return
+    const { table, ownersPerToken } = ring
+    const coordinated: number[] = []
+    for (let token = 0, at = 0; token < tokenCount; token++) {
+      for (let rank = 0; rank < ownersPerToken; rank++, at++) {
+        if (table[at] !== self) continue
+        this.#ranks[token] = rank
+        if (rank === 0) coordinated.push(token)
+      }
     }
-    return this.#self >= 0 && ring.coordinatorIndex(token) === this.#self
+    this.#coordinated = coordinated
   }
 
   set(token: number, state: TokenState): void {
@@ -111,7 +147,7 @@ export class Ownership implements Holdings {
   }
 
   /** Returns the tokens that are in any of the given states. */
-  tokens(...wanted: readonly TokenState[]): TokenSet {
+  tokensInState(...wanted: readonly TokenState[]): TokenSet {
     const found = new TokenSet()
     if (wanted.every((state) => this.count(state) === 0)) return found
     for (let token = 0; token < tokenCount; token++) if (wanted.includes(this.state(token))) found.add(token)
@@ -119,7 +155,7 @@ export class Ownership implements Holdings {
   }
 
   /** Returns whether the token has writes in flight. */
-  isWritten(token: number): boolean {
+  hasWritesInFlight(token: number): boolean {
     return (this.#writes[token] as number) > 0
   }
 
@@ -130,10 +166,10 @@ export class Ownership implements Holdings {
   writeEnded(token: number): void {
     const left = (this.#writes[token] as number) - 1
     this.#writes[token] = left
-    if (left > 0 || this.#handoff.size === 0) return
-    for (const release of this.#handoff) {
+    if (left > 0 || this.#releases.size === 0) return
+    for (const release of this.#releases) {
       if (!release.busy.delete(token) || release.busy.size > 0) continue
-      this.#handoff.delete(release)
+      this.#releases.delete(release)
       release.done()
     }
   }
@@ -146,6 +182,6 @@ export class Ownership implements Holdings {
       if ((this.#writes[token] as number) > 0) busy.add(token)
     }
     if (busy.size === 0) done()
-    else this.#handoff.add({ busy, done })
+    else this.#releases.add({ busy, done })
   }
 }

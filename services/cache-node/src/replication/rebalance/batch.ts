@@ -13,7 +13,7 @@
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { keyReferenceBytes, keyReferenceText } from '../key-reference.ts'
-import type { Holdings } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import { pulledPageFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
 import type { AskSettled, Copy, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenFloor } from '../wire/messages.ts'
@@ -35,7 +35,7 @@ const listShare = 1 / 4
 
 export interface BatchHost {
   readonly core: Core
-  readonly holdings: Pick<Holdings, 'holds'>
+  readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: CopyApplier
   readonly throttle: Throttle
   /** The size of the last page that was requested. The next batch begins with it. */
@@ -160,10 +160,10 @@ export class Batch implements Pull {
       this.step()
       return
     }
-    const { core, holdings } = this.#host
+    const { core, ownership } = this.#host
     for (const floor of this.#floors) {
       if (!this.#tokens.has(floor.token)) continue
-      if (holdings.holds(floor.token)) core.floors.merge(floor)
+      if (ownership.holds(floor.token)) core.floors.merge(floor)
       else core.floors.adopt(floor)
     }
     this.#end('pulled')
@@ -214,11 +214,11 @@ export class Batch implements Pull {
 
   /** Adds the local entries that the source may have deleted to the keys that are fetched. */
   #addUnlisted(): void {
-    const { core, holdings } = this.#host
+    const { core, ownership } = this.#host
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
     // A coordinator may also have missed a write that has since expired or been evicted at the source.
     if (this.purpose === 'sync' || core.absences.isMerging) {
-      for (const token of this.#tokens) if (holdings.holds(token)) checked.add(token)
+      for (const token of this.#tokens) if (ownership.holds(token)) checked.add(token)
     }
     if (checked.size === 0) return
     const all = { changesMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }

@@ -11,7 +11,7 @@ import type { Version } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { keyReferenceBytes } from '../key-reference.ts'
-import type { Evictions as EvictionsPart, Holdings } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import { changeOf } from '../record.ts'
 import type { Copy, KeyVersion } from '../wire/messages.ts'
 
@@ -26,7 +26,7 @@ interface Outbox {
   retryAt: number
 }
 
-export class Evictions implements EvictionsPart {
+export class Evictions {
   /**
    * The highest version of what this node had to evict as a replica, and of what it evicted at all: the bound for keys of
    * which the store has forgotten what version was evicted.
@@ -34,16 +34,16 @@ export class Evictions implements EvictionsPart {
   #highestAlone: Version = 0
   #highest: Version = 0
   readonly #core: Core
-  readonly #holdings: Holdings
+  readonly #ownership: Ownership
   readonly #outboxes = new Map<string, Outbox>()
   #isQuiet = true
   #leaving: readonly string[] = []
   /** What they were found in. */
   #view: View | undefined
 
-  constructor(core: Core, holdings: Holdings) {
+  constructor(core: Core, ownership: Ownership) {
     this.#core = core
-    this.#holdings = holdings
+    this.#ownership = ownership
   }
 
   /** tell has a peer evict a key at a version, with the next tick. */
@@ -106,7 +106,7 @@ export class Evictions implements EvictionsPart {
     for (const { place, version, role } of evicted) {
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAlone = Math.max(this.#highestAlone, version)
-      else if (this.#holdings.holds(place.token)) {
+      else if (this.#ownership.holds(place.token)) {
         // Near caches drop the entry too, because a later clear of a prefix would not find its key.
         watches.changed(place)
         for (const owner of [...ring.owners(place.token), ...this.#leavers()]) {

@@ -1,7 +1,7 @@
 /** PullFilter: whether a version of a key that a peer lists is to come here. */
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
-import type { Holdings } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import type { Copy, KeyVersion } from '../wire/messages.ts'
 import { expiryMarginMs } from './copy-applier.ts'
 import type { Differences } from './differences.ts'
@@ -11,7 +11,7 @@ import type { Pull, Want } from './pull-queue.ts'
 
 export interface PullFilterOptions {
   readonly core: Core
-  readonly holdings: Holdings
+  readonly ownership: Ownership
   readonly differences: Differences
   readonly evictions: Evictions
   readonly fetched: FetchedKeys
@@ -19,14 +19,14 @@ export interface PullFilterOptions {
 
 export class PullFilter {
   readonly #core: Core
-  readonly #holdings: Holdings
+  readonly #ownership: Ownership
   readonly #differences: Differences
   readonly #evictions: Evictions
   readonly #fetched: FetchedKeys
 
-  constructor({ core, holdings, differences, evictions, fetched }: PullFilterOptions) {
+  constructor({ core, ownership, differences, evictions, fetched }: PullFilterOptions) {
     this.#core = core
-    this.#holdings = holdings
+    this.#ownership = ownership
     this.#differences = differences
     this.#evictions = evictions
     this.#fetched = fetched
@@ -49,7 +49,7 @@ export class PullFilter {
     if (isTombstone && keyVersion.version <= this.#core.store.floors.floor(place.token, place.cache)) return false
     if (!isTombstone && this.#isDeleted(source, place, keyVersion)) return false
     if (purpose === 'sync') return true
-    if (!this.#holdings.holds(place.token)) return !this.#evictions.hasLetGo(place, keyVersion.version)
+    if (!this.#ownership.holds(place.token)) return !this.#evictions.hasLetGo(place, keyVersion.version)
     const isGone = this.#evictions.hasOutlived(place, keyVersion.version)
     if (isGone) this.#tell(source, place, keyVersion)
     return !isGone
@@ -64,19 +64,19 @@ export class PullFilter {
     // The source has missed an invalidation. The store takes the entry only to remove its older versions.
     if (
       copy.type === 'entry' &&
-      this.#holdings.holds(place.token) &&
+      this.#ownership.holds(place.token) &&
       this.#core.store.isInvalidated(place.cache, copy)
     ) {
       this.#tell(source, place, copy)
     }
     if (purpose === 'sync') {
       if (this.acceptsFetched(place, copy)) return true
-      if (this.#holdings.holds(place.token) && this.#isOverwritten(place, copy)) this.#tell(source, place, copy)
+      if (this.#ownership.holds(place.token) && this.#isOverwritten(place, copy)) this.#tell(source, place, copy)
       return false
     }
     if (copy.ttlMs !== undefined && copy.ttlMs <= expiryMarginMs) return false
     const { ring } = this.#core
-    const holds = this.#holdings.holds(place.token)
+    const holds = this.#ownership.holds(place.token)
     // Replicas follow their coordinator.
     if (copy.type === 'tombstone' || (!holds && ring.coordinator(place.token) === source)) return true
     if (this.#isOverwritten(place, copy)) {
@@ -100,14 +100,14 @@ export class PullFilter {
   /** A coordinator has a peer drop an entry for which it has a tombstone, if its pages leave that tombstone out. */
   #tellOfDelete(source: string, place: Place, keyVersion: KeyVersion): void {
     const { floors, store, now } = this.#core
-    if (!this.#holdings.holds(place.token) || !floors.isInUse(place.token)) return
+    if (!this.#ownership.holds(place.token) || !floors.isInUse(place.token)) return
     if (store.missReason(place, now) === 'deleted') this.#tell(source, place, keyVersion)
   }
 
   /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
   #isDeleted(source: string, place: Place, keyVersion: KeyVersion): boolean {
     if (!this.#core.floors.isBelowFloor(place, keyVersion.version)) return false
-    if (this.#holdings.holds(place.token)) this.#tell(source, place, keyVersion)
+    if (this.#ownership.holds(place.token)) this.#tell(source, place, keyVersion)
     return true
   }
 
@@ -126,7 +126,7 @@ export class PullFilter {
   /** by tells how a token is pulled for repair: in whole pages where nothing of it was ever let go. */
   by(token: number): Want['by'] {
     const { store } = this.#core
-    const isBlank = !this.#holdings.holds(token) && !this.#evictions.hasEvictedAlone
+    const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAlone
     // Pages would repeat the tombstones that are here, unless a version floor leaves them out.
     const { entries } = this.#core.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'

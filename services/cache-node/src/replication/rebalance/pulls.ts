@@ -7,7 +7,7 @@
  */
 
 import type { Core } from '../context.ts'
-import type { Holdings } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import { TokenSet } from '../token-set.ts'
 import { Batch, type BatchHost } from './batch.ts'
 import { type Pull, PullQueue, type Want } from './pull-queue.ts'
@@ -26,12 +26,12 @@ export interface PullListener {
 }
 
 export interface PullsOptions extends Pick<BatchHost, 'core' | 'applier' | 'lacks' | 'accepts'> {
-  readonly holdings: Pick<Holdings, 'isClaiming' | 'holds'>
+  readonly ownership: Pick<Ownership, 'isClaiming' | 'holds'>
 }
 
 export class Pulls {
   readonly #core: Core
-  readonly #holdings: Pick<Holdings, 'isClaiming'>
+  readonly #ownership: Pick<Ownership, 'isClaiming'>
   readonly #host: BatchHost
   readonly #listeners: PullListener[] = []
   readonly #queues = new Map<string, PullQueue>()
@@ -41,13 +41,13 @@ export class Pulls {
   /** Since when claims go first. */
   #claimsSince: number | undefined
 
-  constructor({ core, holdings, applier, lacks, accepts }: PullsOptions) {
+  constructor({ core, ownership, applier, lacks, accepts }: PullsOptions) {
     this.#core = core
-    this.#holdings = holdings
+    this.#ownership = ownership
     const throttle = new Throttle(core.settings.pullBytesPerSecond)
     this.#host = {
       core,
-      holdings,
+      ownership,
       applier,
       lacks,
       accepts,
@@ -119,12 +119,12 @@ export class Pulls {
     this.#loseAway()
     for (const batch of [...this.#batches]) batch.step()
     this.pump()
-    if (this.#batches.size === 0 && !this.#holdings.isClaiming) this.#host.pageBytes = undefined
+    if (this.#batches.size === 0 && !this.#ownership.isClaiming) this.#host.pageBytes = undefined
   }
 
   #areClaimsFirst(): boolean {
     const { now } = this.#core
-    this.#claimsSince = this.#holdings.isClaiming ? (this.#claimsSince ?? now) : undefined
+    this.#claimsSince = this.#ownership.isClaiming ? (this.#claimsSince ?? now) : undefined
     return this.#claimsSince !== undefined && now - this.#claimsSince < claimsFirstMsMax
   }
 

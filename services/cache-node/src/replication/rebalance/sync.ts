@@ -13,8 +13,7 @@
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
-import type { Standing } from '../ownership/standing.ts'
-import type { Holdings, Sync as SyncPart } from '../parts.ts'
+import type { Ownership } from '../ownership/ownership.ts'
 import { TokenSet } from '../token-set.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 import type { Acceptance, CopyApplier } from './copy-applier.ts'
@@ -49,8 +48,7 @@ interface KeyWanted {
 
 export interface SyncOptions {
   readonly core: Core
-  readonly standing: Standing
-  readonly holdings: Holdings
+  readonly ownership: Ownership
   readonly pulls: Pulls
   readonly applier: CopyApplier
   readonly fetched: FetchedKeys
@@ -58,10 +56,9 @@ export interface SyncOptions {
   readonly acceptsFetched: Acceptance
 }
 
-export class Sync implements SyncPart, PullListener {
+export class Sync implements PullListener {
   readonly #core: Core
-  readonly #standing: Standing
-  readonly #holdings: Holdings
+  readonly #ownership: Ownership
   readonly #pulls: Pulls
   readonly #applier: CopyApplier
   readonly #fetched: FetchedKeys
@@ -76,10 +73,9 @@ export class Sync implements SyncPart, PullListener {
   /** Called when claimed was. */
   onClaimed: (tokens: TokenSet) => void = () => {}
 
-  constructor({ core, standing, holdings, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
+  constructor({ core, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
     this.#core = core
-    this.#standing = standing
-    this.#holdings = holdings
+    this.#ownership = ownership
     this.#pulls = pulls
     this.#applier = applier
     this.#fetched = fetched
@@ -195,8 +191,8 @@ export class Sync implements SyncPart, PullListener {
   /** ringChanged stops what was to come in for tokens that are not this node's any more. */
   ringChanged(): void {
     this.#distrust(this.#replaced())
-    for (const token of this.#syncing.keys()) if (!this.#holdings.holds(token)) this.#abandon(token)
-    this.#pulls.forget((token) => this.#standing.isOwner(token) || this.#holdings.holds(token))
+    for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
+    this.#pulls.forget((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
   }
 
   /** The peers that have another incarnation than before: they may have come back with less than they had. */
@@ -272,7 +268,7 @@ export class Sync implements SyncPart, PullListener {
       syncing.sources.shift()
     }
     this.#settle(token)
-    if (this.#holdings.holds(token)) this.#core.store.floors.open(token)
+    if (this.#ownership.holds(token)) this.#core.store.floors.open(token)
   }
 
   /** Where a key is asked for that a command needs: everywhere, where a source is lost already. */
