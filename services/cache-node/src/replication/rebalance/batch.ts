@@ -1,14 +1,14 @@
 /**
- * Batch: some tokens of one peer on their way here, one request at a time.
+ * Pulls a batch of tokens from one peer, one request at a time.
  *
- *      by pages   pull ─► copies ─► pull … ─► done
- *      by keys    list ─► stamps ─► fetch what is lacking ─► copies ─► list … ─► done
+ *      by pages   pull ─► records ─► pull … ─► done
+ *      by keys    list ─► key versions ─► fetch the missing keys ─► records ─► list … ─► done
  *
- * The last page brings the source's version floors. This node then also fetches its own entries of those tokens that the
- * source did not list, and gets a tombstone for each one that has been deleted.
+ * The last page carries the source's version floors. This node then also fetches its own keys that the source did not
+ * list, and receives a tombstone for each one that has been deleted.
  *
- * A request that fails is sent again after a pause: a page is all that is ever repeated. A source with a new
- * incarnation may have lost its entries and the meaning of cursors: it is asked from the beginning.
+ * A failed request is retried with backoff, so at most one page is repeated. If the source has a new incarnation, the
+ * pull restarts, because the source may have lost its entries and its cursors.
  */
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
@@ -21,16 +21,16 @@ import type { CopyApplier } from './copy-applier.ts'
 import type { Pull, Want } from './pull-queue.ts'
 import type { Throttle } from './throttle.ts'
 
-/** First pause after a request that failed; it doubles up to the deadline of a request. */
+/** The first backoff after a failed request. It doubles up to the request timeout. */
 const pauseMsMin = 50
-/** Deadlines of a request after which a source that never answers is given up. */
+/** A source that keeps failing is given up after this many request timeouts. */
 const patience = 10
 /**
- * A page is as long as the source hands it out at once: what took longer came from a node that has other things to do, or that is new
- * to this, as all are at a change of the ring. The next one is half as long then, and asked for only after as long again.
+ * The smallest page size. Pages double in size while the source replies quickly. A slow reply means that it is busy, so
+ * the next page is halved and is delayed by as long as the reply took.
  */
 const pageBytesMin = 16_384
-/** Lists are short beside copies: a page of one is a fraction of a page of the other. */
+/** The size of a page of keys relative to a page of full records. */
 const listShare = 1 / 4
 
 export interface BatchHost {
@@ -40,9 +40,9 @@ export interface BatchHost {
   readonly throttle: Throttle
   /** The size of the last page that was requested. The next batch begins with it. */
   pageBytes: number | undefined
-  /** Whether this version of a key is to be fetched from the source. */
+  /** Returns whether a key version that the source listed should be fetched. */
   readonly lacks: (place: Place, keyVersion: KeyVersion, pull: Pull) => boolean
-  /** Whether a copy that came may be taken over. */
+  /** Returns whether a received record may be applied to the store. */
   readonly accepts: (place: Place, copy: Copy, pull: Pull) => boolean
   readonly ended: (batch: Batch, how: 'pulled' | 'lost') => void
 }
@@ -51,13 +51,13 @@ export class Batch implements Pull {
   readonly source: string
   readonly purpose: Want['purpose']
   readonly by: Want['by']
-  /** About how many entries are still to come. */
+  /** The estimated number of entries that remain to be pulled. */
   entriesLeft = 0
-  /** Whatever the source held by then comes. */
+  /** When the pull started. It delivers everything that the source held at that time. */
   startedAt: number
   #tokens: TokenSet
   #cursor: number | undefined
-  /** What the present page of a list lacks. */
+  /** The keys from the current list page that remain to be fetched. */
   #references: KeyVersion[] = []
   /** The keys that the source has listed, and the floors that came with the last page. */
   readonly #listed = new Set<string>()
@@ -75,7 +75,7 @@ export class Batch implements Pull {
   #bytesMax: number
   readonly #host: BatchHost
 
-  /** `wants` are of one source and one kind, at least one. */
+  /** Takes at least one token request. All must have the same source, purpose and method. */
   constructor(wants: readonly Want[], host: BatchHost) {
     const { source, purpose, by } = wants[0] as Want
     this.source = source
@@ -94,7 +94,7 @@ export class Batch implements Pull {
     return this.#tokens
   }
 
-  /** step goes on if it may now. */
+  /** Sends the next request, unless one is in flight or the batch is backing off or throttled. */
   step(): void {
     const { core, throttle } = this.#host
     if (this.#hasEnded || this.#isUnderWay || core.now < this.#resumeAt || !throttle.allows(core.now)) return
@@ -105,7 +105,7 @@ export class Batch implements Pull {
     core.ask(this.source, request, (outcome) => this.#settled(outcome, references))
   }
 
-  /** narrow leaves out tokens that are not wanted any more. */
+  /** Removes the tokens for which `keep` returns false, and ends the batch if none remain. */
   narrow(keep: (token: number) => boolean): void {
     const kept = TokenSet.of([...this.#tokens].filter(keep))
     if (kept.size === this.#tokens.size) return
@@ -113,7 +113,7 @@ export class Batch implements Pull {
     if (kept.size === 0) this.#end('lost')
   }
 
-  /** abandon ends it; an answer that is still to come changes nothing. */
+  /** Ends the batch without notifying its host. Late replies are ignored. */
   abandon(): void {
     this.#hasEnded = true
   }
@@ -179,7 +179,7 @@ export class Batch implements Pull {
     this.#host.pageBytes = this.#bytesMax
   }
 
-  /** accept takes in what the source says; false when that is no answer to what it was asked. */
+  /** Processes the source's reply. Returns false if the reply does not match the request. */
   #accept(reply: PeerReply, references: number): boolean {
     if (reply.type === 'keyVersions' && references === 0 && this.by === 'keys') {
       this.#references = reply.keyVersions.filter((keyVersion) => {
@@ -248,7 +248,7 @@ export class Batch implements Pull {
   }
 }
 
-/** How many of these fit into a message; at least one. */
+/** Returns how many of the keys fit in one message, which is at least one. */
 function countWithin(keyVersions: readonly KeyVersion[], bytesMax: number): number {
   let bytes = 0
   let count = 0

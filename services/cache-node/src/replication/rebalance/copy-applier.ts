@@ -1,4 +1,4 @@
-/** CopyApplier takes over the copies that peers hand out, as far as they are higher than what is here. */
+/** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { copyBytes } from '../key-reference.ts'
@@ -7,27 +7,27 @@ import type { Copy, KeyReference } from '../wire/messages.ts'
 import { Rate } from './rate.ts'
 
 /**
- * What expires so soon does not move for repair: it would be over before it is of use, and must not come back where the
- * other clock has ended it already.
+ * Anti-entropy repair skips entries that expire within this time. They would be of little use, and could reappear on a
+ * node whose clock has already expired them.
  */
 export const expiryMarginMs = 1_000
 
-/** Acceptance tells whether a copy that came may be taken over, should it be higher than what is here. */
+/** Returns whether a received record may be applied if it is newer than the local one. */
 export type Acceptance = (place: Place, copy: Copy) => boolean
 
 export class CopyApplier {
   readonly #core: Core
   readonly #rate = new Rate()
-  /** Copies that came in, those included that were here already. */
+  /** The number of records received, including those that the store already had. */
   entries = 0
-  /** Called with the token of each copy that was higher than what was here. */
+  /** Called with the token of each received record that was newer than the local one. */
   onHigher: (token: number) => void = () => {}
 
   constructor(core: Core) {
     this.#core = core
   }
 
-  /** bytesPerSecond is what came in during the last second. */
+  /** The bytes received during the last second. */
   get bytesPerSecond(): number {
     return this.#rate.perSecond(this.#core.now)
   }
@@ -37,8 +37,8 @@ export class CopyApplier {
   }
 
   /**
-   * take returns about how many bytes the copies took on their way. What has expired on that way stays away, and what
-   * `accepts` is false for.
+   * Applies the records, except those that expired in transit or that `accepts` rejects. Returns their approximate size
+   * on the wire in bytes.
    */
   take(copies: readonly Copy[], accepts: Acceptance): number {
     const { store, now } = this.#core

@@ -1,30 +1,33 @@
 /**
- * Differences: where peers hold something else than this node, as digests tell. While writes go on, digests differ for
- * moments, so nothing moves before a token has differed twice. What is left when everything was listed is known not to
- * go away by listing again (a replica that is full, an entry that its coordinator evicts just now): it is left alone
- * until it changes.
+ * Tracks the tokens whose digests differ between this node and each peer.
  *
- *      equal ─► new ─► again: pull ─► listed ─► known, while the difference is exactly the same
- *        ^────────────── equal ───────────────────┘                             otherwise again
+ * Digests differ briefly during writes, so a token is pulled only after it has differed twice. A difference that
+ * remains after all keys were listed (a full replica, or an entry that is being evicted) is ignored until it changes.
+ *
+ *      equal ─► new ─► again: pull ─► listed ─► known, while the difference stays exactly the same
+ *        ^────────────── equal ───────────────────┘                                 otherwise again
  */
 import type { Core } from '../context.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
 export type Verdict = 'equal' | 'new' | 'again' | 'known'
 
-/** Difference is what is here less what is there. */
+/** The local digest of a token minus the peer's digest. */
 interface Difference {
   readonly entries: number
   readonly low: number
   readonly high: number
   noticedAt: number
-  /** Until when it is not worth another look. */
+  /** The difference is ignored until this time. */
   knownUntil: number
-  /** Whether the peer was told to let go of part of it, since it was last listed. */
+  /** Whether the peer has been told to evict some of the token's keys since they were last listed. */
   isToGo: boolean
 }
 
-/** After so many comparisons the known is looked at once more: the replica may have room again. */
+/**
+ * A known difference is checked again after this many comparison intervals, because the replica may have free memory by
+ * then.
+ */
 const comparisonsPerLook = 64
 
 export class Differences {
@@ -61,8 +64,8 @@ export class Differences {
   }
 
   /**
-   * listed says that all was looked at that a peer held of a token at a time, and pulled where it is lacking. A difference
-   * noticed later may have come about after the list was made.
+   * Records that a pull of the token from the peer has completed. Differences noticed after the pull started remain
+   * open, because its key list may predate them.
    */
   listed(peer: string, { token, startedAt }: { readonly token: number; readonly startedAt: number }): void {
     const { now, settings } = this.#core
@@ -72,13 +75,13 @@ export class Differences {
     difference.isToGo = false
   }
 
-  /** toldToLetGo says that a peer was told to evict something of a token that it has and this node has not. */
+  /** Records that the peer was told to evict a key of the token that this node no longer has. */
   toldToLetGo(peer: string, token: number): void {
     const difference = this.#ofPeers.get(peer)?.get(token)
     if (difference !== undefined) difference.isToGo = true
   }
 
-  /** equal says that nothing differs of these tokens. */
+  /** Records that the peer's digests of these tokens equal the local ones. */
   equal(peer: string, tokens: readonly number[]): void {
     const known = this.#ofPeers.get(peer)
     if (known === undefined || known.size === 0) return
@@ -89,14 +92,14 @@ export class Differences {
     this.#ofPeers.delete(peer)
   }
 
-  /** retain forgets all but these peers. */
+  /** Forgets the differences of all peers except the given ones. */
   retain(peers: readonly string[]): void {
     for (const peer of this.#ofPeers.keys()) if (!peers.includes(peer)) this.#ofPeers.delete(peer)
   }
 
   /**
-   * reconsider says that entries may have gone from here since: what is known to have been pulled may be lacking again, in
-   * exactly the same way.
+   * Reopens all known differences after local entries were dropped, because an identical difference may now mean that
+   * pulled entries are missing again.
    */
   reconsider(): void {
     for (const differences of this.#ofPeers.values()) {

@@ -1,10 +1,10 @@
 /**
- * Evictions: the coordinator decides what goes, the replicas follow. What gets lost on the way is found by comparison,
- * and told again: nothing that a coordinator evicted is sent back to it.
+ * Propagates evictions from a token's coordinator to its replicas. Anti-entropy repair detects lost notices and resends
+ * them, so an evicted entry is never copied back to the coordinator.
  *
- * A node that leaves is told too, and of writes besides: it keeps its entries until all owners have them, and what is
- * out of date among them must not outlive those who know that it is. When a value that was written since has expired or
- * was evicted, and its coordinator is gone or another one, nobody would know.
+ * Leaving nodes are notified of evictions and also of overwrites. They keep their entries until all owners have them,
+ * and a stale entry could otherwise come back once its newer value has expired or been evicted and the coordinator has
+ * changed.
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -15,21 +15,23 @@ import type { Ownership } from '../ownership/ownership.ts'
 import { changeOf } from '../record.ts'
 import type { Copy, KeyVersion } from '../wire/messages.ts'
 
-/** What waits for one peer at most, and requests to it under way. More is left to comparison. */
+/**
+ * The limits on queued notices and on requests in flight for one peer. Further notices are left to anti-entropy repair.
+ */
 const waitingMax = 16_384
 const underWayMax = 4
 
 interface Outbox {
   keyVersions: KeyVersion[]
   underWay: number
-  /** What was not answered waits until then. */
+  /** When to resend notices after a failed request. */
   retryAt: number
 }
 
 export class Evictions {
   /**
-   * The highest version of what this node had to evict as a replica, and of what it evicted at all: the bound for keys of
-   * which the store has forgotten what version was evicted.
+   * The highest version that this node evicted as a replica, and (`#highest`) in any role. They are upper bounds for
+   * keys whose evicted version the store has forgotten.
    */
   #highestAlone: Version = 0
   #highest: Version = 0
@@ -38,7 +40,7 @@ export class Evictions {
   readonly #outboxes = new Map<string, Outbox>()
   #isQuiet = true
   #leaving: readonly string[] = []
-  /** What they were found in. */
+  /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
 
   constructor(core: Core, ownership: Ownership) {
@@ -46,37 +48,45 @@ export class Evictions {
     this.#ownership = ownership
   }
 
-  /** tell has a peer evict a key at a version, with the next tick. */
+  /** Queues a notice that asks a peer to evict a version of a key. It is sent on the next tick. */
   tell(peer: string, { cache, key, version }: KeyVersion): void {
     let outbox = this.#outboxes.get(peer)
     if (outbox === undefined) {
       outbox = { keyVersions: [], underWay: 0, retryAt: 0 }
       this.#outboxes.set(peer, outbox)
     }
-    // The key may be part of what was received, whose memory is used again.
+    // The key is copied because it may point into a receive buffer that is reused.
     if (outbox.keyVersions.length < waitingMax) outbox.keyVersions.push({ cache, key: new Uint8Array(key), version })
   }
 
+  /**
+   * Notifies leaving nodes of a write that this node coordinated and replicated. The key's bytes are valid only during
+   * the call.
+   */
   overwrote(place: Place, version: Version): void {
-    // Not that version itself: a replica that leaves has it too.
+    // The notice covers only older versions, because a leaving replica may hold the new one too.
     for (const name of this.#leavers()) this.tell(name, { cache: place.cache, key: place.key, version: version - 1 })
   }
 
-  /** Whether this node ever had to evict something as a replica. */
+  /** Whether this node has ever evicted an entry on its own as a replica. */
   get hasEvictedAlone(): boolean {
     return this.#highestAlone > 0
   }
 
-  /** hasOutlived tells whether a version of a key that is not here is no newer than what was evicted of it here. */
+  /** Returns whether this node has evicted the key at the given version or a newer one. */
   hasOutlived(place: Place, version: Version): boolean {
     return this.#wasEvicted(place) && version < (this.#core.store.welcomeFrom(place) ?? this.#highest + 1)
   }
 
-  /** hasLetGo tells whether this node, as a replica, had to evict such a version of a key by itself: it is not pulled again. */
+  /**
+   * Returns whether this node, as a replica, evicted the key at the given version or a newer one. Such an entry is not
+   * pulled again.
+   */
   hasLetGo(place: Place, version: Version): boolean {
     return this.#wasEvicted(place) && version < (this.#core.store.welcomeFrom(place) ?? this.#highestAlone + 1)
   }
 
+  /** Whether the last tick found no evictions and no notices are pending. */
   get isQuiet(): boolean {
     return this.#isQuiet && this.#outboxes.size === 0
   }
@@ -98,7 +108,7 @@ export class Evictions {
     const { store, self, ring, clock, watches } = this.#core
     const { evicted, unlisted } = store.takeEvicted()
     this.#isQuiet &&= evicted.length === 0 && unlisted === 0
-    // No more can be said of those than that they were written by now.
+    // The store did not list all evicted entries, so the current clock is the only bound on their versions.
     if (unlisted > 0) {
       this.#highest = clock.last
       watches.lost()
@@ -142,7 +152,7 @@ export class Evictions {
     if (outbox.keyVersions.length === 0 && outbox.underWay === 0) this.#outboxes.delete(peer)
   }
 
-  /** Takes over the deletes that a peer holds of what it was told to evict. */
+  /** Applies the tombstones that a peer returned for keys that it was told to evict. */
   #bury(copies: readonly Copy[]): void {
     const { store, watches, now, ring } = this.#core
     for (const copy of copies) {

@@ -1,19 +1,14 @@
-/**
- * Fetches: single keys that somebody waits for. One request to a source is under way; what is asked for meanwhile goes
- * along in the next, so that a thousand commands on syncing tokens make a few requests.
- */
-
 import type { Core } from '../context.ts'
 import { keyReferenceBytes } from '../key-reference.ts'
 import type { AskSettled, KeyReference } from '../wire/messages.ts'
 import type { Acceptance, CopyApplier } from './copy-applier.ts'
 
-/** Bytes of keys in one request. */
+/** The most bytes of keys in one fetch request. */
 const requestBytesMax = 65_536
 
 interface Fetch {
   readonly reference: KeyReference
-  /** Whether the source answered; what it has of the key is here then. */
+  /** Called with whether the source replied. If it did, its record of the key has been processed. */
   readonly done: (answered: boolean) => void
 }
 
@@ -22,6 +17,10 @@ interface Lane {
   waiting: Fetch[]
 }
 
+/**
+ * Fetches single keys that commands are waiting for. Each source has one request in flight, and keys needed in the
+ * meantime are batched into the next one.
+ */
 export class Fetches {
   readonly #core: Core
   readonly #applier: CopyApplier
@@ -70,7 +69,7 @@ export class Fetches {
     lane.isUnderWay = false
     const reply = outcome.type === 'reply' && outcome.reply.type === 'copies' ? outcome.reply : undefined
     if (reply !== undefined) this.#applier.take(reply.copies, this.#accepts)
-    // A page that was full says how far it got.
+    // If the reply was full, its cursor says how many of the keys it covers.
     const looked = reply === undefined ? asked.length : Math.max(1, reply.cursor ?? asked.length)
     lane.waiting.unshift(...asked.slice(looked))
     this.#go(source, lane)

@@ -1,4 +1,7 @@
-/** PullFilter: whether a version of a key that a peer lists is to come here. */
+/**
+ * Decides which of a peer's records this node fetches and applies, so that deleted, evicted and overwritten values do
+ * not come back.
+ */
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -33,9 +36,9 @@ export class PullFilter {
   }
 
   /**
-   * lacks is false for what was evicted here, in this version or a later one: a coordinator has it gone at the source too;
-   * a replica does not take back what it had to let go by itself. Later versions come: the other side of a split has
-   * written what had expired, or was evicted, on this one. A sync takes everything.
+   * Returns whether to fetch a key version that a peer listed. Repair skips versions no newer than one evicted here,
+   * and a coordinator tells the peer to evict them too. Newer versions are fetched, because they may have been written
+   * across a network partition. A sync ignores evictions.
    */
   lacks(place: Place, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
     if (keyVersion.version <= this.#core.store.cutOf(place.cache)) return false
@@ -56,8 +59,9 @@ export class PullFilter {
   }
 
   /**
-   * accepts says the same of a copy that has come: the key may have come and gone since it was asked for. A copy that
-   * expires soon may be the one that has expired here, by a clock that is ahead of the other.
+   * Returns whether a pulled record may be applied. The check is repeated on arrival because the key may have been
+   * written and removed in the meantime. Repair rejects records that expire soon, since they may already have expired
+   * here.
    */
   accepts(place: Place, copy: Copy, { source, purpose }: Pull): boolean {
     if (copy.type === 'entry' && this.#isDeleted(source, place, copy)) return false
@@ -77,7 +81,7 @@ export class PullFilter {
     if (copy.ttlMs !== undefined && copy.ttlMs <= expiryMarginMs) return false
     const { ring } = this.#core
     const holds = this.#ownership.holds(place.token)
-    // Replicas follow their coordinator.
+    // Tombstones are always accepted, and a replica accepts everything from its coordinator.
     if (copy.type === 'tombstone' || (!holds && ring.coordinator(place.token) === source)) return true
     if (this.#isOverwritten(place, copy)) {
       if (holds) this.#tell(source, place, copy)
@@ -88,7 +92,7 @@ export class PullFilter {
     return store.version(place, now) !== undefined || !this.#evictions.hasOutlived(place, copy.version)
   }
 
-  /** acceptsFetched says the same of a copy that a source of a sync handed out. */
+  /** Returns whether a record that arrived during a sync may be applied. */
   acceptsFetched(place: Place, copy: Copy): boolean {
     if (copy.type === 'entry' && this.#core.floors.isBelowFloor(place, copy.version)) return false
     if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
@@ -97,7 +101,10 @@ export class PullFilter {
     return this.#core.store.version(place, this.#core.now) !== undefined
   }
 
-  /** A coordinator has a peer drop an entry for which it has a tombstone, if its pages leave that tombstone out. */
+  /**
+   * Tells a peer to drop an entry that this coordinator has deleted. This is needed when a version floor keeps
+   * tombstones out of the pulled pages.
+   */
   #tellOfDelete(source: string, place: Place, keyVersion: KeyVersion): void {
     const { floors, store, now } = this.#core
     if (!this.#ownership.holds(place.token) || !floors.isInUse(place.token)) return
@@ -111,19 +118,22 @@ export class PullFilter {
     return true
   }
 
-  /** Has a source let go of what is gone here. */
+  /** Tells a peer to evict an entry that no longer exists on this node. */
   #tell(source: string, { token }: Place, keyVersion: KeyVersion): void {
     this.#evictions.tell(source, keyVersion)
     this.#differences.toldToLetGo(source, token)
   }
 
-  /** Whether a value was followed by one that has expired or was evicted here since: it must not come back. */
+  /** Returns whether the record was overwritten by a value that has since expired or been evicted here. */
   #isOverwritten(place: Place, { type, version }: Copy): boolean {
     const { store } = this.#core
     return type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 0) - 1)
   }
 
-  /** by tells how a token is pulled for repair: in whole pages where nothing of it was ever let go. */
+  /**
+   * Returns how repair should pull a token: in whole pages if this replica has none of its entries and has never
+   * evicted on its own, otherwise by listing keys first.
+   */
   by(token: number): Want['by'] {
     const { store } = this.#core
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAlone

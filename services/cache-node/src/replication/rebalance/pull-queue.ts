@@ -1,37 +1,40 @@
 /**
- * PullQueue: what is to be pulled from one peer, by token, the most pressing first:
+ * The tokens that are waiting to be pulled from one peer, in order of priority:
  *
  *      sync, whole pages   ►   sync, by keys   ►   repair, whole pages   ►   repair, by keys
  *
- * A token is in it once. It is bounded by the number of tokens.
+ * Each token appears at most once, which bounds the queue.
  */
 
 import type { TokenSet } from '../token-set.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
-/** Pull is from whom something comes, and why. */
+/** The source and the purpose of a pull. */
 export interface Pull {
   readonly source: string
-  /** 'sync': nothing is served before it is here. 'repair': a copy is restored. */
+  /** 'sync' fills a token that this node has just claimed. 'repair' restores a missing or outdated copy. */
   readonly purpose: 'sync' | 'repair'
 }
 
-/** Want is a token of a peer that is to be pulled. */
+/** A request to pull one token from a peer. */
 export interface Want extends Pull {
-  /** What the source holds of it, as far as known. */
+  /** The source's last known digest of the token. */
   readonly digest: TokenDigest
-  /** 'pages': nothing of it is here, so whatever comes is new. 'keys': keys are listed first, only what is lacking travels. */
+  /**
+   * 'pages' transfers all records, for a token that is empty here. 'keys' lists keys first and transfers only the
+   * missing records.
+   */
   readonly by: 'pages' | 'keys'
 }
 
-/** Entries, and tokens, that are pulled in one go: small enough that tokens are settled one after another. */
+/** The most entries and tokens in one batch. Small batches let tokens finish syncing one after another. */
 const entriesMax = 4_096
 const tokensMax = 1_024
 
 const kinds = ['sync pages', 'sync keys', 'repair pages', 'repair keys'] as const
 
 export class PullQueue {
-  /** What the source holds of all that is in the queue. */
+  /** The number of entries that the source holds for all queued tokens. */
   entries = 0
   readonly #wants = kinds.map(() => new Map<number, Want>())
 
@@ -39,7 +42,7 @@ export class PullQueue {
     return this.#wants.reduce((sum, { size }) => sum + size, 0)
   }
 
-  /** add puts in a token; what is there of it gives way unless it presses more. */
+  /** Queues a token. An existing request for it is replaced unless that one has a higher priority. */
   add(want: Want): void {
     const { token } = want.digest
     const rank = rankOf(want)
@@ -53,7 +56,7 @@ export class PullQueue {
     this.entries += want.digest.entries
   }
 
-  /** take removes some tokens of one kind that are not busy, as many as are pulled in one go. */
+  /** Removes and returns one batch of requests of the same priority, skipping the tokens in `busy`. */
   take(busy: TokenSet): Want[] {
     for (const wants of this.#wants) {
       const taken: Want[] = []
@@ -70,7 +73,7 @@ export class PullQueue {
     return []
   }
 
-  /** remove removes what is not to stay, and returns it. */
+  /** Removes and returns the requests that match the predicate. */
   remove(leaves: (want: Want) => boolean): Want[] {
     const removed: Want[] = []
     for (const wants of this.#wants) {

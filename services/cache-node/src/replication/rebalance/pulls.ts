@@ -1,9 +1,9 @@
 /**
- * Pulls: the one way in which entries move. Whoever lacks something says what it wants from whom; it comes in batches,
- * a few of each source at a time, no faster than the throttle allows, each token from one source at a time.
+ * Schedules the bulk transfer of entries, which is always pulled by the node that lacks them. Transfers run in
+ * throttled batches, a few per source, and each token is pulled from one source at a time.
  *
- *      Sync, Repair ── want ─► queue of the source ─► batch ─► batch …        ─► pulled(source, token)
- *                                                                 source dies ─► lost(source, token)
+ *      sync, repair ── want ─► the source's queue ─► batch ─► batch …     ─► pulled(source, token)
+ *                                                             source dies ─► lost(source, token)
  */
 
 import type { Core } from '../context.ts'
@@ -13,14 +13,14 @@ import { Batch, type BatchHost } from './batch.ts'
 import { type Pull, PullQueue, type Want } from './pull-queue.ts'
 import { Throttle } from './throttle.ts'
 
-/** How long claims are let go first: commands wait for them, and nobody for a pull. */
+/** How long pulls are deferred while claims are open. Claims take priority because commands are blocked on them. */
 const claimsFirstMsMax = 1_000
-/** Batches under way from all sources together: what may come in at once, before what users ask, is this many pages. */
+/** The most batches in flight from all sources. It bounds the pages that can arrive ahead of client commands. */
 const batchesMax = 4
 
-/** PullListener hears how wants end. Each of them ends once, but for those that are forgotten. */
+/** Is notified once when the pull of a token completes or fails, unless the pull was cancelled. */
 export interface PullListener {
-  /** Everything of the token came that its source held when the pull started. */
+  /** Called when all entries that the source held for the token at the start of the pull have arrived. */
   pulled(pull: Pull & { readonly startedAt: number }, token: number): void
   lost(pull: Pull, token: number): void
 }
@@ -36,9 +36,9 @@ export class Pulls {
   readonly #listeners: PullListener[] = []
   readonly #queues = new Map<string, PullQueue>()
   readonly #batches = new Set<Batch>()
-  /** The tokens of all batches. */
+  /** The tokens that belong to a running batch. */
   readonly #busy = new TokenSet()
-  /** Since when claims go first. */
+  /** When pulls were first deferred for the open claims. */
   #claimsSince: number | undefined
 
   constructor({ core, ownership, applier, lacks, accepts }: PullsOptions) {
@@ -57,7 +57,7 @@ export class Pulls {
     }
   }
 
-  /** About how many entries are still to come. */
+  /** The estimated number of entries that remain to be pulled. */
   get entriesLeft(): number {
     let entries = 0
     for (const queue of this.#queues.values()) entries += queue.entries
@@ -69,7 +69,7 @@ export class Pulls {
     this.#listeners.push(listener)
   }
 
-  /** want asks for a token; it begins with the next call of pump. What is under way already is not asked for again. */
+  /** Queues a token for the next `pump`, unless a running batch already covers it. */
   want(want: Want): void {
     for (const { source, tokens, purpose } of this.#batches) {
       const covers = purpose === 'sync' || want.purpose === 'repair'
@@ -83,7 +83,7 @@ export class Pulls {
     queue.add(want)
   }
 
-  /** forget drops wants of tokens that are not to be kept; nobody hears of them. */
+  /** Cancels the pulls of tokens for which `keep` returns false. Listeners are not notified. */
   forget(keep: (token: number) => boolean): void {
     for (const queue of this.#queues.values()) queue.remove(({ digest }) => !keep(digest.token))
     for (const batch of this.#batches) {
@@ -99,7 +99,7 @@ export class Pulls {
     this.#busy.clear()
   }
 
-  /** pump starts what may start. */
+  /** Starts as many queued batches as the concurrency limits allow. */
   pump(): void {
     if (this.#areClaimsFirst()) return
     for (const [source, queue] of this.#queues) {

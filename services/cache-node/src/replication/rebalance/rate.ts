@@ -1,7 +1,6 @@
-/** Rate tells how much has come in the last second, for people to look at. */
-
 const windowMs = 1_000
 
+/** Measures an amount per second for status reports. */
 export class Rate {
   #from = 0
   #sum = 0
@@ -12,7 +11,7 @@ export class Rate {
     this.#sum += amount
   }
 
-  /** perSecond is the figure of the last whole second. */
+  /** Returns the total of the last complete one-second window. */
   perSecond(now: number): number {
     this.#turn(now)
     return this.#last

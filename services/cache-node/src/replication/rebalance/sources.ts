@@ -1,19 +1,16 @@
-/**
- * Sources: who holds what this node may lack of a token. Peers with equal digests hold the same, so that one of them is
- * enough and the others stand in for it; peers that differ are pulled one after another.
- *
- *      token 17   [ node-2 = node-5 ]   then   [ node-4 ]
- */
 import type { TokenDigest } from '../wire/messages.ts'
 
-/** Source is what several peers hold alike. */
+/**
+ * A group of peers with equal digests for a token. One of them is pulled from, and the others are fallbacks. Groups
+ * with different digests are pulled one after another.
+ */
 export interface Source {
   readonly digest: TokenDigest
-  /** The one that is pulled from comes first. */
+  /** The peers of the group, starting with the one to pull from. */
   readonly peers: string[]
 }
 
-/** sourcesOf groups what peers hold of each token; the fullest first. */
+/** Groups the peers of each token by digest, with the largest entry count first. */
 export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, Source[]> {
   const byToken = new Map<number, Source[]>()
   for (const [peer, held] of digests) {
@@ -27,13 +24,13 @@ export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>):
   }
   for (const [token, sources] of byToken) {
     sources.sort((a, b) => b.digest.entries - a.digest.entries)
-    // Each of those alike takes its part of the work.
+    // Rotating by token spreads the work across peers that hold the same entries.
     for (const { peers } of sources) peers.push(...peers.splice(0, token % peers.length))
   }
   return byToken
 }
 
-/** isEqual tells whether two digests stand for the same entries and the same floor. */
+/** Returns whether two digests describe the same entries and the same version floor. */
 export function isEqual(a: Omit<TokenDigest, 'token'>, b: Omit<TokenDigest, 'token'>): boolean {
   return a.floor?.version === b.floor?.version && a.entries === b.entries && a.low === b.low && a.high === b.high
 }

@@ -1,14 +1,13 @@
 /**
- * Sync: what a node does with tokens that it has just claimed, and of which others hold entries that it lacks.
+ * Syncs newly claimed tokens by pulling the entries that peers hold and this node lacks.
  *
- *      claimed ─► sources of each token ─► Pulls ─► settled
- *                      │
- *                      └─ until then, before a command: fetch its key from each source, the highest version stays
+ *      claimed ─► sources of each token ─► pulls ─► synced
+ *                      └─ until then, a command first fetches its key from each source; the highest version wins
  *
- * Guarantees: a command on a settled token finds here whatever any source held when the token was claimed, and so does
- * a command whose key was fetched. Writes go on meanwhile and win: the claim carried the clocks of all. A source that
- * dies is replaced by one that held the same, or by all others, also those that the claim did not wait for; when they
- * have been looked at it counts as pulled, for nobody can tell any more.
+ * A command on a synced token, or on a fetched key, sees everything that any source held at the time of the claim.
+ * Writes during the sync win, because the claim merged the peers' clocks. A source that dies is replaced by a peer with
+ * the same digest, or else by all other peers, including those that the claim did not wait for. The token counts as
+ * synced once they have been pulled.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
@@ -23,26 +22,31 @@ import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
 import { isEqual, type Source, sourcesOf } from './sources.ts'
 
-/** The digest of what nobody told, which equals no other. */
+/** A placeholder for a peer that has not reported its digest. It equals no real digest. */
 const unknown = { entries: 0, low: -1, high: -1 }
 
 interface Syncing {
-  /** What is left to pull, the one under way first. */
+  /** The sources that remain to be pulled, starting with the current one. */
   readonly sources: Source[]
-  /** What other owners hold, which is pulled only if a source is lost: it may be behind, or ahead of what was evicted. */
+  /**
+   * Fallback sources that are pulled only if a source is lost, because they may be outdated or still hold evicted
+   * entries.
+   */
   readonly spares: Source[]
-  /** Nothing of it was here when it was claimed: whatever the first source has comes in whole pages. */
+  /**
+   * Whether the token had no local entries when it was claimed, so that the first source can be pulled in whole pages.
+   */
   wasEmpty: boolean
   /** The clock at the claim. Higher versions are of writes that this node executed during the sync. */
   readonly claimedAt: Version
 }
 
-/** KeyWanted is a key that a command waits for. */
+/** A key that a command is waiting for. */
 interface KeyWanted {
   readonly place: Place
   readonly done: (isFetched: boolean) => void
   readonly until: number
-  /** Which of several peers that hold the same is asked. */
+  /** The attempt number, which selects among peers that hold the same entries. */
   readonly attempt: number
 }
 
@@ -52,7 +56,7 @@ export interface SyncOptions {
   readonly pulls: Pulls
   readonly applier: CopyApplier
   readonly fetched: FetchedKeys
-  /** Whether a key that a source handed out for a command may be taken over. */
+  /** Returns whether a record that was fetched for a command may be applied. */
   readonly acceptsFetched: Acceptance
 }
 
@@ -64,13 +68,13 @@ export class Sync implements PullListener {
   readonly #fetched: FetchedKeys
   readonly #fetches: Fetches
   readonly #syncing = new Map<number, Syncing>()
-  /** Those of #syncing: a bitmap for the question that every command asks. */
+  /** The tokens that are syncing, as a bitmap because every command checks it. */
   readonly #unsettled = new TokenSet()
-  /** Of the peers, as they were when the view changed last. */
+  /** The incarnation of each member at the last view change. */
   readonly #incarnations = new Map<string, number>()
-  /** Keys that a source did not hand out yet: it is asked again with the next tick. */
+  /** Keys whose fetch failed and is retried on the next tick. */
   #unanswered: KeyWanted[] = []
-  /** Called when claimed was. */
+  /** Called after the sync of newly claimed tokens has started. */
   onClaimed: (tokens: TokenSet) => void = () => {}
 
   constructor({ core, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
@@ -79,7 +83,7 @@ export class Sync implements PullListener {
     this.#pulls = pulls
     this.#applier = applier
     this.#fetched = fetched
-    // What comes when its token is settled is here already, or was overwritten here, and evicted.
+    // A record that arrives after its token is synced is either present already, or was overwritten and then evicted.
     this.#fetches = new Fetches(
       core,
       applier,
@@ -104,14 +108,19 @@ export class Sync implements PullListener {
     return this.#applier.bytesPerSecond
   }
 
+  /** Returns whether the token is fully synced. Every command calls this. */
   isSettled(token: number): boolean {
     return this.#unsettled.size === 0 || !this.#unsettled.has(token)
   }
 
-  /** claimed begins with tokens that this node now coordinates. `digests`: what peers hold of them, by name. */
+  /**
+   * Starts syncing tokens that this node now coordinates. `digests` maps each peer to its digests of them, and `holder`
+   * is their previous, fully synced coordinator, if any. Claiming a token again adds to its sources.
+   */
   claimed(tokens: TokenSet, digests: ReadonlyMap<string, readonly TokenDigest[]>, holder?: string): void {
     const claimed = [...tokens]
-    // What is under way for them began before their sources said what they hold now.
+    // Running pulls of these tokens are cancelled, because they started before the sources reported their current
+    // digests.
     if (claimed.some((token) => this.#syncing.has(token))) {
       this.#pulls.forget((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
@@ -157,6 +166,7 @@ export class Sync implements PullListener {
     }
   }
 
+  /** Records another peer's digests of syncing tokens, so that it can replace a source that is lost. */
   alsoHeld(peer: string, digests: readonly TokenDigest[]): void {
     for (const digest of digests) {
       const syncing = this.#syncing.get(digest.token)
@@ -172,8 +182,9 @@ export class Sync implements PullListener {
   }
 
   /**
-   * fetchKey brings in the highest version of a key that any source has, then calls `done`, perhaps at once. false: a
-   * source did not answer in askTimeoutMs, nor did one that holds the same; what is here may be old.
+   * Fetches the highest version of a key from all sources, then calls `done`, possibly synchronously. It passes false
+   * if a source and its equivalents did not reply within the request timeout, in which case the local entry may be
+   * stale.
    */
   fetchKey(place: Place, done: (isFetched: boolean) => void): void {
     const { askTimeoutMs, replicaTimeoutMs } = this.#core.settings
@@ -188,14 +199,14 @@ export class Sync implements PullListener {
     this.#pulls.clear()
   }
 
-  /** ringChanged stops what was to come in for tokens that are not this node's any more. */
+  /** Cancels the pulls of tokens that this node no longer owns, and replaces sources that have a new incarnation. */
   ringChanged(): void {
     this.#distrust(this.#replaced())
     for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
     this.#pulls.forget((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
   }
 
-  /** The peers that have another incarnation than before: they may have come back with less than they had. */
+  /** Returns the peers whose incarnation has changed. They may have restarted and lost entries. */
   #replaced(): ReadonlySet<string> {
     const replaced = new Set<string>()
     for (const { name, incarnation } of this.#core.view.values()) {
@@ -206,7 +217,10 @@ export class Sync implements PullListener {
     return replaced
   }
 
-  /** Turns from these peers to others that held the same; where there are none, to all others besides. */
+  /**
+   * Replaces the given peers with sources that have the same digest. If there are none, all other peers are added as
+   * sources.
+   */
   #distrust(replaced: ReadonlySet<string>): void {
     if (replaced.size === 0) return
     for (const [token, syncing] of this.#syncing) {
@@ -222,7 +236,7 @@ export class Sync implements PullListener {
     this.#pulls.pump()
   }
 
-  /** A source of a token is lost: whatever else there is takes its place. */
+  /** Adds all remaining peers as sources of a token after one of its sources was lost. */
   #makeUp(token: number, syncing: Syncing): void {
     syncing.sources.push(...this.#unheardOf(token, syncing), ...syncing.spares.splice(0))
   }
@@ -247,12 +261,15 @@ export class Sync implements PullListener {
     if (purpose !== 'sync' || syncing?.sources[0]?.peers[0] !== source) return
     syncing.sources[0].peers.shift()
     if (syncing.sources[0].peers.length === 0) {
-      this.#core.log('debug', 'a source of a token is lost, and nobody held the same', { token, source })
+      this.#core.log('debug', 'lost a sync source, and no other peer has the same entries for the token', {
+        token,
+        source,
+      })
     }
     this.#pull(token)
   }
 
-  /** Wants what comes next of a token, or settles it. */
+  /** Requests the token from its next source, or marks it as synced if none remains. */
   #pull(token: number): void {
     const syncing = this.#syncing.get(token) as Syncing
     for (let source = syncing.sources[0]; source !== undefined; source = syncing.sources[0]) {
@@ -271,14 +288,17 @@ export class Sync implements PullListener {
     if (this.#ownership.holds(token)) this.#core.store.floors.open(token)
   }
 
-  /** Where a key is asked for that a command needs: everywhere, where a source is lost already. */
+  /** Returns the sources to fetch a key from. If one of the token's sources is lost, that is all peers. */
   #sourcesOf(token: number, syncing: Syncing): readonly Source[] {
     const { sources, spares } = syncing
     const isLost = ({ peers }: Source): boolean => peers.every((peer) => this.#core.isAway(peer))
     return sources.some(isLost) ? [...sources, ...spares, ...this.#unheardOf(token, syncing)] : sources
   }
 
-  /** The peers that did not say what they hold of a token: the claim was over before they knew the ring that it was made under. */
+  /**
+   * Returns the peers that have not reported a digest of the token, because the claim completed before they knew its
+   * ring.
+   */
   #unheardOf(token: number, { sources, spares }: Syncing): Source[] {
     const named = new Set([...sources, ...spares].flatMap(({ peers }) => peers))
     const others = this.#core.peers.filter((peer) => !named.has(peer) && !this.#core.isAway(peer))
@@ -321,10 +341,10 @@ export class Sync implements PullListener {
       this.#fetches.fetch(peer, {
         reference,
         done: (answered) => {
-          // Who was replaced meanwhile by a process that came up with nothing is a source no more.
+          // A reply does not count if the peer has stopped being a source in the meantime, for example after a restart.
           isFetched &&= answered && syncing?.sources.some(({ peers }) => peers.includes(peer)) === true
           if (--open > 0) return
-          // Under sources that were named since, it has to be fetched anew.
+          // The key must be fetched again if the token was claimed again and has new sources.
           const isStill = this.#syncing.get(place.token) === syncing
           if (isFetched && isStill) this.#fetched.add(place)
           if (isFetched && (isStill || this.isSettled(place.token))) done(true)

@@ -1,9 +1,11 @@
-/** Throttle lets so many bytes pass in a second. What passes is known afterwards only: who overdraws waits longer. */
-
-/** How much may pass at once after a pause. */
+/** The bucket's capacity, in seconds of traffic. */
 const burstSeconds = 0.1
 const secondMs = 1_000
 
+/**
+ * A token bucket that limits bytes per second. Sizes are known only afterwards, so an overdraft delays the next
+ * request.
+ */
 export class Throttle {
   readonly #bytesPerSecond: number
   #left: number
@@ -14,7 +16,7 @@ export class Throttle {
     this.#left = bytesPerSecond * burstSeconds
   }
 
-  /** allows tells whether something may pass now. */
+  /** Refills the bucket and returns whether another request may be sent. */
   allows(now: number): boolean {
     const elapsedMs = now - (this.#at ?? now)
     const earned = (elapsedMs / secondMs) * this.#bytesPerSecond
