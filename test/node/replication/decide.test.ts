@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { decide, type Origin, type Readiness } from '#node/replication/ownership/decide.js'
-import type { TokenState } from '#node/replication/parts.js'
+import type { TokenState } from '#node/replication/ownership/ownership.js'
 
 const here = { type: 'here' }
 const wait = { type: 'wait' }

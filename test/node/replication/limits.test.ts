@@ -1,8 +1,8 @@
 /** What the replication engine does beyond the limits of its queues and tables. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { Evictions } from '#node/replication/rebalance/evictions.js'
-import { FetchedKeys } from '#node/replication/rebalance/fetched-keys.js'
+import { EvictionNotices } from '#node/replication/rebalance/evictions.js'
+import { FetchedKeys } from '#node/replication/rebalance/pull-filter.js'
 import type { CopiesSettings } from '#node/replication/settings.js'
 import { Peers } from './peers.ts'
 import { SmallNet } from './small-net.ts'
@@ -114,7 +114,7 @@ test('a full table of fetched keys recognizes every key, and rarely one that was
 test('eviction notices beyond the queue for one peer are dropped', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const { core, holder } = peers.node('a')
-  const evictions = new Evictions(core, holder)
+  const evictions = new EvictionNotices(core, holder)
   for (let at = 0; at < 20_000; at++) evictions.tell('b', { cache: 'c', key: Buffer.from(`key-${at}`), version: 1 })
   for (let round = 0; round < 10; round++) {
     evictions.tick()

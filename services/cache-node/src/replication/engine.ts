@@ -44,11 +44,10 @@ import { Failover } from './ownership/failover.ts'
 import { Ownership, type TokenState } from './ownership/ownership.ts'
 import { type Acceptance, CopyApplier } from './rebalance/copy-applier.ts'
 import { Differences } from './rebalance/differences.ts'
-import { Evictions } from './rebalance/evictions.ts'
-import { FetchedKeys } from './rebalance/fetched-keys.ts'
-import { PullFilter } from './rebalance/pull-filter.ts'
+import { EvictionNotices } from './rebalance/evictions.ts'
+import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
 import { Pulls } from './rebalance/pulls.ts'
-import { Sync } from './rebalance/sync.ts'
+import { TokenSync } from './rebalance/sync.ts'
 import { changeOf } from './record.ts'
 import { type CopiesSettings, defaultCopiesSettings } from './settings.ts'
 import type { CopiesStatus } from './status.ts'
@@ -546,13 +545,13 @@ function newPendingCommand(
 
 /** The components that move and compare entries between nodes. Tests of claims and writes replace them with stubs. */
 export interface DataParts {
-  readonly sync: Omit<Sync, 'onClaimed' | 'pulled' | 'lost'>
+  readonly sync: Omit<TokenSync, 'onClaimed' | 'pulled' | 'lost'>
   readonly repair: Pick<
     Repair,
     'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'countUnderReplicated' | 'bytesSent'
   >
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
-  readonly evictions: Pick<Evictions, 'overwrote' | 'tick' | 'isQuiet'>
+  readonly evictions: Pick<EvictionNotices, 'overwrote' | 'tick' | 'isQuiet'>
   readonly peerRequests: PeerRequestHandler
 }
 
@@ -562,7 +561,7 @@ export type PartsFactory = (dependencies: { core: Core; ownership: Ownership }) 
 export const dataParts: PartsFactory = ({ core, ownership }) => {
   const applier = new CopyApplier(core)
   const differences = new Differences(core)
-  const evictions = new Evictions(core, ownership)
+  const evictions = new EvictionNotices(core, ownership)
   const fetched = new FetchedKeys({ ...core.settings, storeBytes: core.store.stats(core.now).bytesMax })
   const pullFilter = new PullFilter({ core, ownership, differences, evictions, fetched })
   const pulls = new Pulls({
@@ -573,7 +572,7 @@ export const dataParts: PartsFactory = ({ core, ownership }) => {
     accepts: (place, copy, pull) => pullFilter.accepts(place, copy, pull),
   })
   const acceptsFetched: Acceptance = (place, copy) => pullFilter.acceptsFetched(place, copy)
-  const sync = new Sync({ core, ownership, pulls, applier, fetched, acceptsFetched })
+  const sync = new TokenSync({ core, ownership, pulls, applier, fetched, acceptsFetched })
   const repair = new Repair({ core, ownership, sync, pulls, differences })
   sync.onClaimed = (tokens) => repair.claimed(tokens)
   applier.onHigher = (token) => repair.outgrew(token)

@@ -12,7 +12,7 @@ import { expiryMarginMs } from '../rebalance/copy-applier.ts'
 import type { Differences } from '../rebalance/differences.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
-import type { Sync } from '../rebalance/sync.ts'
+import type { TokenSync } from '../rebalance/sync.ts'
 import { copyOf } from '../record.ts'
 import { pulledPageFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -32,7 +32,7 @@ const bucketBytes = 2
 export interface PeerRequestHandlerOptions {
   readonly core: Core
   readonly ownership: Ownership
-  readonly sync: Pick<Sync, 'isSettled'>
+  readonly sync: Pick<TokenSync, 'isSettled'>
   readonly pulls: Pulls
   readonly repair: Repair
   readonly differences: Differences

@@ -22,7 +22,7 @@ import type { Ownership } from '../ownership/ownership.ts'
 import type { Differences } from '../rebalance/differences.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
-import type { Sync } from '../rebalance/sync.ts'
+import type { TokenSync } from '../rebalance/sync.ts'
 import { TokenSet } from '../token-set.ts'
 import type { AskSettled, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
@@ -44,7 +44,7 @@ const jitter = 0.1
 export interface RepairOptions {
   readonly core: Core
   readonly ownership: Ownership
-  readonly sync: Pick<Sync, 'isSettled'>
+  readonly sync: Pick<TokenSync, 'isSettled'>
   readonly pulls: Pulls
   readonly differences: Differences
 }
@@ -77,7 +77,7 @@ export class Repair implements PullListener {
     this.#view = options.core.view
     this.#ring = options.core.ring
     this.#confirmations = new Confirmations(options.core.ring)
-    options.pulls.tell(this)
+    options.pulls.addListener(this)
   }
 
   countUnderReplicated(hinted?: TokenSet): number {

@@ -16,7 +16,7 @@ import type { Claims } from '../ownership/claims.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { Sync } from '../rebalance/sync.ts'
+import type { TokenSync } from '../rebalance/sync.ts'
 import type { AskSettled } from '../wire/messages.ts'
 import type { Counters } from './counters.ts'
 import { isDerived } from './derive.ts'
@@ -37,7 +37,7 @@ export interface RoutingOptions {
   readonly core: Core
   readonly ownership: Ownership
   readonly claims: Pick<Claims, 'holderOf' | 'hurry'>
-  readonly sync: Pick<Sync, 'isSettled' | 'fetchKey'>
+  readonly sync: Pick<TokenSync, 'isSettled' | 'fetchKey'>
   readonly waiting: Waiting
   readonly execution: Execution
   readonly cuts: Pick<Cuts, 'isKept'>

@@ -26,7 +26,7 @@ import type { Core } from '../context.ts'
 import { isSameKey } from '../key-reference.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { Evictions } from '../rebalance/evictions.ts'
+import type { EvictionNotices } from '../rebalance/evictions.ts'
 import { copyOf } from '../record.ts'
 import { holds } from './condition.ts'
 import type { Counters } from './counters.ts'
@@ -49,7 +49,7 @@ export interface WritesOptions {
   readonly core: Core
   readonly ownership: Ownership
   readonly replicas: Replicas
-  readonly evictions: Pick<Evictions, 'overwrote'>
+  readonly evictions: Pick<EvictionNotices, 'overwrote'>
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
   readonly memory: ValueMemory

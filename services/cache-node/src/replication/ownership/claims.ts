@@ -30,7 +30,7 @@
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
 import type { Cuts } from '../invalidation/invalidations.ts'
-import type { Sync } from '../rebalance/sync.ts'
+import type { TokenSync } from '../rebalance/sync.ts'
 import { TokenSet } from '../token-set.ts'
 import type { AskSettled, PeerReply, PeerRequest, TokenDigest } from '../wire/messages.ts'
 import type { Readiness } from './decide.ts'
@@ -85,7 +85,7 @@ interface Claim {
 export interface ClaimsOptions {
   readonly core: Core
   readonly ownership: Ownership
-  readonly sync: Pick<Sync, 'claimed' | 'alsoHeld' | 'released' | 'isSettled' | 'syncingTokens'>
+  readonly sync: Pick<TokenSync, 'claimed' | 'alsoHeld' | 'released' | 'isSettled' | 'syncingTokens'>
   readonly cuts: Pick<Cuts, 'fromClaim' | 'forClaim'>
   readonly answers: (now: number) => Readiness
 }

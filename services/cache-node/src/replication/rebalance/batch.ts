@@ -18,13 +18,12 @@ import { pulledPageFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
 import type { AskSettled, Copy, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenFloor } from '../wire/messages.ts'
 import type { CopyApplier } from './copy-applier.ts'
-import type { Pull, Want } from './pull-queue.ts'
-import type { Throttle } from './throttle.ts'
+import type { Pull, TokenPull } from './pull-queue.ts'
 
 /** The first backoff after a failed request. It doubles up to the request timeout. */
 const pauseMsMin = 50
 /** A source that keeps failing is given up after this many request timeouts. */
-const patience = 10
+const timeoutsBeforeGivingUp = 10
 /**
  * The smallest page size. Pages double in size while the source replies quickly. A slow reply means that it is busy, so
  * the next page is halved and is delayed by as long as the reply took.
@@ -37,6 +36,7 @@ export interface BatchHost {
   readonly core: Core
   readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: CopyApplier
+  /** Shared by all batches, so that it limits their total rate. */
   readonly throttle: Throttle
   /** The size of the last page that was requested. The next batch begins with it. */
   pageBytes: number | undefined
@@ -44,13 +44,13 @@ export interface BatchHost {
   readonly lacks: (place: Place, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
   readonly accepts: (place: Place, copy: Copy, pull: Pull) => boolean
-  readonly ended: (batch: Batch, how: 'pulled' | 'lost') => void
+  readonly ended: (batch: PullBatch, how: 'pulled' | 'lost') => void
 }
 
-export class Batch implements Pull {
+export class PullBatch implements Pull {
   readonly source: string
-  readonly purpose: Want['purpose']
-  readonly by: Want['by']
+  readonly purpose: TokenPull['purpose']
+  readonly by: TokenPull['by']
   /** The estimated number of entries that remain to be pulled. */
   entriesLeft = 0
   /** When the pull started. It delivers everything that the source held at that time. */
@@ -65,7 +65,7 @@ export class Batch implements Pull {
   /** The clock when the pull began. Local entries above it were written since. */
   readonly #startClock: number
   #isLast = false
-  #isUnderWay = false
+  #isInFlight = false
   #hasEnded = false
   #incarnation: number | undefined
   #failingSince: number | undefined
@@ -76,8 +76,8 @@ export class Batch implements Pull {
   readonly #host: BatchHost
 
   /** Takes at least one token request. All must have the same source, purpose and method. */
-  constructor(wants: readonly Want[], host: BatchHost) {
-    const { source, purpose, by } = wants[0] as Want
+  constructor(wants: readonly TokenPull[], host: BatchHost) {
+    const { source, purpose, by } = wants[0] as TokenPull
     this.source = source
     this.purpose = purpose
     this.by = by
@@ -97,9 +97,9 @@ export class Batch implements Pull {
   /** Sends the next request, unless one is in flight or the batch is backing off or throttled. */
   step(): void {
     const { core, throttle } = this.#host
-    if (this.#hasEnded || this.#isUnderWay || core.now < this.#resumeAt || !throttle.allows(core.now)) return
+    if (this.#hasEnded || this.#isInFlight || core.now < this.#resumeAt || !throttle.allows(core.now)) return
     if (this.#incarnation !== this.#incarnationNow()) this.#restart()
-    this.#isUnderWay = true
+    this.#isInFlight = true
     this.#askedAt = core.now
     const { request, references } = this.#next()
     core.ask(this.source, request, (outcome) => this.#settled(outcome, references))
@@ -147,7 +147,7 @@ export class Batch implements Pull {
   }
 
   #settled(outcome: AskSettled, references: number): void {
-    this.#isUnderWay = false
+    this.#isInFlight = false
     if (this.#hasEnded) return
     if (outcome.type !== 'reply' || !this.#accept(outcome.reply, references)) {
       this.#failed()
@@ -238,7 +238,7 @@ export class Batch implements Pull {
     this.#failingSince ??= now
     this.#pauseMs = Math.min(settings.askTimeoutMs, Math.max(pauseMsMin, this.#pauseMs * 2))
     this.#resumeAt = now + this.#pauseMs
-    if (now - this.#failingSince >= patience * settings.askTimeoutMs) this.#end('lost')
+    if (now - this.#failingSince >= timeoutsBeforeGivingUp * settings.askTimeoutMs) this.#end('lost')
   }
 
   #end(how: 'pulled' | 'lost'): void {
@@ -255,4 +255,36 @@ function countWithin(keyVersions: readonly KeyVersion[], bytesMax: number): numb
   while (count < keyVersions.length && (count === 0 || bytes < bytesMax))
     bytes += keyReferenceBytes(keyVersions[count++] as KeyVersion)
   return count
+}
+
+/** The bucket's capacity, in seconds of traffic. */
+const burstSeconds = 0.1
+const secondMs = 1_000
+
+/**
+ * A token bucket that limits bytes per second. Sizes are known only afterwards, so an overdraft delays the next
+ * request.
+ */
+export class Throttle {
+  readonly #bytesPerSecond: number
+  #left: number
+  #at: number | undefined
+
+  constructor(bytesPerSecond: number) {
+    this.#bytesPerSecond = bytesPerSecond
+    this.#left = bytesPerSecond * burstSeconds
+  }
+
+  /** Refills the bucket and returns whether another request may be sent. */
+  allows(now: number): boolean {
+    const elapsedMs = now - (this.#at ?? now)
+    const earned = (elapsedMs / secondMs) * this.#bytesPerSecond
+    this.#left = Math.min(this.#bytesPerSecond * burstSeconds, this.#left + Math.max(0, earned))
+    this.#at = now
+    return this.#left > 0
+  }
+
+  spend(bytes: number): void {
+    this.#left -= bytes
+  }
 }

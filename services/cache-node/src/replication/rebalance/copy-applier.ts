@@ -4,7 +4,6 @@ import type { Core } from '../context.ts'
 import { copyBytes } from '../key-reference.ts'
 import { changeOf } from '../record.ts'
 import type { Copy, KeyReference } from '../wire/messages.ts'
-import { Rate } from './rate.ts'
 
 /**
  * Anti-entropy repair skips entries that expire within this time. They would be of little use, and could reappear on a
@@ -58,5 +57,32 @@ export class CopyApplier {
     this.#rate.add(bytes, now)
     this.entries += copies.length
     return bytes
+  }
+}
+
+const windowMs = 1_000
+
+/** Measures an amount per second for status reports. */
+class Rate {
+  #from = 0
+  #sum = 0
+  #last = 0
+
+  add(amount: number, now: number): void {
+    this.#turn(now)
+    this.#sum += amount
+  }
+
+  /** Returns the total of the last complete one-second window. */
+  perSecond(now: number): number {
+    this.#turn(now)
+    return this.#last
+  }
+
+  #turn(now: number): void {
+    if (now - this.#from < windowMs) return
+    this.#last = now - this.#from < 2 * windowMs ? this.#sum : 0
+    this.#from = now
+    this.#sum = 0
   }
 }

@@ -21,14 +21,14 @@ interface Difference {
   /** The difference is ignored until this time. */
   knownUntil: number
   /** Whether the peer has been told to evict some of the token's keys since they were last listed. */
-  isToGo: boolean
+  isEvictionPending: boolean
 }
 
 /**
  * A known difference is checked again after this many comparison intervals, because the replica may have free memory by
  * then.
  */
-const comparisonsPerLook = 64
+const comparisonsPerRecheck = 64
 
 export class Differences {
   readonly #core: Core
@@ -58,8 +58,8 @@ export class Differences {
     const isSame = before?.entries === entries && before.low === low && before.high === high
     if (isSame && before.knownUntil > this.#core.now) return 'known'
     const noticedAt = isSame ? before.noticedAt : this.#core.now
-    const isToGo = isSame && before.isToGo
-    this.#differencesOf(peer).set(token, { entries, low, high, noticedAt, knownUntil: 0, isToGo })
+    const isEvictionPending = isSame && before.isEvictionPending
+    this.#differencesOf(peer).set(token, { entries, low, high, noticedAt, knownUntil: 0, isEvictionPending })
     return before === undefined ? 'new' : 'again'
   }
 
@@ -71,14 +71,14 @@ export class Differences {
     const { now, settings } = this.#core
     const difference = this.#ofPeers.get(peer)?.get(token)
     if (difference === undefined || difference.noticedAt > startedAt) return
-    if (!difference.isToGo) difference.knownUntil = now + comparisonsPerLook * settings.compareIntervalMs
-    difference.isToGo = false
+    if (!difference.isEvictionPending) difference.knownUntil = now + comparisonsPerRecheck * settings.compareIntervalMs
+    difference.isEvictionPending = false
   }
 
   /** Records that the peer was told to evict a key of the token that this node no longer has. */
-  toldToLetGo(peer: string, token: number): void {
+  evictionRequested(peer: string, token: number): void {
     const difference = this.#ofPeers.get(peer)?.get(token)
-    if (difference !== undefined) difference.isToGo = true
+    if (difference !== undefined) difference.isEvictionPending = true
   }
 
   /** Records that the peer's digests of these tokens equal the local ones. */

@@ -19,16 +19,16 @@ import type { Copy, KeyVersion } from '../wire/messages.ts'
  * The limits on queued notices and on requests in flight for one peer. Further notices are left to anti-entropy repair.
  */
 const waitingMax = 16_384
-const underWayMax = 4
+const inFlightMax = 4
 
 interface Outbox {
   keyVersions: KeyVersion[]
-  underWay: number
+  inFlight: number
   /** When to resend notices after a failed request. */
   retryAt: number
 }
 
-export class Evictions {
+export class EvictionNotices {
   /**
    * The highest version that this node evicted as a replica, and (`#highest`) in any role. They are upper bounds for
    * keys whose evicted version the store has forgotten.
@@ -52,7 +52,7 @@ export class Evictions {
   tell(peer: string, { cache, key, version }: KeyVersion): void {
     let outbox = this.#outboxes.get(peer)
     if (outbox === undefined) {
-      outbox = { keyVersions: [], underWay: 0, retryAt: 0 }
+      outbox = { keyVersions: [], inFlight: 0, retryAt: 0 }
       this.#outboxes.set(peer, outbox)
     }
     // The key is copied because it may point into a receive buffer that is reused.
@@ -74,7 +74,7 @@ export class Evictions {
   }
 
   /** Returns whether this node has evicted the key at the given version or a newer one. */
-  hasOutlived(place: Place, version: Version): boolean {
+  wasEvictedAtOrAbove(place: Place, version: Version): boolean {
     return this.#wasEvicted(place) && version < (this.#core.store.welcomeFrom(place) ?? this.#highest + 1)
   }
 
@@ -82,7 +82,7 @@ export class Evictions {
    * Returns whether this node, as a replica, evicted the key at the given version or a newer one. Such an entry is not
    * pulled again.
    */
-  hasLetGo(place: Place, version: Version): boolean {
+  wasEvictedAsReplica(place: Place, version: Version): boolean {
     return this.#wasEvicted(place) && version < (this.#core.store.welcomeFrom(place) ?? this.#highestAlone + 1)
   }
 
@@ -140,20 +140,20 @@ export class Evictions {
   #send(peer: string, outbox: Outbox): void {
     if (this.#core.isAway(peer)) outbox.keyVersions = []
     const isPaused = outbox.retryAt > this.#core.now
-    while (!isPaused && outbox.keyVersions.length > 0 && outbox.underWay < underWayMax) {
+    while (!isPaused && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
       const keyVersions = outbox.keyVersions.splice(0, this.#countOf(outbox.keyVersions))
-      outbox.underWay++
+      outbox.inFlight++
       this.#core.ask(peer, { type: 'evict', keyVersions }, (outcome) => {
-        outbox.underWay--
-        if (outcome.type !== 'reply') this.#again(outbox, keyVersions)
-        else if (outcome.reply.type === 'copies') this.#bury(outcome.reply.copies)
+        outbox.inFlight--
+        if (outcome.type !== 'reply') this.#requeue(outbox, keyVersions)
+        else if (outcome.reply.type === 'copies') this.#applyTombstones(outcome.reply.copies)
       })
     }
-    if (outbox.keyVersions.length === 0 && outbox.underWay === 0) this.#outboxes.delete(peer)
+    if (outbox.keyVersions.length === 0 && outbox.inFlight === 0) this.#outboxes.delete(peer)
   }
 
   /** Applies the tombstones that a peer returned for keys that it was told to evict. */
-  #bury(copies: readonly Copy[]): void {
+  #applyTombstones(copies: readonly Copy[]): void {
     const { store, watches, now, ring } = this.#core
     for (const copy of copies) {
       if (copy.type !== 'tombstone') continue
@@ -165,7 +165,7 @@ export class Evictions {
     }
   }
 
-  #again(outbox: Outbox, keyVersions: readonly KeyVersion[]): void {
+  #requeue(outbox: Outbox, keyVersions: readonly KeyVersion[]): void {
     const { now, settings } = this.#core
     outbox.retryAt = now + settings.askTimeoutMs
     if (outbox.keyVersions.length + keyVersions.length <= waitingMax) outbox.keyVersions.push(...keyVersions)

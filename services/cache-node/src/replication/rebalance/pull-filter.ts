@@ -2,21 +2,23 @@
  * Decides which of a peer's records this node fetches and applies, so that deleted, evicted and overwritten values do
  * not come back.
  */
+
+import { hash32, hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
+import { keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { Copy, KeyVersion } from '../wire/messages.ts'
 import { expiryMarginMs } from './copy-applier.ts'
 import type { Differences } from './differences.ts'
-import type { Evictions } from './evictions.ts'
-import type { FetchedKeys } from './fetched-keys.ts'
-import type { Pull, Want } from './pull-queue.ts'
+import type { EvictionNotices } from './evictions.ts'
+import type { Pull, TokenPull } from './pull-queue.ts'
 
 export interface PullFilterOptions {
   readonly core: Core
   readonly ownership: Ownership
   readonly differences: Differences
-  readonly evictions: Evictions
+  readonly evictions: EvictionNotices
   readonly fetched: FetchedKeys
 }
 
@@ -24,7 +26,7 @@ export class PullFilter {
   readonly #core: Core
   readonly #ownership: Ownership
   readonly #differences: Differences
-  readonly #evictions: Evictions
+  readonly #evictions: EvictionNotices
   readonly #fetched: FetchedKeys
 
   constructor({ core, ownership, differences, evictions, fetched }: PullFilterOptions) {
@@ -52,8 +54,8 @@ export class PullFilter {
     if (isTombstone && keyVersion.version <= this.#core.store.floors.floor(place.token, place.cache)) return false
     if (!isTombstone && this.#isDeleted(source, place, keyVersion)) return false
     if (purpose === 'sync') return true
-    if (!this.#ownership.holds(place.token)) return !this.#evictions.hasLetGo(place, keyVersion.version)
-    const isGone = this.#evictions.hasOutlived(place, keyVersion.version)
+    if (!this.#ownership.holds(place.token)) return !this.#evictions.wasEvictedAsReplica(place, keyVersion.version)
+    const isGone = this.#evictions.wasEvictedAtOrAbove(place, keyVersion.version)
     if (isGone) this.#tell(source, place, keyVersion)
     return !isGone
   }
@@ -89,7 +91,7 @@ export class PullFilter {
     }
     if (!holds) return true
     const { store, now } = this.#core
-    return store.version(place, now) !== undefined || !this.#evictions.hasOutlived(place, copy.version)
+    return store.version(place, now) !== undefined || !this.#evictions.wasEvictedAtOrAbove(place, copy.version)
   }
 
   /** Returns whether a record that arrived during a sync may be applied. */
@@ -121,7 +123,7 @@ export class PullFilter {
   /** Tells a peer to evict an entry that no longer exists on this node. */
   #tell(source: string, { token }: Place, keyVersion: KeyVersion): void {
     this.#evictions.tell(source, keyVersion)
-    this.#differences.toldToLetGo(source, token)
+    this.#differences.evictionRequested(source, token)
   }
 
   /** Returns whether the record was overwritten by a value that has since expired or been evicted here. */
@@ -134,11 +136,97 @@ export class PullFilter {
    * Returns how repair should pull a token: in whole pages if this replica has none of its entries and has never
    * evicted on its own, otherwise by listing keys first.
    */
-  by(token: number): Want['by'] {
+  by(token: number): TokenPull['by'] {
     const { store } = this.#core
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAlone
     // Pages would repeat the tombstones that are here, unless a version floor leaves them out.
     const { entries } = this.#core.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }
+}
+
+/**
+ * The keys of syncing tokens that were fetched from all their sources. The local state of such a key is authoritative
+ * even when the key is absent: an older copy that arrives later must not replace a value that was written here in the
+ * meantime and has since expired or been evicted.
+ *
+ * Keys are stored exactly up to `fetchedBytesMax`. Further keys go into a Bloom filter for each token and are fetched
+ * again for every command. A false positive of the filter causes a miss, but never returns an old value.
+ */
+/** The heap memory that a key takes in a Set, in addition to its characters. */
+const overheadBytes = 64
+/** A sync takes time in proportion to the store's memory, so the filters of all tokens together get a share of it. */
+const filterShare = 1 / 128
+const filterBytesMin = 256
+const bitsPerKey = 4
+
+interface TokenKeys {
+  readonly exact: Set<string>
+  bytes: number
+  filter: Uint8Array | undefined
+}
+
+export interface FetchedKeysOptions {
+  readonly fetchedBytesMax: number
+  /** The memory of the store. */
+  readonly storeBytes: number
+}
+
+export class FetchedKeys {
+  readonly #ofTokens = new Map<number, TokenKeys>()
+  readonly #bytesMax: number
+  readonly #filterBytes: number
+  #bytes = 0
+
+  constructor({ fetchedBytesMax, storeBytes }: FetchedKeysOptions) {
+    this.#bytesMax = fetchedBytesMax
+    this.#filterBytes = Math.max(filterBytesMin, Math.ceil((storeBytes * filterShare) / tokenCount))
+  }
+
+  /** Returns whether the key is known to have been fetched. */
+  has(place: Place): boolean {
+    return this.#ofTokens.get(place.token)?.exact.has(keyReferenceText(place)) ?? false
+  }
+
+  /** Returns whether the key may be one of those that were fetched while the exact table was full. */
+  mayHaveOverflowed(place: Place): boolean {
+    const filter = this.#ofTokens.get(place.token)?.filter
+    if (filter === undefined) return false
+    return bitsOf(place, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
+  }
+
+  add(place: Place): void {
+    let keys = this.#ofTokens.get(place.token)
+    if (keys === undefined) {
+      keys = { exact: new Set(), bytes: 0, filter: undefined }
+      this.#ofTokens.set(place.token, keys)
+    }
+    const text = keyReferenceText(place)
+    if (keys.exact.has(text)) return
+    const bytes = text.length + overheadBytes
+    if (this.#bytes + bytes <= this.#bytesMax) {
+      keys.exact.add(text)
+      keys.bytes += bytes
+      this.#bytes += bytes
+      return
+    }
+    keys.filter ??= new Uint8Array(this.#filterBytes)
+    const { filter } = keys
+    for (const bit of bitsOf(place, filter)) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7))
+  }
+
+  /** Forgets the keys of a token that has finished syncing, or whose sources have changed. */
+  forget(token: number): void {
+    this.#bytes -= this.#ofTokens.get(token)?.bytes ?? 0
+    this.#ofTokens.delete(token)
+  }
+
+  clear(): void {
+    this.#ofTokens.clear()
+    this.#bytes = 0
+  }
+}
+
+function bitsOf({ cache, key }: Place, filter: Uint8Array): number[] {
+  return Array.from({ length: bitsPerKey }, (_, seed) => hash32Bytes(key, hash32(cache, seed)) % (filter.length * 8))
 }

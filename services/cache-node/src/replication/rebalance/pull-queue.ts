@@ -17,7 +17,7 @@ export interface Pull {
 }
 
 /** A request to pull one token from a peer. */
-export interface Want extends Pull {
+export interface TokenPull extends Pull {
   /** The source's last known digest of the token. */
   readonly digest: TokenDigest
   /**
@@ -36,14 +36,14 @@ const kinds = ['sync pages', 'sync keys', 'repair pages', 'repair keys'] as cons
 export class PullQueue {
   /** The number of entries that the source holds for all queued tokens. */
   entries = 0
-  readonly #wants = kinds.map(() => new Map<number, Want>())
+  readonly #wants = kinds.map(() => new Map<number, TokenPull>())
 
   get size(): number {
     return this.#wants.reduce((sum, { size }) => sum + size, 0)
   }
 
   /** Queues a token. An existing request for it is replaced unless that one has a higher priority. */
-  add(want: Want): void {
+  add(want: TokenPull): void {
     const { token } = want.digest
     const rank = rankOf(want)
     for (const [at, wants] of this.#wants.entries()) {
@@ -57,9 +57,9 @@ export class PullQueue {
   }
 
   /** Removes and returns one batch of requests of the same priority, skipping the tokens in `busy`. */
-  take(busy: TokenSet): Want[] {
+  take(busy: TokenSet): TokenPull[] {
     for (const wants of this.#wants) {
-      const taken: Want[] = []
+      const taken: TokenPull[] = []
       let entries = 0
       for (const [token, want] of wants) {
         if (busy.has(token)) continue
@@ -74,8 +74,8 @@ export class PullQueue {
   }
 
   /** Removes and returns the requests that match the predicate. */
-  remove(leaves: (want: Want) => boolean): Want[] {
-    const removed: Want[] = []
+  remove(leaves: (want: TokenPull) => boolean): TokenPull[] {
+    const removed: TokenPull[] = []
     for (const wants of this.#wants) {
       for (const want of wants.values()) {
         if (!leaves(want)) continue
@@ -86,11 +86,11 @@ export class PullQueue {
     return removed
   }
 
-  #delete(wants: Map<number, Want>, want: Want): void {
+  #delete(wants: Map<number, TokenPull>, want: TokenPull): void {
     if (wants.delete(want.digest.token)) this.entries -= want.digest.entries
   }
 }
 
-function rankOf({ purpose, by }: Want): number {
+function rankOf({ purpose, by }: TokenPull): number {
   return kinds.indexOf(`${purpose} ${by}`)
 }

@@ -9,9 +9,8 @@
 import type { Core } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { TokenSet } from '../token-set.ts'
-import { Batch, type BatchHost } from './batch.ts'
-import { type Pull, PullQueue, type Want } from './pull-queue.ts'
-import { Throttle } from './throttle.ts'
+import { type BatchHost, PullBatch, Throttle } from './batch.ts'
+import { type Pull, PullQueue, type TokenPull } from './pull-queue.ts'
 
 /** How long pulls are deferred while claims are open. Claims take priority because commands are blocked on them. */
 const claimsFirstMsMax = 1_000
@@ -35,7 +34,7 @@ export class Pulls {
   readonly #host: BatchHost
   readonly #listeners: PullListener[] = []
   readonly #queues = new Map<string, PullQueue>()
-  readonly #batches = new Set<Batch>()
+  readonly #batches = new Set<PullBatch>()
   /** The tokens that belong to a running batch. */
   readonly #busy = new TokenSet()
   /** When pulls were first deferred for the open claims. */
@@ -65,12 +64,12 @@ export class Pulls {
     return entries
   }
 
-  tell(listener: PullListener): void {
+  addListener(listener: PullListener): void {
     this.#listeners.push(listener)
   }
 
   /** Queues a token for the next `pump`, unless a running batch already covers it. */
-  want(want: Want): void {
+  want(want: TokenPull): void {
     for (const { source, tokens, purpose } of this.#batches) {
       const covers = purpose === 'sync' || want.purpose === 'repair'
       if (source === want.source && covers && tokens.has(want.digest.token)) return
@@ -106,7 +105,7 @@ export class Pulls {
       while (this.#batches.size < batchesMax && this.#batchesOf(source) < this.#core.settings.pullsMax) {
         const wants = queue.take(this.#busy)
         if (wants.length === 0) break
-        const batch = new Batch(wants, this.#host)
+        const batch = new PullBatch(wants, this.#host)
         this.#batches.add(batch)
         for (const token of batch.tokens) this.#busy.add(token)
         batch.step()
@@ -141,7 +140,7 @@ export class Pulls {
     }
   }
 
-  #ended(batch: Batch, how: 'pulled' | 'lost'): void {
+  #ended(batch: PullBatch, how: 'pulled' | 'lost'): void {
     if (!this.#batches.delete(batch)) return
     const tokens = [...batch.tokens]
     for (const token of tokens) this.#busy.delete(token)

@@ -12,27 +12,26 @@
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
 import type { Core } from '../context.ts'
+import { keyReferenceBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { TokenSet } from '../token-set.ts'
-import type { TokenDigest } from '../wire/messages.ts'
+import type { AskSettled, KeyReference, TokenDigest } from '../wire/messages.ts'
 import type { Acceptance, CopyApplier } from './copy-applier.ts'
-import type { FetchedKeys } from './fetched-keys.ts'
-import { Fetches } from './fetches.ts'
+import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
-import { isEqual, type Source, sourcesOf } from './sources.ts'
 
 /** A placeholder for a peer that has not reported its digest. It equals no real digest. */
 const unknown = { entries: 0, low: -1, high: -1 }
 
 interface Syncing {
   /** The sources that remain to be pulled, starting with the current one. */
-  readonly sources: Source[]
+  readonly sources: SyncSource[]
   /**
    * Fallback sources that are pulled only if a source is lost, because they may be outdated or still hold evicted
    * entries.
    */
-  readonly spares: Source[]
+  readonly spares: SyncSource[]
   /**
    * Whether the token had no local entries when it was claimed, so that the first source can be pulled in whole pages.
    */
@@ -60,7 +59,7 @@ export interface SyncOptions {
   readonly acceptsFetched: Acceptance
 }
 
-export class Sync implements PullListener {
+export class TokenSync implements PullListener {
   readonly #core: Core
   readonly #ownership: Ownership
   readonly #pulls: Pulls
@@ -89,7 +88,7 @@ export class Sync implements PullListener {
       applier,
       (place, copy) => !this.isSettled(place.token) && acceptsFetched(place, copy),
     )
-    pulls.tell(this)
+    pulls.addListener(this)
   }
 
   get syncingTokens(): number {
@@ -154,10 +153,10 @@ export class Sync implements PullListener {
    * A former owner may hold values that were overwritten later. The owners know that even if the new values have expired
    * or been evicted, so they are pulled afterwards, which checks the entries that have arrived by then against them.
    */
-  #putOwnersLast(token: number, sources: Source[]): void {
+  #putOwnersLast(token: number, sources: SyncSource[]): void {
     if (sources.length === 0) return
     const owners = this.#core.ring.owners(token).filter((owner) => owner !== this.#core.self)
-    const hasOwner = ({ peers }: Source) => peers.some((peer) => owners.includes(peer))
+    const hasOwner = ({ peers }: SyncSource) => peers.some((peer) => owners.includes(peer))
     if (sources.every(hasOwner)) return
     sources.sort((a, b) => Number(hasOwner(a)) - Number(hasOwner(b)))
     for (const owner of owners) {
@@ -230,15 +229,15 @@ export class Sync implements PullListener {
         const others = peers.filter((peer) => !replaced.has(peer))
         if (others.length > 0) peers.splice(0, peers.length, ...others)
       }
-      if (sources.some(({ peers }) => peers.some((peer) => replaced.has(peer)))) this.#makeUp(token, syncing)
+      if (sources.some(({ peers }) => peers.some((peer) => replaced.has(peer)))) this.#addFallbacks(token, syncing)
       if (first !== sources[0]?.peers[0]) this.#pull(token)
     }
     this.#pulls.pump()
   }
 
   /** Adds all remaining peers as sources of a token after one of its sources was lost. */
-  #makeUp(token: number, syncing: Syncing): void {
-    syncing.sources.push(...this.#unheardOf(token, syncing), ...syncing.spares.splice(0))
+  #addFallbacks(token: number, syncing: Syncing): void {
+    syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.spares.splice(0))
   }
 
   tick(): void {
@@ -275,7 +274,7 @@ export class Sync implements PullListener {
     for (let source = syncing.sources[0]; source !== undefined; source = syncing.sources[0]) {
       while (source.peers[0] !== undefined && this.#core.isAway(source.peers[0])) source.peers.shift()
       const [peer] = source.peers
-      if (peer === undefined) this.#makeUp(token, syncing)
+      if (peer === undefined) this.#addFallbacks(token, syncing)
       if (peer !== undefined && !this.#core.floors.matches(source.digest)) {
         const by = syncing.wasEmpty ? 'pages' : 'keys'
         this.#pulls.want({ source: peer, digest: source.digest, purpose: 'sync', by })
@@ -289,17 +288,17 @@ export class Sync implements PullListener {
   }
 
   /** Returns the sources to fetch a key from. If one of the token's sources is lost, that is all peers. */
-  #sourcesOf(token: number, syncing: Syncing): readonly Source[] {
+  #sourcesOf(token: number, syncing: Syncing): readonly SyncSource[] {
     const { sources, spares } = syncing
-    const isLost = ({ peers }: Source): boolean => peers.every((peer) => this.#core.isAway(peer))
-    return sources.some(isLost) ? [...sources, ...spares, ...this.#unheardOf(token, syncing)] : sources
+    const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#core.isAway(peer))
+    return sources.some(isLost) ? [...sources, ...spares, ...this.#unreportedPeers(token, syncing)] : sources
   }
 
   /**
    * Returns the peers that have not reported a digest of the token, because the claim completed before they knew its
    * ring.
    */
-  #unheardOf(token: number, { sources, spares }: Syncing): Source[] {
+  #unreportedPeers(token: number, { sources, spares }: Syncing): SyncSource[] {
     const named = new Set([...sources, ...spares].flatMap(({ peers }) => peers))
     const others = this.#core.peers.filter((peer) => !named.has(peer) && !this.#core.isAway(peer))
     return others.map((peer) => ({ digest: { token, ...unknown }, peers: [peer] }))
@@ -354,4 +353,113 @@ export class Sync implements PullListener {
       })
     }
   }
+}
+
+/** The most bytes of keys in one fetch request. */
+const requestBytesMax = 65_536
+
+interface Fetch {
+  readonly reference: KeyReference
+  /** Called with whether the source replied. If it did, its record of the key has been processed. */
+  readonly done: (answered: boolean) => void
+}
+
+interface Lane {
+  isInFlight: boolean
+  waiting: Fetch[]
+}
+
+/**
+ * Fetches single keys that commands are waiting for. Each source has one request in flight, and keys needed in the
+ * meantime are batched into the next one.
+ */
+export class Fetches {
+  readonly #core: Core
+  readonly #applier: CopyApplier
+  readonly #accepts: Acceptance
+  readonly #lanes = new Map<string, Lane>()
+
+  constructor(core: Core, applier: CopyApplier, accepts: Acceptance) {
+    this.#core = core
+    this.#applier = applier
+    this.#accepts = accepts
+  }
+
+  fetch(source: string, { reference, done }: Fetch): void {
+    let lane = this.#lanes.get(source)
+    if (lane === undefined) {
+      lane = { isInFlight: false, waiting: [] }
+      this.#lanes.set(source, lane)
+    }
+    lane.waiting.push({ reference, done })
+    this.#go(source, lane)
+  }
+
+  #go(source: string, lane: Lane): void {
+    if (lane.isInFlight) return
+    if (lane.waiting.length === 0) {
+      this.#lanes.delete(source)
+      return
+    }
+    let count = 0
+    for (let bytes = 0; count < lane.waiting.length && bytes < requestBytesMax; count++) {
+      bytes += keyReferenceBytes((lane.waiting[count] as Fetch).reference)
+    }
+    const asked = lane.waiting.splice(0, count)
+    lane.isInFlight = true
+    const request = { type: 'fetch', references: asked.map(({ reference }) => reference) } as const
+    this.#core.ask(
+      source,
+      request,
+      (outcome) => this.#settled(source, asked, outcome),
+      this.#core.settings.replicaTimeoutMs,
+    )
+  }
+
+  #settled(source: string, asked: Fetch[], outcome: AskSettled): void {
+    const lane = this.#lanes.get(source) as Lane
+    lane.isInFlight = false
+    const reply = outcome.type === 'reply' && outcome.reply.type === 'copies' ? outcome.reply : undefined
+    if (reply !== undefined) this.#applier.take(reply.copies, this.#accepts)
+    // If the reply was full, its cursor says how many of the keys it covers.
+    const looked = reply === undefined ? asked.length : Math.max(1, reply.cursor ?? asked.length)
+    lane.waiting.unshift(...asked.slice(looked))
+    this.#go(source, lane)
+    for (const { done } of asked.slice(0, looked)) done(reply !== undefined)
+  }
+}
+
+/**
+ * A group of peers with equal digests for a token. One of them is pulled from, and the others are fallbacks. Groups
+ * with different digests are pulled one after another.
+ */
+export interface SyncSource {
+  readonly digest: TokenDigest
+  /** The peers of the group, starting with the one to pull from. */
+  readonly peers: string[]
+}
+
+/** Groups the peers of each token by digest, with the largest entry count first. */
+export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, SyncSource[]> {
+  const byToken = new Map<number, SyncSource[]>()
+  for (const [peer, held] of digests) {
+    for (const digest of held) {
+      const sources = byToken.get(digest.token)
+      const alike = sources?.find((source) => isEqual(source.digest, digest))
+      if (alike !== undefined) alike.peers.push(peer)
+      else if (sources === undefined) byToken.set(digest.token, [{ digest, peers: [peer] }])
+      else sources.push({ digest, peers: [peer] })
+    }
+  }
+  for (const [token, sources] of byToken) {
+    sources.sort((a, b) => b.digest.entries - a.digest.entries)
+    // Rotating by token spreads the work across peers that hold the same entries.
+    for (const { peers } of sources) peers.push(...peers.splice(0, token % peers.length))
+  }
+  return byToken
+}
+
+/** Returns whether two digests describe the same entries and the same version floor. */
+export function isEqual(a: Omit<TokenDigest, 'token'>, b: Omit<TokenDigest, 'token'>): boolean {
+  return a.floor?.version === b.floor?.version && a.entries === b.entries && a.low === b.low && a.high === b.high
 }
