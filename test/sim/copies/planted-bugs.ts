@@ -99,7 +99,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'strays are dropped before their owners have them',
-    file: '/replication/anti-entropy/stray-round.js',
+    file: '/replication/anti-entropy/strays.js',
     find: 'this.#compare(0);',
     replace: 'this.#dropEqual();',
   },

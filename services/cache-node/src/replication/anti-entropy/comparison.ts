@@ -1,23 +1,26 @@
-/** Comparison is what a coordinator keeps of one other owner: what is to be compared with it, and when. */
+/** A coordinator's anti-entropy state for one replica: which tokens to compare with it, and when. */
 import { tokenCount } from '@ringhold/sdk/ring'
 import { TokenSet } from '../token-set.ts'
 
-/** Of so many comparisons one is of everything, the others leave out what both agreed on and is unchanged here. */
+/**
+ * One in this many periodic comparisons covers all tokens. The others skip tokens that were equal and have not changed
+ * locally.
+ */
 const comparisonsPerWhole = 6
 
 export class Comparison {
-  /** When it is compared next, and when next in whole. */
+  /** When the next comparison is due, and (`wholeAt`) the next periodic one. */
   dueAt: number
   wholeAt: number
   pauseMs = 0
-  isUnderWay = false
-  /** When, in revocations, the owner had confirmed everything; undefined: it had not. */
+  isInFlight = false
+  /** The revocation count at which the replica had confirmed all tokens, or undefined if it had not. */
   confirmedAt: number | undefined
-  /** Tokens that differed once, as they do while a write is on its way. */
+  /** Tokens whose digests differed once, possibly because of a write in flight. */
   readonly doubtful = new TokenSet()
-  /** Tokens of which the owner missed a write since the comparison began. */
+  /** Tokens for which the replica has missed a write since the comparison started. */
   readonly missed = new TokenSet()
-  /** What was the same at both, and its digest then. */
+  /** The tokens whose digests were equal, and (`#agreedOn`) the low 32 bits of those digests. */
   readonly #agreed = new TokenSet()
   readonly #agreedOn = new Uint32Array(tokenCount)
   #comparisons = 0
@@ -29,13 +32,13 @@ export class Comparison {
     this.wholeAt = now
   }
 
-  /** beginWhole takes note that all is compared now, and forgets now and then what was agreed on. */
+  /** Starts a periodic comparison, and occasionally forgets which tokens were equal. */
   beginWhole(nextAt: number): void {
     this.wholeAt = nextAt
     if (this.#comparisons++ % comparisonsPerWhole === 0) this.#agreed.clear()
   }
 
-  /** agree takes note that both have the same, and of the lower half of its digest. */
+  /** Records that both nodes have the same digest of a token, given as its low 32 bits. */
   agree(token: number, low: number): void {
     this.#agreed.add(token)
     this.#agreedOn[token] = low
@@ -45,7 +48,7 @@ export class Comparison {
     return this.#agreed.has(token) && this.#agreedOn[token] === low
   }
 
-  /** serve says that the owner was handed the first page of these tokens, or the last one. */
+  /** Records that the replica was sent the first or the last page of these tokens. */
   serve(tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     if (!page.isFirst && !page.isLast) return
     for (const token of tokens) {
@@ -54,13 +57,13 @@ export class Comparison {
     }
   }
 
-  /** outgrew says that what was handed out of a token is not all of it any more. */
+  /** Records that the pages sent to the replica no longer cover all entries of the token. */
   outgrew(token: number): void {
     this.#begun.delete(token)
     this.#served.delete(token)
   }
 
-  /** takeServed tells, once, whether the owner has gone through all that is here of a token, and missed no write since. */
+  /** Returns whether the replica has pulled the whole token and missed no write since, and resets that flag. */
   takeServed(token: number): boolean {
     return this.#served.delete(token)
   }
@@ -71,7 +74,7 @@ export class Comparison {
     this.outgrew(token)
   }
 
-  /** hasten brings the next comparison forward, and forgets earlier pauses. */
+  /** Moves the next comparison forward and resets the backoff. */
   hasten(at: number): void {
     this.dueAt = Math.min(this.dueAt, at)
     this.pauseMs = 0

@@ -1,26 +1,26 @@
 /**
- * Confirmations: which other owners are known to hold what this node holds of the tokens that it coordinates. A bit for
- * each owner by its rank; with a new ring, owners keep what they confirmed.
+ * Tracks which replicas have confirmed that they hold the same entries as this coordinator, with one bit per token and
+ * replica rank. Confirmations survive a ring change.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 
-/** The ranks that have a bit. A fleet with more copies than that counts as confirmed beyond them. */
+/** The number of replica ranks that are tracked. Replicas of a higher rank always count as confirmed. */
 const ranksMax = 32
 
 export class Confirmations {
   readonly #bits = new Uint32Array(tokenCount)
   #ring: Ring
-  /** The member that was asked for last, and where it stands in the ring: one is asked for many tokens in a row. */
+  /** The last member looked up and its index in the ring, cached because callers check many tokens in a row. */
   #name = ''
   #index = -1
-  /** How often a confirmation was taken back so far. */
+  /** The total number of times that confirmations were revoked. */
   revocations = 0
 
   constructor(ring: Ring) {
     this.#ring = ring
   }
 
-  /** turn carries over what was confirmed under the ring before. */
+  /** Switches to a new ring and moves each confirmation to its replica's new rank. */
   turn(ring: Ring): void {
     const before = this.#ring
     if (before === ring) return
@@ -53,18 +53,18 @@ export class Confirmations {
     this.#bits[token] = (this.#bits[token] as number) & ~(1 << rank)
   }
 
-  /** revokeAll forgets what an owner confirmed of any token. */
+  /** Revokes a replica's confirmations of all tokens. */
   revokeAll(owner: string): void {
     for (let token = 0; token < tokenCount; token++) if (this.#bits[token] !== 0) this.revoke(token, owner)
   }
 
-  /** clear forgets what anybody confirmed of a token. */
+  /** Revokes all replicas' confirmations of a token. */
   clear(token: number): void {
     this.revocations++
     this.#bits[token] = 0
   }
 
-  /** isDue tells whether that member is an owner of the token beside the coordinator that has not confirmed it. */
+  /** Returns whether the member is a replica of the token and has not confirmed it. */
   isDue(token: number, member: string): boolean {
     const rank = this.#rankOf(token, member)
     return rank > 0 && ((this.#bits[token] as number) & (1 << rank)) === 0
@@ -74,14 +74,14 @@ export class Confirmations {
     return this.#rankOf(token, member) > 0
   }
 
-  /** lacking is how many owners beside the coordinator have not confirmed. */
+  /** Returns the number of replicas that have not confirmed the token. */
   lacking(token: number): number {
     let lacking = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
     for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) lacking--
     return Math.max(0, lacking)
   }
 
-  /** The rank of a member among the owners of a token; −1: none that has a bit. */
+  /** Returns a member's rank among the token's owners, or −1 if it is not a tracked owner. */
   #rankOf(token: number, name: string): number {
     return this.#rankAt(token, this.#indexOf(name))
   }

@@ -1,6 +1,6 @@
 /**
- * PeerRequestHandler answers what peers ask of the entries here. Only an owner compares: whoever is told that two nodes hold the
- * same must be able to rely on both meaning the same ring, or two nodes could each drop what the other has.
+ * Serves the requests with which peers compare, list, pull, fetch and evict this node's entries. A node compares only
+ * tokens that it owns. Otherwise two nodes with different rings could each drop entries because the other has them.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Place } from '../../store/store.ts'
@@ -20,11 +20,11 @@ import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, PeerRequest, T
 import { DigestBuckets } from './digest-buckets.ts'
 import type { Repair } from './repair.ts'
 
-/** Changes on a page, however small they are: what takes a few milliseconds to take over. */
+/** The most records on a page, however small they are. Applying this many takes a few milliseconds. */
 const changesMax = 512
-/** A listed key costs a fraction of that. */
+/** The most keys on a list page. A listed key is much cheaper to process than a record. */
 const keysPerList = 2_048
-/** What a reply takes on the way beside what it lists, which is digests or numbers of blocks. */
+/** Wire sizes for the repair traffic metric: a reply's overhead, one digest, and one bucket number. */
 const replyBytes = 32
 const digestBytes = 14
 const bucketBytes = 2
@@ -88,14 +88,15 @@ export class PeerRequestHandler {
         continue
       }
       const mine = this.#core.floors.digest(token)
-      // Known is what they have and is not to come here; what is here they may not know yet.
+      // This node will not pull a known difference again, but reports its digest because the peer may lack local
+      // entries.
       if (verdict === 'known') {
         known.push(mine)
         continue
       }
       differing.push(mine)
       const isPulled = mine.entries === 0 || verdict === 'again'
-      // Of what strays have, the coordinator decides; the other owners hear of it from it.
+      // Only the coordinator pulls stray entries. Replicas then get them from the coordinator.
       const isAuthority = ownership.holds(token) || isFromCoordinator
       if (
         !isPulled ||
@@ -176,7 +177,7 @@ export class PeerRequestHandler {
     return { type: 'copies', copies, ...this.#pageEnd(tokens, page.cursor) }
   }
 
-  /** The cursor of a fetch is how many of its keys were looked at, when the page was full before all were. */
+  /** Returns the records of the given keys. If the page fills up, its cursor is the number of keys processed. */
   #fetch(references: readonly KeyReference[]): PeerReply {
     const { store, now, settings } = this.#core
     const copies: Copy[] = []
@@ -195,8 +196,9 @@ export class PeerRequestHandler {
   }
 
   /**
-   * What this node coordinates itself it does not evict for others. A stray goes in an earlier version too, and its
-   * tombstone; a replica keeps its tombstones, and hands them to whoever took them for entries.
+   * Applies a peer's eviction notices, except to tokens that this node coordinates. A non-owner also drops older
+   * versions and tombstones. A replica keeps its tombstones and returns them, because the sender mistook them for
+   * entries.
    */
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
     const { store, now } = this.#core

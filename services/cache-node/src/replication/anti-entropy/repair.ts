@@ -1,18 +1,16 @@
 /**
- * Repair keeps as many equal copies of every token as there are owners. The coordinator compares what it holds with each
- * of the other owners: every compareIntervalMs what has changed, now and then everything, and at once, again and again,
- * where a copy may be missing.
+ * Anti-entropy repair keeps the copies of each token equal. The coordinator compares digests with each replica: changed
+ * tokens every `compareIntervalMs`, all tokens occasionally, and tokens that may lack a copy promptly and repeatedly.
  *
- *      coordinator                                   owner
- *      sums of blocks of tokens ── compare-blocks ──►    (blocks.ts)
- *      tokens of blocks that differ    ◄── differing ──
- *      digests of my tokens ── compare ──►           what differs twice, or is not here at all, it pulls
- *      what differs twice it lists     ◄── differing ──
+ *      coordinator                                         replica
+ *      sums of token buckets     ── compare-buckets ──►    (digest-buckets.ts)
+ *                                ◄── differing ──
+ *      token digests             ── compare ──►            pulls tokens that are empty or differ twice
+ *      lists tokens that differ twice ◄── differing ──
  *
- * A token counts as under-replicated until every owner has confirmed it: by an equal digest, or, where writes never
- * let digests be equal, by having gone through all of it since it last missed a write, and since anything of it came
- * here by a pull. What differs for a moment only
- * (a write on its way) is not moved; what differs for good (nothing can be done about it) is not listed again.
+ * A token is under-replicated until every replica has confirmed it with an equal digest. Constant writes can keep
+ * digests unequal, so a replica also confirms a token by pulling all of it after its last missed write and after the
+ * coordinator's last pull. Brief differences cause no transfer, and permanent ones are not listed again.
  */
 import type { View } from '@ringhold/sdk/membership'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -29,16 +27,18 @@ import { Comparison } from './comparison.ts'
 import { Confirmations } from './confirmations.ts'
 import { DigestBuckets } from './digest-buckets.ts'
 
-/** Digests in one request: few at first, and more as long as the answer comes at once. */
+/** The number of digests per request. It starts at the minimum and doubles while replies are fast. */
 const digestsMin = 256
 const digestsMax = 1_024
-/** What digests and sums take on the way, and a request beside them. */
+/** Wire sizes for the repair traffic metric: one digest, one bucket sum, and a request's overhead. */
 const digestBytes = 14
 const bucketSumBytes = 10
 const requestBytes = 32
-/** How long changes of the ring are waited for, since they come in groups, and commands wait for the claims that follow. */
+/**
+ * The delay before comparing after a ring change. Changes come in bursts, and the claims that follow are more urgent.
+ */
 const settleMs = 100
-/** The interval of comparisons varies by that share, so that nodes do not keep step. */
+/** The comparison interval varies randomly by this fraction, so that nodes do not all compare at once. */
 const jitter = 0.1
 
 export interface RepairOptions {
@@ -49,13 +49,13 @@ export interface RepairOptions {
   readonly differences: Differences
 }
 
-interface Round {
+interface RepairRound {
   readonly peer: string
   readonly comparison: Comparison
-  /** What is compared token by token. */
+  /** The tokens whose digests are compared individually. */
   readonly tokens: number[]
   readonly ring: string
-  /** How many of them were to be confirmed when it began. */
+  /** The number of tokens that were unconfirmed when the round started. */
   readonly due: number
 }
 
@@ -66,7 +66,7 @@ export class Repair implements PullListener {
   readonly #confirmations: Confirmations
   readonly #comparisons = new Map<string, Comparison>()
   readonly #incarnations = new Map<string, number>()
-  /** Tokens of which more has come here by a pull that goes on. */
+  /** Tokens that have received newer records from a pull that is still running. */
   readonly #grown = new TokenSet()
   #view: View
   #ring: Ring
@@ -80,6 +80,7 @@ export class Repair implements PullListener {
     options.pulls.addListener(this)
   }
 
+  /** Counts the tokens coordinated here that may lack a copy. `hinted` are the tokens with undelivered hints. */
   countUnderReplicated(hinted?: TokenSet): number {
     const { ownership } = this.#options
     let count = 0
@@ -92,7 +93,7 @@ export class Repair implements PullListener {
     return count
   }
 
-  /** claimed says that tokens are held anew: nobody has confirmed them to this node. */
+  /** Clears the confirmations of newly claimed tokens and schedules a comparison. */
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
       this.#confirmations.clear(token)
@@ -101,13 +102,13 @@ export class Repair implements PullListener {
     this.#hasten()
   }
 
-  /** ringChanged says that the ring or the view may have changed. */
+  /** Updates confirmations and schedules comparisons if the ring or the membership view has changed. */
   ringChanged(): void {
     const { view, ring, peers } = this.#core
     if (view === this.#view && ring === this.#ring) return
     if (ring !== this.#ring) {
       this.#hasten()
-      // Strays of one ring, which are dropped, may be owned again by the next.
+      // Tokens that were dropped as strays under one ring may be owned again under the next.
       this.#options.differences.reconsider()
     }
     this.#view = view
@@ -118,7 +119,7 @@ export class Repair implements PullListener {
       const before = this.#incarnations.get(peer)
       this.#incarnations.set(peer, incarnation)
       if (before === undefined || before === incarnation) continue
-      // It may have come back with less than it had.
+      // A peer with a new incarnation may have restarted and lost entries.
       this.#confirmations.revokeAll(peer)
       this.#options.differences.forget(peer)
       this.#comparisonWith(peer).hasten(this.#core.now + settleMs)
@@ -131,6 +132,7 @@ export class Repair implements PullListener {
     this.#options.differences.retain(peers)
   }
 
+  /** Schedules repair for a replica that missed a write for which no hint is kept. */
   ownerMissed(token: number, member: string): void {
     this.#confirmations.revoke(token, member)
     const comparison = this.#comparisonWith(member)
@@ -142,7 +144,7 @@ export class Repair implements PullListener {
     this.#options.differences.reconsider()
   }
 
-  /** served says that a peer was handed the first page of what is here of these tokens, or the last one. */
+  /** Records that a peer was sent the first or the last page of these tokens. */
   served(peer: string, tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     this.#comparisons.get(peer)?.serve(tokens, page)
   }
@@ -151,7 +153,7 @@ export class Repair implements PullListener {
     this.#options.differences.listed(source, { token, startedAt })
     const hasGrown = this.#grown.delete(token)
     if (purpose === 'sync' || !this.#isMine(token)) return
-    // What came from one owner the others may lack.
+    // The other replicas may lack the entries that were pulled from this one.
     for (const owner of this.#core.ring.owners(token)) {
       if (owner === source || owner === this.#core.self) continue
       if (hasGrown) this.#confirmations.revoke(token, owner)
@@ -163,7 +165,7 @@ export class Repair implements PullListener {
 
   lost(): void {}
 
-  /** outgrew says that more of a token has come here: what owners were handed of it before is not all of it. */
+  /** Records that a token has received newer records, so the pages sent to replicas earlier are incomplete. */
   outgrew(token: number): void {
     this.#grown.add(token)
     for (const comparison of this.#comparisons.values()) comparison.outgrew(token)
@@ -175,14 +177,15 @@ export class Repair implements PullListener {
     for (const { name } of ring.members) {
       if (name === self || this.#core.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
-      if (comparison.isUnderWay || comparison.dueAt > now) continue
-      // Each goes through all tokens, and after a change of the ring all are due: one in a tick leaves room for commands.
+      if (comparison.isInFlight || comparison.dueAt > now) continue
+      // A comparison scans all tokens, and all are due after a ring change. Starting one per tick leaves time for
+      // commands.
       this.#begin(name, comparison)
       return
     }
   }
 
-  /** A write is through, or has failed, by then. */
+  /** The time after which a write in flight has either completed or failed. */
   get #recheckMs(): number {
     return this.#core.settings.replicaTimeoutMs + 2 * this.#core.settings.tickIntervalMs
   }
@@ -212,10 +215,10 @@ export class Repair implements PullListener {
     const tokens: number[] = []
     const changed: number[] = []
     let due = 0
-    // Where all is confirmed there is nothing to look for but what differed.
+    // If the replica has confirmed all tokens, only those that differed last time need a recheck.
     const candidates = isWhole || !this.#isConfirmed(comparison) ? ownership.coordinated : [...comparison.doubtful]
     for (const token of candidates) {
-      // Of what the peer does not own it could say nothing, and would refuse the rest with it.
+      // The peer rejects the whole request if it includes a token that the peer does not own.
       if (!this.#confirmations.isOwner(token, peer) || !this.#isMine(token) || !sync.isSettled(token)) continue
       const isDue = this.#confirmations.isDue(token, peer)
       if (isDue) due++
@@ -228,7 +231,7 @@ export class Repair implements PullListener {
     for (const token of changed) if (!buckets.covers(token)) tokens.push(token)
     comparison.doubtful.clear()
     comparison.missed.clear()
-    // Those that have the fewest copies first.
+    // Tokens with the fewest confirmed copies are compared first.
     const lacking = (token: number): number => this.#confirmations.lacking(token)
     if (ring.ownersPerToken > 2) tokens.sort((a, b) => lacking(b) - lacking(a))
     const round = { peer, comparison, tokens, ring: ring.checksum, due }
@@ -248,14 +251,14 @@ export class Repair implements PullListener {
   }
 
   /** Compares blocks, then the tokens of those that differ, and what else is in the round. */
-  #compareBlocks(round: Round, buckets: DigestBuckets): void {
+  #compareBlocks(round: RepairRound, buckets: DigestBuckets): void {
     const { peer, comparison, ring, tokens } = round
     const { width } = buckets
     const { sums, digests } = buckets.held(this.#core.store)
-    comparison.isUnderWay = true
+    comparison.isInFlight = true
     this.bytesSent += requestBytes + bucketSumBytes * sums.length
     this.#core.ask(peer, { type: 'compare-buckets', ring, width, sums }, (outcome) => {
-      comparison.isUnderWay = false
+      comparison.isInFlight = false
       const reply = outcome.type === 'reply' && outcome.reply.type === 'compared-buckets' ? outcome.reply : undefined
       if (reply === undefined || ring !== this.#core.ring.checksum) {
         this.#retry(comparison)
@@ -271,7 +274,7 @@ export class Repair implements PullListener {
   }
 
   /** An owner holds the same of these as was here when it was asked. */
-  #agree({ peer, comparison }: Round, digests: readonly TokenDigest[]): void {
+  #agree({ peer, comparison }: RepairRound, digests: readonly TokenDigest[]): void {
     this.#options.differences.equal(
       peer,
       digests.map(({ token }) => token),
@@ -283,30 +286,30 @@ export class Repair implements PullListener {
     }
   }
 
-  /** Compares the tokens of a round from `at` on, one request after another. */
-  #compare(round: Round, at: number, size = digestsMin): void {
+  /** Compares a round's tokens from index `at` onward, one request at a time. */
+  #compare(round: RepairRound, at: number, size = digestsMin): void {
     const { peer, comparison, tokens, ring } = round
-    const portion = tokens.slice(at, at + size)
+    const batch = tokens.slice(at, at + size)
     const askedAt = this.#core.now
-    comparison.isUnderWay = portion.length > 0
-    if (portion.length === 0) {
+    comparison.isInFlight = batch.length > 0
+    if (batch.length === 0) {
       this.#end(round)
       return
     }
-    const digests = portion.map((token) => this.#core.floors.digest(token, this.#confirmations.isDue(token, peer)))
+    const digests = batch.map((token) => this.#core.floors.digest(token, this.#confirmations.isDue(token, peer)))
     this.bytesSent += requestBytes + digestBytes * digests.length
     this.#core.ask(peer, { type: 'compare', digests }, (outcome) => {
-      comparison.isUnderWay = false
+      comparison.isInFlight = false
       const isAnswer = outcome.type === 'reply' && outcome.reply.type === 'compared'
       if (isAnswer && ring === this.#core.ring.checksum) {
         const isQuick = this.#core.asks.roundTrips.isQuick(this.#core.now - askedAt)
         this.#learn(round, digests, outcome)
-        this.#compare(round, at + portion.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
+        this.#compare(round, at + batch.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
       } else this.#retry(comparison)
     })
   }
 
-  #learn({ peer, comparison }: Round, sent: readonly TokenDigest[], outcome: AskSettled): void {
+  #learn({ peer, comparison }: RepairRound, sent: readonly TokenDigest[], outcome: AskSettled): void {
     if (outcome.type !== 'reply' || outcome.reply.type !== 'compared') return
     const differing = new Map(outcome.reply.differing.map((digest) => [digest.token, digest]))
     const known = new Map(outcome.reply.known.map((digest) => [digest.token, digest]))
@@ -326,11 +329,14 @@ export class Repair implements PullListener {
     this.#options.pulls.pump()
   }
 
-  /** What a difference means: nothing yet, a look at what the owner has, or that it lacks something. */
+  /**
+   * Handles a token that a replica reported as different: waits, pulls from the replica, or marks it as unconfirmed.
+   */
   #weigh(peer: string, comparison: Comparison, theirs: TokenDigest): void {
     const { token } = theirs
     const verdict = this.#options.differences.judge(peer, theirs)
-    // An owner has a write before it is applied here: of a key that is written all the time, only the answer is ever equal.
+    // A replica applies a write before the coordinator does, so under constant writes only the digest in its reply can
+    // match.
     if (verdict === 'equal') {
       this.#confirmations.confirm(token, peer)
       return
@@ -355,9 +361,8 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Whether a difference that its owner can do nothing about is known here too. Answers get lost: the owner may have gone
-   * through all that is here before this node has looked at all that is there. Where there is nothing, nothing is to be
-   * looked at.
+   * Returns whether this node has also finished with a difference that the replica cannot resolve, and starts a pull if
+   * needed. The replica may have listed this node's keys before this node listed the replica's.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true
@@ -368,14 +373,14 @@ export class Repair implements PullListener {
     return verdict === 'equal' || verdict === 'known'
   }
 
-  #end({ peer, comparison, due }: Round): void {
+  #end({ peer, comparison, due }: RepairRound): void {
     const left = comparison.doubtful.size + this.#countDue(peer, comparison)
     if (left < due || left === 0) comparison.pauseMs = 0
     if (left === 0) comparison.dueAt = comparison.wholeAt
     else this.#retry(comparison)
   }
 
-  /** How many tokens a peer has still to confirm. */
+  /** Returns the number of tokens that the peer has yet to confirm. */
   #countDue(peer: string, comparison: Comparison): number {
     if (this.#isConfirmed(comparison)) return 0
     let due = 0
@@ -386,7 +391,7 @@ export class Repair implements PullListener {
     return due
   }
 
-  /** Whether the peer had confirmed everything, and nothing was taken back since. */
+  /** Returns whether the peer has confirmed all tokens and no confirmation has been revoked since. */
   #isConfirmed({ confirmedAt }: Comparison): boolean {
     return confirmedAt === this.#confirmations.revocations
   }

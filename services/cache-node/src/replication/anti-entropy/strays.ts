@@ -1,31 +1,33 @@
 /**
- * Strays are entries of tokens that this node neither owns by its ring nor coordinates: what is left of an earlier
- * ownership. They go when every owner has them, and not before; how that is found out, stray-round.ts says.
+ * Drops strays: leftover entries of tokens that this node no longer owns or coordinates. An entry is dropped only after
+ * every owner has it.
  *
- * Two nodes with different rings cannot drop the same entry relying on each other: each needs the other to take itself
- * for an owner and to list the entry afterwards, and stops as soon as its own ring changes. Whoever became an owner
- * after it had begun to drop has stopped; whoever was one before lists only what it has not dropped.
+ * Two nodes with different rings cannot both drop an entry by relying on each other. Each needs the other to consider
+ * itself an owner and then list the entry, and each stops when its own ring changes. A node that became an owner after
+ * it started dropping has stopped, and one that was an owner earlier lists only the entries it still has.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { Core } from '../context.ts'
+import { keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { CopyApplier } from '../rebalance/copy-applier.ts'
-import { StrayRound } from './stray-round.ts'
+import { TokenSet } from '../token-set.ts'
+import type { AskSettled, KeyVersion, PeerReply, TokenDigest } from '../wire/messages.ts'
 
 /**
- * First pause before owners are asked, and after rounds in which nothing could go; it doubles up to the interval of comparisons.
- * The new owners are busy with getting the very entries, and nobody waits for the strays to go.
+ * The initial delay before strays are checked. It doubles after each pass that drops nothing, up to the comparison
+ * interval. It is long because the new owners are still pulling these entries and cleanup is not urgent.
  */
 const pauseMsMin = 2_000
-/** The same, and where it ends, for a node that is off the ring: it stays for its strays alone, and has little time. */
+/** The shorter delays for a node that has left the ring and is waiting only for its strays before it exits. */
 const leavingPauseMsMin = 300
 const leavingPauseMsMax = 600
-/** Tokens, and entries here, of one round. */
+/** The most tokens and local entries in one round. */
 const tokensMax = 1_024
 const entriesMax = 4_096
 
-/** Portion is what one round looks at: tokens with the same owners. */
-interface Portion {
+/** The stray tokens of one round, which all have the same owners. */
+interface StrayBatch {
   readonly tokens: number[]
   readonly owners: readonly string[]
   entries: number
@@ -41,13 +43,13 @@ export class Strays {
   readonly #core: Core
   readonly #ownership: Ownership
   readonly #applier: CopyApplier
-  /** Under which ring it began, in changes. */
+  /** The ring change count at which the current pass started. */
   #ringChanges: number
-  #underWay: StrayRound | undefined
+  #currentRound: StrayRound | undefined
   #pauseMs = 0
   #dueAt = 0
-  /** What the present pass has still to do. */
-  #portions: Portion[] = []
+  /** The batches that remain in the current pass. */
+  #batches: StrayBatch[] = []
   #droppedInPass = 0
 
   constructor({ core, ownership, applier }: StraysOptions) {
@@ -70,37 +72,37 @@ export class Strays {
   }
 
   tick(): void {
-    if (this.#core.ringChanges !== this.#ringChanges) this.#beginAnew()
-    if (this.#underWay !== undefined || this.#core.now < this.#dueAt) return
-    this.#portions = this.#plan()
+    if (this.#core.ringChanges !== this.#ringChanges) this.#restart()
+    if (this.#currentRound !== undefined || this.#core.now < this.#dueAt) return
+    this.#batches = this.#plan()
     this.#go()
   }
 
-  #beginAnew(): void {
+  #restart(): void {
     this.#ringChanges = this.#core.ringChanges
-    this.#underWay = undefined
+    this.#currentRound = undefined
     this.#pauseMs = this.#pauses.min
     this.#dueAt = this.#core.now + this.#pauseMs
-    this.#portions = []
+    this.#batches = []
     this.#droppedInPass = 0
   }
 
-  /** Goes through one round after another until the pass is over. */
+  /** Runs the remaining rounds of the pass one after another. */
   #go(): void {
-    const portion = this.#portions.pop()
+    const portion = this.#batches.pop()
     if (portion === undefined) return void this.#endPass()
     const { owners } = portion
-    // Some may have gone, or have become this node's, since the pass began.
+    // Some tokens may have been dropped or become owned since the pass started.
     const tokens = portion.tokens.filter((token) => this.#isLeft(token))
     if (tokens.length === 0) return void this.#go()
     const ended = (dropped: number): void => {
-      if (this.#underWay !== round) return
-      this.#underWay = undefined
+      if (this.#currentRound !== round) return
+      this.#currentRound = undefined
       this.#droppedInPass += dropped
       this.#go()
     }
     const round = new StrayRound({ core: this.#core, applier: this.#applier, owners, tokens, ended })
-    this.#underWay = round
+    this.#currentRound = round
     round.begin()
   }
 
@@ -118,11 +120,11 @@ export class Strays {
     return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none'
   }
 
-  /** All strays whose owners are there, those with the same owners together. */
-  #plan(): Portion[] {
+  /** Groups the stray tokens into batches by their owners, skipping tokens with an unavailable owner. */
+  #plan(): StrayBatch[] {
     const { ring } = this.#core
-    const portions: Portion[] = []
-    const open = new Map<string, Portion>()
+    const portions: StrayBatch[] = []
+    const open = new Map<string, StrayBatch>()
     for (let token = 0; token < tokenCount; token++) {
       if (!this.#isLeft(token)) continue
       const { entries } = this.#core.floors.digest(token)
@@ -152,5 +154,215 @@ export class Strays {
     const isOnRing = ring.members.some(({ name }) => name === self)
     if (!isOnRing) return { min: leavingPauseMsMin, max: leavingPauseMsMax }
     return { min: pauseMsMin, max: settings.compareIntervalMs }
+  }
+}
+
+/** The most entries that one round examines. */
+const candidatesMax = 16_384
+/** Entries that one round asks a replica for. */
+const evictedPerRound = 256
+/** The size of a page of keys relative to a page of full records. */
+const listShare = 1 / 4
+
+interface Candidate {
+  readonly keyVersion: KeyVersion
+  /** The number of owners, taken in rank order, that are known to hold the entry. */
+  covers: number
+}
+
+export interface StrayRoundOptions {
+  readonly core: Core
+  readonly applier: CopyApplier
+  readonly tokens: readonly number[]
+  readonly owners: readonly string[]
+  /** Called when the round ends, with the number of entries dropped. */
+  readonly ended: (dropped: number) => void
+}
+
+/**
+ * Checks a batch of stray tokens with the same owners, and drops the entries that every owner holds.
+ *
+ *      compare digests with each owner ──► all equal: drop the whole token
+ *                  └─► otherwise list each owner's keys ──► drop keys that all hold at this version or newer
+ *
+ * A second comparison makes the coordinator pull what it lacks and evict stale entries here, so owners are compared
+ * even when one does not reply and nothing can be dropped. For a token with a version floor, owners need not hold the
+ * tombstones. Instead, no owner may list an entry that is deleted here, and the owners adopt the floor once the last
+ * entry is gone.
+ */
+export class StrayRound {
+  readonly #options: StrayRoundOptions
+  readonly #core: Core
+  readonly #digests: TokenDigest[]
+  readonly #differing = new TokenSet()
+  /** Tokens of which an owner still holds an entry that is deleted here. Nothing of these is dropped. */
+  readonly #outdated = new TokenSet()
+  readonly #candidates = new Map<string, Candidate>()
+  /** The ring change count at the start of the round. Replies are discarded after another change. */
+  readonly #ringChanges: number
+  /** Whether an owner failed to reply to the comparison. */
+  #isUnanswered = false
+
+  constructor(options: StrayRoundOptions) {
+    this.#options = options
+    this.#core = options.core
+    this.#ringChanges = options.core.ringChanges
+    this.#digests = options.tokens.map((token) => this.#core.floors.digest(token, true))
+  }
+
+  begin(): void {
+    this.#compare(0)
+  }
+
+  #compare(rank: number): void {
+    const owner = this.#options.owners[rank]
+    if (owner === undefined) {
+      if (this.#isUnanswered) this.#options.ended(0)
+      else this.#dropEqual()
+      return
+    }
+    this.#core.ask(owner, { type: 'compare', digests: this.#digests }, (outcome) => {
+      if (this.#core.ringChanges !== this.#ringChanges) {
+        this.#options.ended(0)
+        return
+      }
+      const reply = outcome.type === 'reply' && outcome.reply.type === 'compared' ? outcome.reply : undefined
+      if (reply === undefined) this.#isUnanswered = true
+      // A known difference may be an entry that the owner could not store, so it counts as differing.
+      for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
+        this.#differing.add(theirs.token)
+        this.#core.floors.follow(theirs)
+      }
+      this.#compare(rank + 1)
+    })
+  }
+
+  /** Drops the tokens that are equal on all owners and have not changed locally since the comparison. */
+  #dropEqual(): void {
+    const { store, floors } = this.#core
+    const equal: number[] = []
+    let dropped = 0
+    for (const digest of this.#digests) {
+      if (this.#differing.has(digest.token) || !floors.matches(digest)) continue
+      equal.push(digest.token)
+      dropped += digest.entries
+    }
+    if (equal.length > 0) store.drop(equal)
+    if (this.#differing.size === 0) this.#options.ended(dropped)
+    else {
+      this.#gather()
+      this.#list(0, undefined, dropped)
+    }
+  }
+
+  /** Collects the local keys of the tokens that differ. */
+  #gather(): void {
+    const { store, floors, now, settings } = this.#core
+    const omitsTombstones = (token: number): boolean => floors.isInUse(token)
+    const bytesMax = settings.pageBytesMax * listShare
+    let cursor: number | undefined
+    do {
+      const tokens = (token: number): boolean => this.#differing.has(token)
+      const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax, omitsTombstones }, now)
+      for (const { place, version } of page.keyVersions) {
+        const keyVersion = { cache: place.cache, key: place.key, version }
+        this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, covers: 0 })
+      }
+      cursor = page.cursor
+    } while (cursor !== undefined && this.#candidates.size < candidatesMax)
+  }
+
+  #list(rank: number, cursor: number | undefined, dropped: number): void {
+    const owner = this.#options.owners[rank]
+    if (owner === undefined) {
+      this.#dropCovered(dropped)
+      return
+    }
+    const bytesMax = this.#core.settings.pageBytesMax * listShare
+    this.#core.ask(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (outcome) => {
+      const reply = this.#replyOf(outcome, 'keyVersions')
+      if (reply === undefined) return
+      for (const keyVersion of reply.keyVersions) {
+        const candidate = this.#candidates.get(keyReferenceText(keyVersion))
+        if (candidate?.covers === rank && keyVersion.version >= candidate.keyVersion.version) candidate.covers++
+        if (candidate === undefined && !keyVersion.isTombstone) this.#checkDeleted(keyVersion)
+      }
+      if (reply.cursor === undefined) this.#askForEvicted(rank, () => this.#list(rank + 1, undefined, dropped))
+      else this.#list(rank, reply.cursor, dropped)
+    })
+  }
+
+  #dropCovered(droppedBefore: number): void {
+    const { applier, owners } = this.#options
+    const { store, floors, now } = this.#core
+    let dropped = droppedBefore
+    for (const { keyVersion, covers } of this.#candidates.values()) {
+      const place = applier.placeOf(keyVersion)
+      if (covers < owners.length || this.#outdated.has(place.token)) continue
+      if (!store.discard(place, keyVersion.version, now)) continue
+      store.floors.markIncomplete(place.token)
+      dropped++
+    }
+    const emptied = [...this.#differing].filter(
+      (token) => floors.isInUse(token) && !this.#outdated.has(token) && store.entriesDigest(token).entries === 0,
+    )
+    for (const token of emptied) store.floors.markIncomplete(token)
+    const digests = emptied.map((token) => floors.digest(token, true))
+    this.#handOverFloors(digests, 0, dropped)
+  }
+
+  /**
+   * Asks a replica for the entries that the coordinator lists and it does not. If it has evicted one for lack of memory,
+   * it will not take it again, and answers with a tombstone for the older versions.
+   */
+  #askForEvicted(rank: number, next: () => void): void {
+    const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
+    if (rank === 0 || unlisted.length === 0) {
+      next()
+      return
+    }
+    const references = unlisted.map(({ keyVersion }) => keyVersion)
+    this.#core.ask(this.#options.owners[rank] as string, { type: 'fetch', references }, (outcome) => {
+      const reply = this.#replyOf(outcome, 'copies')
+      if (reply === undefined) return
+      for (const copy of reply.copies) {
+        const candidate = this.#candidates.get(keyReferenceText(copy))
+        if (candidate?.covers === rank && copy.version >= candidate.keyVersion.version - 1) candidate.covers++
+      }
+      next()
+    })
+  }
+
+  /** Notes an entry of an owner that a tombstone or the floor here covers. The coordinator learns that by pulling. */
+  #checkDeleted(keyVersion: KeyVersion): void {
+    const { store, floors, now } = this.#core
+    if (!store.floors.isActive) return
+    const place = this.#options.applier.placeOf(keyVersion)
+    if (!floors.isInUse(place.token)) return
+    const isOlder = keyVersion.version < (store.version(place, now) ?? 0)
+    if (isOlder || floors.isBelowFloor(place, keyVersion.version)) this.#outdated.add(place.token)
+  }
+
+  /** Has each owner adopt the floors of tokens without entries, and then drops what is left of these tokens. */
+  #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
+    const { store, floors } = this.#core
+    const owner = this.#options.owners[rank]
+    if (owner !== undefined && digests.length > 0) {
+      this.#core.ask(owner, { type: 'compare', digests }, (outcome) => {
+        if (this.#replyOf(outcome, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
+      })
+      return
+    }
+    const unchanged = digests.filter((digest) => floors.matches(digest)).map(({ token }) => token)
+    if (unchanged.length > 0) store.drop(unchanged)
+    this.#options.ended(dropped + unchanged.length)
+  }
+
+  /** Returns the reply if it has the given type and the ring is unchanged. Otherwise ends the round. */
+  #replyOf<T extends PeerReply['type']>(outcome: AskSettled, type: T): Extract<PeerReply, { type: T }> | undefined {
+    const isSaid = outcome.type === 'reply' && outcome.reply.type === type
+    if (isSaid && this.#core.ringChanges === this.#ringChanges) return outcome.reply as Extract<PeerReply, { type: T }>
+    this.#options.ended(0)
+    return undefined
   }
 }
