@@ -103,7 +103,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/http/topology-feed': {
     'only so many wait; one more is answered at once, and after close nobody waits': [
-      'http/admin/topology-feed#waitersMax',
+      'http/admin/topology-route#waitersMax',
     ],
     'a long poll for the topology is shortened to the limit': ['http/admin/topology-route#waitSecondsMax'],
   },

@@ -4,12 +4,11 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import { allowed, everybody, type Pass } from './auth/pass.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
-import { documentRoutes } from './http/admin/document-routes.ts'
+import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
 import { type HealthOptions, healthRoutes } from './http/admin/health-routes.ts'
 import { metricsRoute } from './http/admin/metrics-route.ts'
-import { rootRoute } from './http/admin/root-route.ts'
 import { statsRoute } from './http/admin/stats-route.ts'
 import { topologyRoute } from './http/admin/topology-route.ts'
 import { batchRoute } from './http/keys/batch.ts'
@@ -20,16 +19,15 @@ import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
 import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
-import { streamRoute } from './http/stream-route.ts'
-import { Backlog } from './net/backlog.ts'
 import { endSeen } from './net/connection-end.ts'
 import { newListener } from './net/listener.ts'
+import { AcceptBacklog } from './net/load-shedding.ts'
 import { commandLog, traceOf } from './net/traces.ts'
 import type { CacheNode } from './node.ts'
 import { commandsRoute } from './session/commands-route.ts'
 import type { SessionHandler } from './session/handler.ts'
 import { Streams } from './session/streams.ts'
-import { commandsOffer, upgradeTo } from './session/upgrade.ts'
+import { commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
 import { explanationOf, membersOf, ownCopyOf, processFigures, statsOf, unreadinessOf } from './status.ts'
 
 /** Listener is an HTTP listener and the streams that its connections were upgraded to. */
@@ -65,7 +63,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     order: new KeyOrder(),
   }
   const writes = new KeyWrites(keys)
-  const backlog = new Backlog(() => performance.now())
+  const backlog = new AcceptBacklog(() => performance.now())
   const shortcut = new KeyReads({
     ...keys,
     backlog,

@@ -1,8 +1,7 @@
 import type { Topology } from '@ringhold/sdk/protocol'
 import Fastify from 'fastify'
 import { test } from 'tap'
-import { TopologyFeed, waitersMax } from '#node/http/admin/topology-feed.js'
-import { topologyRoute } from '#node/http/admin/topology-route.js'
+import { TopologyFeed, topologyRoute, waitersMax } from '#node/http/admin/topology-route.js'
 
 function feedOf() {
   let copies = 1

@@ -1,11 +1,11 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { test } from 'tap'
-import { Backlog, turnsToRead, waitedMsMin } from '#node/net/backlog.js'
+import { AcceptBacklog, turnsToRead, waitedMsMin } from '#node/net/load-shedding.js'
 
 /** Plays turns of a tenth of the time that counts as long: `+` is one with a connection. */
 async function isLongAfter(turns: string): Promise<boolean> {
   let now = 0
-  const backlog = new Backlog(() => now)
+  const backlog = new AcceptBacklog(() => now)
   for (const each of turns) {
     if (each === '+') backlog.accepted()
     now += waitedMsMin / 10

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { AdvertisedNames } from '#node/config/advertised-names.js'
-import { addressesOf } from '#node/net/look-up.js'
+import { addressesOf } from '#node/net/reachability.js'
 
 const urls = { client: 'http://cache-1.example:7001', peer: 'http://10.0.0.1:7101' }
 

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { ClientClock } from '#node/session/client-clock.js'
+import { ClientClock } from '#node/session/responder.js'
 
 /** When it is too late for writes with 2,000 ms each, as [sent by the clock of the client, heard by that of the node]. */
 function dues(...frames: readonly (readonly [number, number])[]): number[] {

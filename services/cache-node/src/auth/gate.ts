@@ -16,8 +16,7 @@ import { quoted } from '../net/validation-errors.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Audit } from './audit.ts'
 import { isForeign, isServed } from './hosts.ts'
-import { type Asked, allowed, everybody, forbidden, type Pass } from './pass.ts'
-import { Quotas } from './quotas.ts'
+import { type Asked, allowed, everybody, forbidden, type Pass, Quotas } from './pass.ts'
 import { TokenList } from './token-list.ts'
 
 /** Whoever watches over nodes has no token, and calls them by any name. What browsers open by themselves has no data. */

@@ -59,3 +59,38 @@ export function forbidden({ name }: Pass, { type, cache }: Asked): RingholdError
   const detail = `"${name}" does not have ${needed[type]} permission for the cache ${quoted(cache)}`
   return new RingholdError('RINGHOLD_FORBIDDEN', { detail })
 }
+
+/** Rate limits per access token, implemented as a token bucket that holds one second's worth of commands. */
+interface Left {
+  commands: number
+  at: number
+}
+
+export class Quotas {
+  readonly #now: () => number
+  /** By name: a file that is read again gives nobody a new quota. */
+  readonly #left = new Map<string, Left>()
+
+  /** `now` is in milliseconds on the monotonic clock. Default: performance.now. */
+  constructor(now = () => performance.now()) {
+    this.#now = now
+  }
+
+  /** take counts a command. Throws RINGHOLD_QUOTA_EXCEEDED where there have been too many. */
+  take({ name, perSecond }: Pass): void {
+    if (perSecond === undefined) return
+    const now = this.#now()
+    const left = this.#left.get(name) ?? { commands: perSecond, at: now }
+    this.#left.set(name, left)
+    left.commands = Math.min(perSecond, left.commands + ((now - left.at) / 1_000) * perSecond)
+    left.at = now
+    if (left.commands < 1) {
+      const detail = `"${name}" is limited to ${perSecond} commands per second`
+      throw new RingholdError('RINGHOLD_QUOTA_EXCEEDED', {
+        detail,
+        retryAfterMs: ((1 - left.commands) / perSecond) * 1_000,
+      })
+    }
+    left.commands--
+  }
+}

@@ -1,6 +1,6 @@
 /** Which URLs a node advertises, from where it listens. */
 import { hostname } from 'node:os'
-import { addressesOf } from '../net/look-up.ts'
+import { addressesOf } from '../net/reachability.ts'
 
 const wildcards = new Set(['0.0.0.0', '::', '*'])
 const loopback = /^(127\.|::1$)/

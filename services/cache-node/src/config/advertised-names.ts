@@ -1,7 +1,7 @@
 /** Looks now and then whether the names in the URLs that a node advertises can be resolved, and says what to set when not. */
 import { hostname } from 'node:os'
 import type { FastifyBaseLogger } from 'fastify'
-import { addressesOf } from '../net/look-up.ts'
+import { addressesOf } from '../net/reachability.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { isPod } from './addresses.ts'
 

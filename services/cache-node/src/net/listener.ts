@@ -2,18 +2,26 @@
  * One HTTP listener of a node, before it has routes: strict about what it takes, patient for a bounded time only, and
  * answering every error with a problem. Clients and peers get one each.
  */
+
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { RingholdError } from '@ringhold/sdk/protocol'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
-import { type AddressLimit, limitAddresses } from './address-limit.ts'
-import { beginReply, lastReplyOf, repliesSent } from './connection-end.ts'
-import { LateRequests } from './late-requests.ts'
-import { answerProblems, codedError, problemReply, rawProblem, sendProblem, unreadable } from './problems.ts'
+import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
+import {
+  answerProblems,
+  answerUnknownRoutes,
+  codedError,
+  problemReply,
+  rawProblem,
+  type Served,
+  sendProblem,
+  unreadable,
+} from './problems.ts'
+import { sliceMs } from './slice.ts'
 import { checkHead } from './strictness.ts'
 import { newTlsServer, servingEvent, type TlsOptions } from './tls-server.ts'
 import { requestLog } from './traces.ts'
-import { answerUnknownRoutes, type Served } from './unknown-routes.ts'
 
 /** Shortcut answers some requests before the routes see them. */
 export interface Shortcut extends Served {
@@ -173,5 +181,76 @@ function sayGoodbye(app: FastifyInstance): void {
     for (const socket of connections) endReply(lastReplyOf(socket))
     app.server.prependListener('request', (_request, response) => endReply(response))
     done()
+  })
+}
+
+/**
+ * Ends connections on which no request came in time. Node gives up thousands of them in one go: here they wait in a row, and
+ * all others have their turns in between. Where the process itself stood still, the request may have come and not been read
+ * yet: it is read before the first of these turns, and answered.
+ */
+interface Late {
+  readonly socket: Socket
+  /** Whether a request has come after all. */
+  readonly hasCome: () => boolean
+}
+
+export class LateRequests {
+  /** The name of this node. */
+  readonly #self: string
+  #waiting: Late[] = []
+
+  constructor(self: string) {
+    this.#self = self
+  }
+
+  /** add has a connection ended soon. */
+  add(socket: Socket): void {
+    if (this.#waiting.push({ socket, hasCome: hasNewReply(socket) }) === 1) setImmediate(() => this.#endSome())
+  }
+
+  #endSome(): void {
+    const reply = rawProblem(new RingholdError('RINGHOLD_REQUEST_TIMEOUT'), this.#self)
+    const until = performance.now() + sliceMs
+    let ended = 0
+    do {
+      const { socket, hasCome } = this.#waiting[ended++] as Late
+      // Whoever sends nothing may not close either.
+      if (socket.writable && !hasCome()) socket.end(reply, () => socket.destroy())
+    } while (ended < this.#waiting.length && performance.now() < until)
+    this.#waiting = this.#waiting.slice(ended)
+    if (this.#waiting.length > 0) setImmediate(() => this.#endSome())
+  }
+}
+
+/**
+ * Limits the concurrent connections from one IP address. Further ones are closed at once, leaving capacity for other
+ * clients.
+ */
+export interface AddressLimit {
+  readonly connectionsMax: number
+  /** Called with the address of a connection that was closed. */
+  readonly onRefused: (address: string) => void
+}
+
+/** limitAddresses must be called when a server has all its listeners for connections. */
+export function limitAddresses(server: Server, { connectionsMax, onRefused }: AddressLimit): void {
+  const open = new Map<string, number>()
+  /** A connection begins anew behind each upgrade that is declined. */
+  const counted = new WeakSet<Socket>()
+  server.prependListener('connection', (socket: Socket) => {
+    const { remoteAddress: address = '' } = socket
+    if (counted.has(socket)) return
+    counted.add(socket)
+    const count = (open.get(address) ?? 0) + 1
+    open.set(address, count)
+    socket.once('close', () => {
+      const left = (open.get(address) ?? 1) - 1
+      if (left === 0) open.delete(address)
+      else open.set(address, left)
+    })
+    if (count <= connectionsMax) return
+    socket.destroy()
+    onRefused(address)
   })
 }

@@ -73,3 +73,41 @@ export class Overload {
     return true
   }
 }
+
+/**
+ * Detects a long accept backlog, the kernel queue in which new connections wait while their clients may give up.
+ * Node.js accepts one connection per event-loop iteration, so the backlog can be seconds long although no timer is
+ * late. Its length cannot be queried, but an iteration without a new connection shows that it is empty.
+ */
+
+/** Without such a turn for so long, connections count as having waited. */
+export const waitedMsMin = 100
+/** What they sent is read a few turns after they were accepted. */
+export const turnsToRead = 4
+
+export class AcceptBacklog {
+  readonly #now: () => number
+  #emptyAt = 0
+  /** Since the last connection; at turnsToRead they are not counted on. */
+  #turns = turnsToRead
+  /** Whether a request that is read now may have waited there. */
+  isLong = false
+
+  /** `now` gives milliseconds on the monotonic clock. */
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** accepted is to be called for each connection. */
+  accepted(): void {
+    if (this.#turns === turnsToRead) setImmediate(this.#countTurn)
+    if (this.#turns > 1) this.#emptyAt = this.#now()
+    else this.isLong ||= this.#now() - this.#emptyAt >= waitedMsMin
+    this.#turns = 0
+  }
+
+  readonly #countTurn = (): void => {
+    if (++this.#turns < turnsToRead) setImmediate(this.#countTurn)
+    else this.isLong = false
+  }
+}

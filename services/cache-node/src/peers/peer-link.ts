@@ -12,7 +12,7 @@
  */
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
-import { isRefused } from '../net/refused.ts'
+import { isRefused } from '../net/reachability.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import { Connection } from './connection.ts'
 import type { Bond, Keyring } from './keyring.ts'

@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import type { TurnClock } from '../net/slice.ts'
 import { lendReads } from '../runtime/tuning/lent-reads.ts'
 import type { SessionHandler } from './handler.ts'
-import type { Port } from './port.ts'
+import type { Port } from './session.ts'
 import { Session } from './session.ts'
 
 /** One that is so far behind, by answers to commands that had to wait, is cut off. */

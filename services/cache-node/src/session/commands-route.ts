@@ -18,7 +18,7 @@ import { cut, whenOver } from '../net/connection-end.ts'
 import { TurnClock } from '../net/slice.ts'
 import { isFromWire } from '../runtime/tuning/free.ts'
 import type { SessionHandler } from './handler.ts'
-import type { Port } from './port.ts'
+import type { Port } from './session.ts'
 import { outputBytes, Session } from './session.ts'
 
 export interface CommandsRouteOptions {

@@ -27,11 +27,9 @@ import {
   writeSignal,
 } from '@ringhold/sdk/protocol'
 import { AnswerBuffers, CommandBuffers } from '../net/buffer-pools.ts'
-import type { TurnClock } from '../net/slice.ts'
-import { TimeSlice } from '../net/slice.ts'
+import { TimeSlice, type TurnClock } from '../net/slice.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
-import type { Port } from './port.ts'
 import { codedError, Responder } from './responder.ts'
 
 export interface SessionOptions {
@@ -332,4 +330,22 @@ export class Session {
     if (isBehind) this.#options.port.pause()
     else this.#options.port.resume()
   }
+}
+
+/** Port is where the bytes of a session go: to a socket (command-stream.ts) or into a reply (commands-route.ts). */
+export interface Port {
+  /**
+   * send passes bytes on, and tells whether they are used up: if not, they must not change any more, and `done` is called
+   * when they are, also where the connection is closed.
+   */
+  send(bytes: Uint8Array, done?: () => void): boolean
+  /** isFull tells whether the other side is more than so many bytes behind. Session.drained() is to be called when it has caught up. */
+  isFull(bytes: number): boolean
+  /** pause and resume stop and start the chunks. */
+  pause(): void
+  resume(): void
+  /** end closes the session after what was sent. */
+  end(): void
+  /** destroy cuts it off. Session.cut() follows. */
+  destroy(): void
 }

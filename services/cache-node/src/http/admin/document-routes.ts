@@ -1,6 +1,7 @@
 /** GET /openapi.json and GET /docs: what the routes take and answer, as it was written when the program was built. */
 import { readFile } from 'node:fs/promises'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { NoQuery } from '../schema.ts'
 
 export interface DocumentRoutesOptions {
@@ -29,4 +30,40 @@ export const documentRoutes: FastifyPluginCallbackTypebox<DocumentRoutesOptions>
     })
   }
   done()
+}
+
+export interface RootRouteOptions {
+  readonly self: string
+  /** The console of the fleet, if somebody said where it is. */
+  readonly consoleUrl: string | undefined
+}
+
+const schema = {
+  summary: 'Redirect a browser to the console, or list the main routes',
+  replies: { 200: 'text/plain', 302: 'Redirect to the console.' },
+}
+
+/** GET / is for people who open a node in a browser. For programs there is nothing here, and they are told so. */
+export const rootRoute: FastifyPluginCallbackTypebox<RootRouteOptions> = (app, { self, consoleUrl }, done) => {
+  app.get('/', { schema }, async ({ headers }, reply) => {
+    if (!headers.accept?.includes('text/html')) throw new RingholdError('RINGHOLD_ROUTE_NOT_FOUND')
+    if (consoleUrl !== undefined) return reply.redirect(`${consoleUrl}/`, 302)
+    reply.header('content-type', 'text/plain; charset=utf-8').header('cache-control', 'no-store')
+    return textOf(self)
+  })
+  done()
+}
+
+function textOf(self: string): string {
+  return `This is ${self}, a node of a Ringhold fleet.
+
+  /v1/caches/default/keys          list the keys of a cache
+  /v1/caches/default/keys/{key}    GET, PUT or DELETE a value
+  /v1/topology                     the members of the fleet
+  /v1/stats, /metrics              statistics of this node
+  /livez, /readyz                  liveness and readiness probes
+  /docs                            the API reference
+
+To see the whole fleet, run: npx ringhold console
+`
 }

@@ -1,8 +1,8 @@
+import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { headerNames } from '@ringhold/sdk/protocol'
+import { headerNames, type Topology } from '@ringhold/sdk/protocol'
 import { NoQuery } from '../schema.ts'
-import type { TopologyFeed } from './topology-feed.ts'
 
 export interface TopologyRouteOptions {
   readonly feed: TopologyFeed
@@ -59,4 +59,72 @@ function lists(ifNoneMatch: string, etag: string): boolean {
 function waitMsOf(prefer: string | string[] | undefined): number {
   const seconds = /(?:^|[,\s])wait\s*=\s*"?(\d{1,4})"?(?=$|[,;\s])/i.exec([prefer].flat().join(','))?.[1]
   return Math.min(Number(seconds ?? 0), waitSecondsMax) * 1000
+}
+
+/** The serialized topology with its ETag, and the long-poll requests that wait for it to change. */
+/** waitersMax is how many requests may wait for a change at a time; more are answered at once. */
+export const waitersMax = 1_024
+
+export interface TopologyText {
+  readonly etag: string
+  readonly body: Buffer
+}
+
+export class TopologyFeed {
+  readonly #topology: () => Topology
+  readonly #waiters = new Set<() => void>()
+  #current: TopologyText | undefined
+  #isClosed = false
+
+  /** `topology` is called anew after each change. */
+  constructor(topology: () => Topology) {
+    this.#topology = topology
+  }
+
+  /** How many wait for a change now. */
+  get waiting(): number {
+    return this.#waiters.size
+  }
+
+  current(): TopologyText {
+    if (this.#current === undefined) {
+      const body = Buffer.from(JSON.stringify(this.#topology()))
+      const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 22)}"`
+      this.#current = { etag, body }
+    }
+    return this.#current
+  }
+
+  /** changed must be called whenever the topology may have changed; who waits is woken if it really has. */
+  changed(): void {
+    const before = this.#current?.etag
+    this.#current = undefined
+    if (this.#waiters.size > 0 && this.current().etag !== before) this.#wake()
+  }
+
+  /** nextChange resolves when the topology has changed, the time is up, `signal` aborts, or too many wait already. */
+  nextChange(waitMs: number, signal: AbortSignal): Promise<void> {
+    if (this.#isClosed || signal.aborted || this.#waiters.size >= waitersMax) return Promise.resolve()
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        signal.removeEventListener('abort', wake)
+        this.#waiters.delete(wake)
+        resolve()
+      }
+      const timer = setTimeout(wake, waitMs)
+      signal.addEventListener('abort', wake)
+      this.#waiters.add(wake)
+    })
+  }
+
+  /** close wakes all who wait, and lets nobody wait any more. */
+  close(): void {
+    this.#isClosed = true
+    this.#wake()
+  }
+
+  #wake(): void {
+    for (const wake of [...this.#waiters]) wake()
+  }
 }

@@ -18,10 +18,10 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
-import type { Backlog } from '../../net/backlog.ts'
 import type { BufferPool } from '../../net/buffer-pool.ts'
 import { cut, endSeen, isCut } from '../../net/connection-end.ts'
 import type { Shortcut } from '../../net/listener.ts'
+import type { AcceptBacklog } from '../../net/load-shedding.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'
@@ -48,7 +48,7 @@ export interface KeyReadsOptions extends Answerer {
   readonly execute: RestExecute
   readonly order: KeyOrder
   /** Default: connections never wait. */
-  readonly backlog?: Backlog
+  readonly backlog?: AcceptBacklog
   /** Where large values are sent from. */
   readonly pool: BufferPool
   /** What this very node holds of a key. */
