@@ -1,4 +1,4 @@
-/** Parts as in production, but whatever is claimed is settled at once, and nothing is mended: for tests of claims and writes alone. */
+/** Stubs for tests of claims and writes alone: claimed tokens count as synced at once, and repair never runs. */
 import { dataParts, type PartsFactory } from '#node/replication/engine.js'
 
 const nothing = () => {}

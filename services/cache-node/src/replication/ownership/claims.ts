@@ -56,7 +56,7 @@ const concurrentBatches = 2
 const nextBatchAfterMs = 500
 
 /** The peers that must reply to a claim: all of them, or only the owners of each token. */
-export type RequiredReplies = 'everybody' | 'owners'
+export type RequiredReplies = 'all-peers' | 'owners'
 
 /** The progress of one claim with one peer. */
 interface PeerProgress {
@@ -138,7 +138,7 @@ export class Claims {
       this.#ownership.set(token, 'claiming')
       this.#queued.add(token)
     }
-    this.#claim(tokens, 'everybody')
+    this.#claim(tokens, 'all-peers')
     this.#next()
   }
 
@@ -217,7 +217,7 @@ export class Claims {
       if (!isNew && this.#ownership.isMine(token)) (ring.owners(token).includes(by) ? asOwner : asNonOwner).add(token)
     }
     this.claimAgain(asOwner, 'owners')
-    this.claimAgain(asNonOwner, 'everybody')
+    this.claimAgain(asNonOwner, 'all-peers')
   }
 
   /**
@@ -303,7 +303,7 @@ export class Claims {
       if (this.#queued.delete(token)) tokens.add(token)
     }
     this.#begunAt = this.#core.now
-    this.#begin(tokens, 'everybody')
+    this.#begin(tokens, 'all-peers')
   }
 
   #logSlowClaim(): void {
@@ -393,7 +393,7 @@ export class Claims {
     if (!this.#open.has(claim)) return
     const silent = new Set<string>()
     for (const [name, { hasAnswered }] of claim.asked) if (!hasAnswered) silent.add(name)
-    if (silent.size > 0 && claim.needed === 'everybody') return
+    if (silent.size > 0 && claim.needed === 'all-peers') return
     const { ring } = this.#core
     const answered = new TokenSet()
     for (const token of claim.tokens) {
