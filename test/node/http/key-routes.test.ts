@@ -106,7 +106,10 @@ test('a moment given as a time to live is refused, and told what is wanted', asy
   const put = (ttlMs: number) => app.inject({ method: 'PUT', url, payload: 'a', headers: { 'ttl-ms': String(ttlMs) } })
   t.equal((await put(tenYearsMs)).statusCode, 201)
   for (const ttlMs of [tenYearsMs + 1, Date.UTC(2030, 0)]) {
-    t.match(JSON.parse((await put(ttlMs)).body), { code: 'RINGHOLD_BAD_TTL', detail: /milliseconds from now/ })
+    t.match(JSON.parse((await put(ttlMs)).body), {
+      code: 'RINGHOLD_BAD_TTL',
+      detail: /a duration in milliseconds, not a timestamp/,
+    })
   }
 })
 

@@ -1,12 +1,12 @@
 /**
- * What was refused, and who cleared or invalidated what, for the log: the first of a kind at once, then one line a minute
- * with how many there were. Without keys, values or tokens.
+ * Logs refused requests, clears and invalidations. The first event of each kind is logged at once, and later ones at
+ * most once per minute with a count. Keys, values and access tokens are never logged.
  */
 import type { FastifyBaseLogger } from 'fastify'
 
-/** How long the next line of a kind waits. */
+/** The minimum interval between two log lines of the same kind. */
 export const auditEveryMs = 60_000
-/** More kinds than these are told as one. */
+/** Beyond this many kinds of audit event, all further kinds share one counter. */
 const kindsMax = 1_000
 
 export interface AuditOptions {
@@ -17,7 +17,7 @@ export interface AuditOptions {
 
 interface Kind {
   loggedAt: number
-  /** Since that line. */
+  /** Events since the last log line of this kind. */
   count: number
 }
 
@@ -31,19 +31,19 @@ export class Audit {
     this.#now = now
   }
 
-  /** refused notes that somebody was sent away, and why. */
+  /** Records a refused request and the reason. */
   refused(code: string, facts: Readonly<Record<string, unknown>>): void {
     const count = this.#count(code)
     if (count > 0) this.#logger.warn({ code, count, ...facts }, 'client request refused')
   }
 
-  /** done notes a command that concerns many keys. */
+  /** Records a command that affects many keys. */
   done(type: string, cache: string, by: string): void {
     const count = this.#count(`${type} ${cache} ${by}`)
     if (count > 0) this.#logger.info({ command: type, cache, by, count }, `${type} requested for a cache`)
   }
 
-  /** Returns how many of a kind the next line is for; 0: none is due. */
+  /** Counts an event. Returns the number of events to report now, or 0 if no log line is due. */
   #count(name: string): number {
     const key = this.#kinds.has(name) || this.#kinds.size < kindsMax ? name : ''
     const kind = this.#kinds.get(key) ?? { loggedAt: Number.NEGATIVE_INFINITY, count: 0 }

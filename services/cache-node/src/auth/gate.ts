@@ -1,9 +1,8 @@
 /**
- * The gate of the listener for clients. Nobody passes it without being looked at:
+ * Authenticates and authorizes every client request and upgrade. It checks the Host, Origin and access token to find
+ * the principal (`Pass`), and then checks each command against that principal's permissions.
  *
- *      request or upgrade ─► admit: Host, Origin, token ─► pass ─► check: may this pass do that command? ─► execute
- *
- * Without a file of tokens everybody has the same pass, and a check is one comparison.
+ * Without an access token file, all clients share one unrestricted principal, and a check costs one comparison.
  */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -19,27 +18,29 @@ import { isForeign, isServed } from './hosts.ts'
 import { type Asked, allowed, everybody, forbidden, type Pass, Quotas } from './pass.ts'
 import { TokenList } from './token-list.ts'
 
-/** Whoever watches over nodes has no token, and calls them by any name. What browsers open by themselves has no data. */
+/** Paths that need no access token and accept any Host: health probes, and pages for browsers that contain no data. */
 export const openPaths: ReadonlySet<string> = new Set(['/', '/docs', '/openapi.json', '/livez', '/readyz'])
 
 export interface GateOptions {
-  /** The file of tokens; undefined: nobody needs one. */
+  /** The path of the access token file. If undefined, authentication is off. */
   readonly tokens: string | undefined
-  /** Names under which the node serves, beside those that nobody else can have. */
+  /** Host names that the node accepts, in addition to IP addresses and private names. */
   readonly hosts: readonly string[]
   readonly logger: FastifyBaseLogger
 }
 
-/** What was found out about a connection, which mostly shows the same token again. */
+/**
+ * The last authentication result of a connection, cached because its next request usually has the same access token.
+ */
 interface Known {
   readonly authorization: string | undefined
   readonly list: TokenList
   readonly pass: Pass
 }
 
-/** Hosts that were found good, so that most requests cost one look-up. */
+/** How many accepted Host values are cached, so that most requests cost one lookup. */
 const knownHostsMax = 64
-/** Made once: many are sent away while there is too much to do. */
+/** Created once, because an overloaded node rejects many requests. */
 const overloaded = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 })
 
 export class Gate {
@@ -50,11 +51,11 @@ export class Gate {
   readonly #known = new WeakMap<Socket, Known>()
   readonly #quotas = new Quotas()
   readonly #overload = new Overload({ turns: new TurnClock(), now: () => performance.now() })
-  /** What ends with a pass. */
+  /** The callbacks to run when a principal is revoked. */
   readonly #ends = new Map<() => void, Pass>()
   #list: TokenList | undefined
 
-  /** Throws RINGHOLD_BAD_CONFIG for a file of tokens that cannot be read. */
+  /** Throws RINGHOLD_BAD_CONFIG if the access token file cannot be read. */
   constructor({ tokens, hosts, logger }: GateOptions) {
     this.audit = new Audit({ logger })
     this.#names = new Set(hosts.map((host) => host.toLowerCase()))
@@ -72,25 +73,28 @@ export class Gate {
     })
   }
 
-  /** watch looks for as long as the node lives whether it keeps up, and returns what ends that. */
+  /** Starts monitoring the event loop for overload. Returns a function that stops it. */
   watch(timer: Pick<SharedTimer, 'every'>): () => void {
     this.#overload.beat()
     return timer.every(beatEveryMs, () => this.#overload.beat())
   }
 
-  /** serveAs adds the name in a URL that the node advertises. */
+  /** Adds the host name of an advertised URL to the accepted names. */
   serveAs(url: string): void {
     this.#names.add(new URL(url).hostname.toLowerCase())
   }
 
-  /** whenRevoked has `end` called once the sender of a request may not do any more what it might then. It returns what forgets that. */
+  /**
+   * Calls `end` when the request's access token is removed or its permissions change. Returns a function that
+   * unsubscribes.
+   */
   whenRevoked(request: IncomingMessage, end: () => void): () => void {
     const pass = this.passOf(request)
     if (pass !== everybody) this.#ends.set(end, pass)
     return () => this.#ends.delete(end)
   }
 
-  /** refusal is why a request is sent away before anybody looks at what it wants; undefined: it is not. */
+  /** Returns the error that rejects a request before routing (overload, Host, Origin or access token), or undefined. */
   refusal(request: IncomingMessage): RingholdError | undefined {
     try {
       if (isForEntries(request) && this.#overload.sheds()) throw overloaded
@@ -105,7 +109,7 @@ export class Gate {
     }
   }
 
-  /** passOf returns what the sender of a request may do. Throws RINGHOLD_UNAUTHORIZED. */
+  /** Returns the principal that sent a request. Throws RINGHOLD_UNAUTHORIZED. */
   passOf({ headers: { authorization }, socket }: IncomingMessage): Pass {
     const list = this.#list
     if (list === undefined) return everybody
@@ -123,7 +127,10 @@ export class Gate {
     return pass
   }
 
-  /** enter checks a command that comes with a request, and notes it where it concerns many keys. Throws as passOf and check do. */
+  /**
+   * Authorizes a command of an HTTP request, and writes clears and invalidations to the audit log. Throws like `passOf`
+   * and `check`.
+   */
   enter(request: IncomingMessage, asked: Asked): void {
     const pass = this.passOf(request)
     this.check(pass, asked)
@@ -132,7 +139,10 @@ export class Gate {
     this.audit.done(type, cache, pass === everybody ? String(request.socket.remoteAddress) : pass.name)
   }
 
-  /** check throws RINGHOLD_FORBIDDEN or RINGHOLD_QUOTA_EXCEEDED where a pass is not good for a command now. */
+  /**
+   * Throws RINGHOLD_FORBIDDEN if the principal may not run the command, or RINGHOLD_QUOTA_EXCEEDED if it is over its
+   * rate limit.
+   */
   check(pass: Pass, asked: Asked): void {
     if (pass === everybody) return
     if (!allowed(pass, asked)) {
@@ -148,14 +158,16 @@ export class Gate {
         detail: `cross-origin requests are not allowed: Origin ${quoted(origin)} does not match the Host header`,
       })
     }
-    // Programs that speak HTTP/1.0 may leave it out; browsers never do.
+    // HTTP/1.0 clients may omit the Host header. Browsers never do.
     if (host === undefined || this.#knownHosts.has(host)) return
     if (!isServed(host, this.#names)) throw new RingholdError('RINGHOLD_WRONG_HOST')
     if (this.#knownHosts.size < knownHostsMax) this.#knownHosts.add(host)
   }
 }
 
-/** Streams are slowed down by themselves: a node reads no more of them than it has time for. */
+/**
+ * Only HTTP cache requests are shed. Streams have backpressure: a node reads from them only as fast as it can execute.
+ */
 function isForEntries({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/v1/caches/')
 }

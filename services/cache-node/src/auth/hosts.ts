@@ -1,13 +1,16 @@
 /**
- * Under which names a node serves. A web page can have its own name lead to 127.0.0.1 (DNS rebinding), and the browser then
- * lets it talk to a node there: only `Host` and `Origin` tell.
+ * Checks the Host and Origin headers to prevent DNS rebinding, in which a web page resolves its own name to 127.0.0.1
+ * so that the browser lets it reach a local node.
  */
 import { isIP } from 'node:net'
 
-/** Names that the public DNS gives to nobody (RFC 6761, RFC 6762, ICANN on .internal): those of containers and clusters are such. */
+/**
+ * Names that cannot be registered in public DNS (RFC 6761, RFC 6762, ICANN's .internal), as used by containers and
+ * clusters.
+ */
 const privateDomain = /(^[^.]+|\.(localhost|local|internal))$/
 
-/** nameIn takes the port off a Host, and what does not matter to a name. */
+/** Normalizes a Host header: lower case, without the port, IPv6 brackets or a trailing dot. */
 function nameIn(host: string): string {
   return host
     .toLowerCase()
@@ -16,13 +19,13 @@ function nameIn(host: string): string {
     .replace(/\.$/, '')
 }
 
-/** isServed tells whether a node serves under the name in a Host; `names` are those that were given to it, in lower case. */
+/** Returns whether the node accepts a Host header. `names` are the configured host names, in lower case. */
 export function isServed(host: string, names: ReadonlySet<string>): boolean {
   const name = nameIn(host)
   return isIP(name) !== 0 || privateDomain.test(name) || names.has(name)
 }
 
-/** isForeign tells whether an Origin is that of a page from elsewhere than the Host. */
+/** Returns whether the Origin header differs from the Host header, which marks a cross-origin request. */
 export function isForeign(origin: string, host: string | undefined): boolean {
   return host === undefined || origin.replace(/^https?:\/\//, '') !== host.toLowerCase()
 }

@@ -1,19 +1,12 @@
 /**
- * BufferPool is the memory of a process for large things on their way through it: one block of fixed size, lent out in pieces.
+ * A buffer pool hands out pieces of one fixed-size block for large commands and replies. This bounds their memory for
+ * any number of connections, and avoids the garbage collector, which lets tens of megabytes accumulate.
  *
- *      │ lent      │ free │ lent │ free      │ spare     │        waiting: newest ─► … ─► oldest
+ * Stalled borrowers must not hold up others. A borrower that makes no progress is evicted once another user waits. Its
+ * idle time is counted in ticks, so a pause of the whole process evicts no borrower. Waiting users are served newest
+ * first, because the oldest have often stalled or timed out, and some capacity is reserved for new arrivals.
  *
- * What is lent is bounded by the size of the block, whatever comes from how many connections; and since it is used again and
- * again, nothing of it is left to the garbage collector, which lets tens of megabytes lie before it looks at them.
- *
- * Others must not notice those who take room and then stand still, however many these are:
- *
- *      who makes no progress    is evicted as soon as somebody waits. It is counted in looks, not in time: a process that
- *                               stood still itself blames nobody
- *      who finds no room        waits; the newest goes first, for the oldest are the ones that others gave up or that stand
- *                               still, and some room is spared for who comes new
- *
- * There is no deadlock: a user asks for all that it needs at once, and needs no more to finish.
+ * The pool cannot deadlock, because a user requests everything that it needs at once.
  */
 
 /** PoolUser is who takes room and waits for it. */

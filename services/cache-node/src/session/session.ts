@@ -1,11 +1,12 @@
 /**
- * A session by frames: commands in, answers out, whatever carries the bytes (see command-stream.ts, commands-route.ts).
+ * A binary protocol session: it reads commands and writes replies over any transport (command-stream.ts,
+ * commands-route.ts).
  *
- *      chunks ─► intake ─► responder ─► writer ─► one write for all that one read brought, or for each portion of it
+ *      chunks ─► frame buffer ─► responder ─► writer ─► one write per read, or per batch of a large read
  *
- * It guarantees: a session takes at most `sliceMs` of a turn of the event loop, whatever it sends; it reads on only
- * while the other side takes its answers and not too many commands wait; a frame that cannot be read ends this
- * session, with an error frame, and no other. It looks at no clock but the one it is given and knows no sockets.
+ * A session uses at most `sliceMs` of an event-loop iteration. It applies backpressure when the client does not read
+ * its replies or too many commands are in flight. A malformed frame ends only this session, with an error frame. The
+ * session uses only the clock that it is given, and no sockets.
  */
 import {
   type CommandView,
@@ -241,7 +242,7 @@ export class Session {
     const bytes = ownBytes > ownBytesMax ? outputBytesTight : outputBytes
     if (this.#writer.length >= bytes) this.#flush()
     if (!this.#isOver && this.#responder.underWay < waitingMax && !this.#options.port.isFull(bytes)) return true
-    // Whoever cannot use room does not stand in line for it.
+    // A session under backpressure leaves the buffer pools' wait queues.
     this.#room.leave()
     this.#answers.leave()
     return false
