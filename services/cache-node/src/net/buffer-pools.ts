@@ -1,10 +1,10 @@
 /**
- * The memory of a node for what passes through it: room for commands that come in pieces and room for answers that have
- * not left, apart, so that neither waits for the other.
+ * A node's buffer pools for client traffic: one for incoming commands and one for unsent replies, so that neither waits
+ * for the other.
  *
- *      a large command, a large value    wait until there is room for them
- *      small answers, and answers that   never wait: where there is no room they get memory of their own, and as long as
- *      come from other nodes             there is much of that, connections are read from only while they take their answers
+ * Large commands and values wait for a buffer. Small replies and replies from other nodes never wait: if the pool is
+ * full, they are allocated outside it. While too much is allocated that way, the node reads from a connection only if
+ * its client reads its replies.
  */
 import { type FrameRoom, frameOverheadBytesMax, highestLimits, type WriterMemory } from '@ringhold/sdk/protocol'
 import { free } from '../runtime/tuning/free.ts'

@@ -1,7 +1,7 @@
 /**
- * The end of a connection as its responses see it. Where requests are pipelined, only the first response has the socket: of
- * those queued behind it Node 20 closes none when the connection breaks, and destroying one does nothing. What a response
- * holds must come back all the same.
+ * Tells responses when their connection closes, so that they can release their buffers. With pipelining, only the first
+ * response has the socket. Node 20 does not close the queued ones when the connection breaks, and destroying them has
+ * no effect.
  */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'

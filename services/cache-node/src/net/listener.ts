@@ -1,6 +1,6 @@
 /**
- * One HTTP listener of a node, before it has routes: strict about what it takes, patient for a bounded time only, and
- * answering every error with a problem. Clients and peers get one each.
+ * Creates an HTTP listener without routes. It parses strictly, has a timeout for every phase of a request, and reports
+ * all errors as problem details (RFC 9457). A node has one listener for clients and one for peers.
  */
 
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
@@ -185,9 +185,9 @@ function sayGoodbye(app: FastifyInstance): void {
 }
 
 /**
- * Ends connections on which no request came in time. Node gives up thousands of them in one go: here they wait in a row, and
- * all others have their turns in between. Where the process itself stood still, the request may have come and not been read
- * yet: it is read before the first of these turns, and answered.
+ * Closes connections whose request timed out. Node.js can report thousands at once, so they are queued and closed in
+ * time slices. If this process was paused, a request may have arrived unread; it is read before the first slice and
+ * served.
  */
 interface Late {
   readonly socket: Socket

@@ -1,14 +1,11 @@
 /**
- * Whether so many requests for entries come that the event loop falls behind. Some are better sent away at once then: whoever
- * waited for so long has mostly given up, and what nodes tell each other must not wait behind them.
+ * Load shedding: detects that HTTP cache requests arrive faster than the event loop can serve them. Rejecting some at
+ * once is then better, because most clients would time out anyway, and peer traffic must not queue behind them.
  *
- *      beats     │     │     │          │               │     │     │ …
- *      behind                           0.5 s           1 s   no    no
- *      is full                                          yes   yes   yes … until it has sent nobody away for a second
- *
- * A node that is full takes requests in the first 100 ms of each turn of its event loop, and sends away whoever else has come by
- * then. So it goes on doing what it can, and those that it takes are answered soon. One late beat may be a pause of the whole
- * machine; with few requests it is the fault of others on it, and to refuse those few would help nobody.
+ * The node is overloaded after two consecutive ticks that are each over 500 ms late, and stays so until it has shed
+ * nothing for a second. Meanwhile it accepts requests only during the first 100 ms of each event-loop iteration, so it
+ * keeps working and answers those quickly. One late tick may be a pause of the whole machine. Late ticks with few
+ * requests are caused by other processes, and shedding would not help.
  */
 import type { TurnClock } from './slice.ts'
 

@@ -1,4 +1,7 @@
-/** Every error as application/problem+json from the one table, whoever raised it: our code, Fastify or Node's parser. */
+/**
+ * Converts every error into an application/problem+json reply, whether it comes from Ringhold, Fastify or Node's HTTP
+ * parser.
+ */
 import { STATUS_CODES } from 'node:http'
 import { etagOf, headerNames, problemOf, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyError, FastifyInstance, FastifyReply } from 'fastify'

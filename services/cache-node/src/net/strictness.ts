@@ -1,4 +1,4 @@
-/** What HTTP forbids and parsers let through, refused before it is understood. */
+/** Rejects requests that HTTP forbids but that Node's parser accepts. */
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { quoted } from './validation-errors.ts'

@@ -1,6 +1,6 @@
 /**
- * Log lines about a request carry its `traceparent` (W3C Trace Context): who follows a trace finds them by it. With the level `debug`
- * there is a line for each request that has one, and for each command of a client that belongs to a trace.
+ * Adds a request's `traceparent` (W3C Trace Context) to its log lines, so that they can be found from a trace. At log
+ * level `debug`, every traced request and command is logged.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { FastifyBaseLogger } from 'fastify'

@@ -1,6 +1,6 @@
 /**
- * The open streams of one listener: what concerns all of them at once. A second's look finds those that are dead
- * without having closed: nothing heard (clients ping when they have nothing to say), no greeting, answers not read.
+ * Tracks the open streams of one listener. Once per second it closes those that have gone silent (idle clients send
+ * pings), have not completed the handshake, or do not read their replies.
  */
 import type { Duplex } from 'node:stream'
 import { TurnClock } from '../net/slice.ts'

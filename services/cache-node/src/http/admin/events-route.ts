@@ -1,6 +1,6 @@
 /**
- * GET /v1/events: what happens to the fleet and its entries, as server-sent events. Who comes back says by Last-Event-ID which one
- * it heard last, as browsers do by themselves; who comes first hears all that is kept.
+ * GET /v1/events streams fleet and cache events as server-sent events. A reconnecting client resumes with
+ * Last-Event-ID, which browsers send automatically. A new client first receives all retained events.
  */
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'

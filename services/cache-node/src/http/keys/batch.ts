@@ -1,6 +1,6 @@
 /**
- * POST /v1/caches/{cache}/batch: many commands in one request, as JSON. Each comes to an outcome of its own, in the order
- * of the commands, wherever their keys lie; none undoes another.
+ * POST /v1/caches/{cache}/batch executes several JSON commands in one request, on any nodes. Each command gets its own
+ * outcome, in request order. A batch is not a transaction: a failed command does not roll back the others.
  */
 
 import type { IncomingMessage } from 'node:http'

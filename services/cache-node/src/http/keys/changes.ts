@@ -1,4 +1,7 @@
-/** Commands that change what a key has, without sending it: counting, another time to live, taking it out. What they need comes as JSON. */
+/**
+ * Routes that change an entry without sending a value: increment, touch, get-and-touch and take. Their arguments are
+ * JSON.
+ */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { type ByteCommand, CommandView, type Counted, isTtlMs, RingholdError } from '@ringhold/sdk/protocol'
@@ -45,7 +48,7 @@ const Touch = Type.Object(
 )
 
 const common = {
-  // Cache and key are taken from the request line instead, see key-exchange.ts.
+  // The cache and key are parsed from the raw request line instead; see exchange.ts.
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: WriteQuery,
   fields: { 'if-match': 'An ETag. The command applies only if the entry has this version.' },
@@ -79,7 +82,7 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     body: Increment,
     replies: { 200: 'application/json', 201: 'application/json' },
   }
-  // Whoever only counts sends nothing.
+  // An increment may have no body, in which case it adds 1.
   const preValidation: preValidationHookHandler = (request, _reply, next) => {
     request.body ??= {}
     next()

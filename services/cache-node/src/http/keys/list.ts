@@ -1,4 +1,4 @@
-/** What is in a cache, of the whole fleet: listing, counting and clearing it, or what has a tag. Routes of a single key are in key-routes.ts. */
+/** Routes that list, count, clear or invalidate a cache across the whole fleet. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { parseTags, RingholdError } from '@ringhold/sdk/protocol'

@@ -1,9 +1,6 @@
 /**
- * GET and HEAD of a key, answered before the framework sees them: most of what REST clients send are reads, and a route
- * takes half as long again as all the rest of one.
- *
- *      request ─┬─► GET or HEAD of a key ─► checks ─► execute ─► conditions ─► reply
- *               └─► anything else ───────► the routes
+ * The fast path for GET and HEAD of a key, which bypasses Fastify. Most HTTP requests are reads, and a Fastify route
+ * would make each about 50% slower. All other requests go on to the router.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import {
@@ -78,7 +75,7 @@ interface Read {
   readonly response: ServerResponse
   readonly answerTo: Judge
   readonly sink: ValueSink
-  /** See key-leases.ts. */
+  /** The requested lease duration, or undefined for a plain read. See leases.ts. */
   readonly leaseMs: number | undefined
 }
 

@@ -1,6 +1,6 @@
 /**
- * PUT and DELETE of a key. The value is the body, raw, with its content type; everything else travels in header fields.
- * Reads are in key-reads.ts, what follows from the value that is there in key-changes.ts.
+ * PUT and DELETE of a key. The raw body is the value, and all options are headers. Reads are in read.ts, and
+ * read-modify-write commands in changes.ts.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
@@ -25,7 +25,7 @@ export interface KeyRoutesOptions {
 }
 
 const common = {
-  // Cache and key are taken from the request line instead, see key-exchange.ts.
+  // The cache and key are parsed from the raw request line instead; see exchange.ts.
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: WriteQuery,
 }

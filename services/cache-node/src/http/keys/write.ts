@@ -1,6 +1,6 @@
 /**
- * What all routes that write a key have in common: each has its turn among the requests of its connection, becomes a command
- * for execute, and is answered with what that came to.
+ * The steps shared by all routes that write a key: wait for earlier requests for that key on the same connection,
+ * execute the command, and send its outcome.
  */
 import { type ByteCommand, CommandView, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
@@ -42,7 +42,10 @@ interface Turn extends Target {
   readonly over: () => void
 }
 
-/** A write puts no hit there: what it returns of a value comes with its outcome. */
+/**
+ * Passing a sink tells the executor that the command's bytes are borrowed and must be copied to be kept. Writes never
+ * fill this sink.
+ */
 const noSink: HitSink = {
   target: new Uint8Array(0),
   at: 0,
