@@ -1,13 +1,13 @@
 import { RingholdError } from '../protocol/index.ts'
 import { Waiters } from '../time/timers.ts'
 
-/** Admission bounds what is under way in a client: calls, and bytes of values on their way to nodes. */
+/** Admission control: limits the number of calls, and the bytes of their values, that a client has in flight. */
 export class Admission {
-  /** Who waits until nothing is under way any more; undefined: nobody ever did. */
+  /** Callers waiting for all in-flight calls to finish. Created on first use. */
   #idle: Waiters | undefined
   readonly #callsMax: number
   readonly #bytesMax: number
-  /** How many calls, and bytes of values, are under way. */
+  /** Number of calls in flight. `bytes` is the total size of their values. */
   calls = 0
   bytes = 0
 
@@ -16,12 +16,15 @@ export class Admission {
     this.#bytesMax = bytesMax
   }
 
-  /** hasRoomFor tells whether one more call may enter. The bytes of one always have room where there are no others. */
+  /**
+   * Returns whether another call with a value of this size can start. A value above the byte limit is allowed if no
+   * other values are in flight.
+   */
   hasRoomFor(bytes: number): boolean {
     return this.calls < this.#callsMax && (bytes === 0 || this.bytes === 0 || this.bytes + bytes <= this.#bytesMax)
   }
 
-  /** enter takes room for a call. Throws RINGHOLD_QUEUE_FULL where there is none. */
+  /** Counts a call as in flight. Throws `RINGHOLD_QUEUE_FULL` if that would exceed a limit. */
   enter(bytes: number): void {
     if (!this.hasRoomFor(bytes)) {
       const isFull = this.calls >= this.#callsMax
@@ -33,13 +36,13 @@ export class Admission {
     this.bytes += bytes
   }
 
-  /** whenIdle resolves when nothing is under way any more, and after `ms` at the latest. */
+  /** Resolves when no calls are in flight, or after `ms` milliseconds at the latest. */
   whenIdle(ms: number): Promise<void> {
     this.#idle ??= new Waiters()
     return this.#idle.wait(ms)
   }
 
-  /** leave gives back the room of a call that has entered. */
+  /** Releases the capacity that `enter()` reserved for a call. */
   leave(bytes: number): void {
     this.bytes -= bytes
     if (--this.calls === 0) this.#idle?.notify()

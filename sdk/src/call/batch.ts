@@ -1,21 +1,28 @@
 /**
- * Many commands as one: each is a call of its own, which goes straight to the owner of its key and is sent again by itself.
- * What begins in one turn of the event loop for one node leaves in one write. Of several writes to one key only the last is
- * sent; all of them get its result.
+ * Multi-key calls such as `getMany` and `setMany`. Each key becomes a separate call, which goes directly to the key's
+ * owner and is retried independently. Commands for the same node that start in one event-loop iteration share a socket
+ * write. If a batch writes the same key several times, only the last write is sent, and its result is returned for all
+ * of them.
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'
 import { type Command, type OutcomeOf, RingholdError } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
 import { Call, type Dependencies } from './call.ts'
 
-/** How long a multi-key call waits when others fill the client, until it looks again. */
+/** How long a batch waits before checking again when other calls have used up the client's in-flight limit. */
 const roomPauseMs = 10
 
-/** How many commands, and bytes of values, of one multi-key call are under way at a time: each has a deadline of its own from there. */
+/**
+ * Maximum number of commands (and, below, bytes of values) that one batch has in flight. Each command's timeout starts
+ * only when the batch starts that command.
+ */
 export const portionMax = 1_000
 const portionBytesMax = 4_194_304
 
-/** BatchResult is what became of each key. Order and length of `values` are those of the commands; undefined where one failed. */
+/**
+ * The results of a batch. `values` has one element per command, in the same order, which is undefined if the command
+ * failed.
+ */
 export interface BatchResult<R> {
   readonly values: (R | undefined)[]
   readonly failures: Map<string, RingholdError>
@@ -23,12 +30,15 @@ export interface BatchResult<R> {
 
 export interface BatchOptions<C extends Command, R> extends ManyOptions {
   readonly settings: CallSettings
-  /** The settings of the commands that have their own. */
+  /** Per-command overrides of `settings`. */
   readonly ownSettings?: ReadonlyMap<C, CallSettings> | undefined
   readonly read: (outcome: OutcomeOf<C>, command: C) => R
 }
 
-/** executeMany runs commands. Rejects only where the whole call is over: aborted or closed. */
+/**
+ * Executes a batch of commands and collects the failures by key. Rejects only if the whole call is aborted or the
+ * client is closed.
+ */
 export async function executeMany<C extends Command, R>(
   dependencies: Dependencies,
   commands: readonly C[],
@@ -96,7 +106,10 @@ class Batch<C extends Command, R> {
     })
   }
 
-  /** Begins what there is room for. Where there is none, the end of a call brings it here again, or time does. */
+  /**
+   * Starts as many calls as the in-flight limits allow. It runs again whenever one of the batch's calls ends, and polls
+   * if the batch has none in flight.
+   */
   async #begin(): Promise<void> {
     if (this.#isBeginning) return
     this.#isBeginning = true

@@ -1,12 +1,12 @@
 /**
- * A call is one command on its way: from the method that begins it until it has its result, or none in time.
+ * A call tracks one command from the API method that starts it until it has a result, fails or times out.
  *
- *      begin ─► send ─┬─► succeed ─► the caller has its result            nearly every call
- *                 ▲   └─► fail ─┐
- *                 └── recovery ◄┘    until its time is up, its signal is aborted or the client is destroyed
+ *       begin ─► send ─┬─► succeed ─► the caller gets the result          (the common path)
+ *                  ▲   └─► fail ─┐
+ *                  └── recovery ◄┘    retries until the deadline, an abort, or the client is destroyed
  *
- * It is also what the transports carry and what the deadlines hold: a call costs this one object and its promise. A multi-key
- * call is a list of them.
+ * The same object serves as the transport's `Attempt` and as the entry in the deadline list, so a call allocates only
+ * this object and its promise. A multi-key call is a list of calls.
  */
 import type { CallSettings } from '../call-options.ts'
 import type { Fleet, Peer } from '../fleet/fleet.ts'
@@ -22,20 +22,20 @@ import type { Admission } from './admission.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import { type RetryBudget, tokensMax } from './retry-budget.ts'
 
-/** Counters of a client since it was made. */
+/** Cumulative counters since the client was created. */
 export interface Counters {
-  /** Commands that were begun; each key of a multi-key call is one. */
+  /** Number of commands started. Each key of a multi-key call counts as one. */
   requests: number
-  /** Commands sent again after a failure. */
+  /** Number of times that a command was retried after a failure. */
   retries: number
-  /** Commands sent again because another node owned the key (421). */
+  /** Number of times that a command was redirected because another node owned the key (status 421). */
   redirects: number
   timeouts: number
-  /** Commands that ended with an error. */
+  /** Number of commands that ended with an error. */
   failures: number
 }
 
-/** Dependencies are what calls need of their client. */
+/** The parts of the client that a call uses. */
 export interface Dependencies {
   readonly fleet: Fleet
   readonly admission: Admission
@@ -45,9 +45,9 @@ export interface Dependencies {
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
   readonly near: NearCaches
-  /** Goes on with calls that cannot be sent the usual way, or came back without an outcome. */
+  /** Handles calls that cannot take the fast path, and calls whose attempt failed. */
   readonly recovery: {
-    /** On how many keys a call may have to wait for an earlier write. */
+    /** Number of keys on which a new call may have to queue behind an earlier write. */
     readonly lines: number
     isBefore(call: Call): boolean
     route(call: Call): Promise<void>
@@ -63,13 +63,17 @@ export interface Dependencies {
  */
 const renumberAfterMs = 1_000
 /**
- * Sequence numbers have 32 bits and skip 0. They only have to rise for each client, so all clients share the counter.
+ * The last sequence number given to a write. The numbers have 32 bits and skip 0. They only have to increase within
+ * each client, so all clients in the process share this counter.
  */
 let lastSequence = 0
 
 export class Call<C extends Command = Command, R = unknown> implements Attempt, Timed {
   readonly command: C
-  /** What its value counts while it is under way: an array whose memory is handed over meanwhile has another length then. */
+  /**
+   * The size of the value as counted against the in-flight limit. It is stored because the length of a typed array
+   * drops to 0 if its buffer is transferred during the call.
+   */
   readonly bytes: number
   settings: CallSettings = noSettings
   isDirect = true
@@ -79,23 +83,29 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   dueMs = 0
   earlier: Timed | undefined = undefined
   later: Timed | undefined = undefined
-  /** Where it was sent, by which routes, and when; undefined while it is nowhere. */
+  /**
+   * The node that the current attempt was sent to, or undefined between attempts. `routes` and `sentMs` record the ring
+   * that was used and the send time.
+   */
   peer: Peer | undefined = undefined
   routes: Routes | undefined = undefined
   sentMs = 0
-  /** Which of its client's calls it is. */
+  /** The position of this call in the order in which the client started its calls. */
   number = 0
-  /** Of a write: by this number nodes know it again. */
+  /** The sequence number by which nodes deduplicate a retried write. It is 0 for a read. */
   sequence = 0
-  /** What was tried so far, how the last try failed, and whether one may have been executed. */
+  /** Retry state: the attempts so far, the error of the last one, and whether any of them may have been executed. */
   attempts: Attempts = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
-  /** Called when it ends, if it has stood in the line of its key; with the node that brought its outcome or refused it for good. */
+  /**
+   * Set while the call is in a per-key queue, and called when the call ends. The argument is the node that returned an
+   * outcome or a permanent error, if any.
+   */
   onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
-  /** Of a late delete, for which those in the line wait. */
+  /** Set for a late delete. It bypasses the per-key queue, because the queued calls are waiting for this delete. */
   skipsLine = false
-  /** The result, once it is there. */
+  /** The call's result, once it has succeeded. */
   value: R | undefined = undefined
   #begunMs = 0
   readonly #dependencies: Dependencies
@@ -104,7 +114,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   #reject: (error: unknown, call: this) => void = nobody
   #onAbort: (() => void) | undefined = undefined
 
-  /** `read` makes the result of an outcome. What it throws is what the call ends with. */
+  /** `read` converts the node's outcome to the call's result. If it throws, the call rejects with that error. */
   constructor(dependencies: Dependencies, command: C, read: (outcome: OutcomeOf<C>, command: C) => R) {
     this.command = command
     this.bytes = command.type === 'set' ? command.value.length : 0
@@ -116,7 +126,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return Math.max(0, this.settings.timeoutMs - (this.sentMs - this.#begunMs))
   }
 
-  /** begin sends the command, and has one of the two called in the end. */
+  /** Starts the call. Exactly one of `resolve` and `reject` is called when it ends. */
   begin(
     settings: CallSettings,
     resolve: (value: R, call: this) => void,
@@ -154,7 +164,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     } else void recovery.route(this as unknown as Call)
   }
 
-  /** send makes an attempt at a node. */
+  /** Sends one attempt to the given node. */
   send(peer: Peer, isDirect = true): void {
     if (this.sentMs - this.#begunMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun) this.#takeSequence()
     this.peer = peer
@@ -189,7 +199,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     void this.#dependencies.recovery.recover(this as unknown as Call, failure)
   }
 
-  /** expire ends the call where it is: its time is up, or the client is destroyed. */
+  /** Ends the call because its deadline has passed or the client was destroyed. */
   expire(): void {
     const { isDestroyed, recovery } = this.#dependencies
     const isSent = cancel(this) || this.mayHaveRun
@@ -198,7 +208,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     else this.end(recovery.timedOut(this as unknown as Call, isSent))
   }
 
-  /** end has the call reject. */
+  /** Rejects the call with the given error. */
   end(error: unknown, refusedBy?: Peer): void {
     this.#leave(refusedBy)
     this.#failed(error)
@@ -222,7 +232,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   #leave(answeredBy?: Peer): void {
     const { admission, deadlines, near } = this.#dependencies
     deadlines.remove(this)
-    // What was read meanwhile may be of before.
+    // Invalidate the near cache again, because a read that overlapped with this write may have cached the old value.
     if (this.sequence !== 0) near.wrote(this.command.key)
     this.onEnd?.(answeredBy)
     admission.leave(this.bytes)

@@ -1,52 +1,56 @@
 /**
- * A key's line: while a write is sent again, the other calls of its client on that key stand behind it, in the order in which they
- * were begun. One finds the way, and all others follow it together: a key in heavy use would never catch up one by one.
+ * The per-key queue, which preserves the order of a client's calls on one key while a write is being retried. Later
+ * calls wait in the order in which they were started. One write (the leader) finds a node that responds, and all the
+ * others then follow it together. If they went one at a time, the queue of a hot key would never drain.
  *
- *      under way │ waiting
- *      A         │ B  C  D       A ends without an answer: B goes alone
- *      B         │ C  D          B is answered: C and D are sent to the same node, and keep their order on its connection
- *      C  D      │ E             only if that node is not where E would go by itself; otherwise the line is over
+ *       in flight │ waiting
+ *       A         │ B  C  D       A ends without a response, so B becomes the leader.
+ *       B         │ C  D          B succeeds, so C and D are sent to the same node, in order, on one connection.
+ *       C  D      │ E             E waits only if it would be routed to a different node. Otherwise the queue ends.
  *
- * Nobody waits for a read, nor for a lease, which may itself wait for a write.
- * The calls of a client are bounded, and with them its lines.
+ * Calls never wait for a read, or for a lease request, which may itself be waiting for a write. The client's limit on
+ * calls in flight also bounds its queues.
  */
 
-/** Lined is a call as its line sees it. */
+/** The fields of a call that the per-key queue uses. */
 export interface Lined {
-  /** Which of its client's calls it is. */
+  /** The position of this call in the order in which the client started its calls. */
   readonly number: number
   readonly command: { readonly type: string }
 }
 
-/** Way leads to a node that has just answered. */
+/** A route to a node that has just responded, which the queued calls can reuse. */
 export interface Way<C> {
-  /** Whether a call that is begun now takes it too. */
+  /** Whether a newly started call would be routed to the same node. */
   readonly isUsual: boolean
   send(call: C): void
 }
 
-/** Turn is how waiting ends. 'alone': it finds its own way. 'sent': behind another. */
+/**
+ * How a queued call's wait ended. `'alone'`: it must now route itself. `'sent'`: the queue has sent it along the
+ * leader's route. `'ended'`: it timed out or was aborted.
+ */
 export type Turn = 'alone' | 'sent' | 'ended'
 
 export class KeyLine<C extends Lined> {
   readonly #underWay = new Set<C>()
   readonly #waiting: { readonly call: C; readonly resolve: (turn: Turn) => void }[] = []
   readonly #onOver: () => void
-  /** The write that goes alone. */
+  /** The write that is currently sent on its own to find a responding node. */
   #leader: C | undefined
   #isOver = false
 
-  /** `onOver` is called once, when nobody has to wait any more. */
+  /** `onDrained` is called once, when no call has to wait any more and the queue can be discarded. */
   constructor(onOver: () => void) {
     this.#onOver = onOver
   }
 
-  /** enter takes a call in. No other goes on until it waits or leaves. */
+  /** Adds a call as in flight. No queued call proceeds until this one calls `wait()` or `leave()`. */
   enter(call: C): void {
     this.#underWay.add(call)
   }
 
-  /** wait resolves when it is the turn of a call that has entered. */
+  /** Moves a call that has entered to the waiting list, and resolves when it may proceed. */
   wait(call: C): Promise<Turn> {
     return new Promise((resolve) => {
       const before = this.#waiting.findLastIndex((other) => other.call.number < call.number)
@@ -56,7 +60,7 @@ export class KeyLine<C extends Lined> {
     })
   }
 
-  /** leave takes out a call that has ended; `way`: by which it was answered. */
+  /** Removes a call that has ended. `route` is the route on which it got a response, if any. */
   leave(call: C, way: Way<C> | undefined): void {
     if (this.#isOver) return
     if (this.#underWay.delete(call)) this.#advance(call === this.#leader ? way : undefined)

@@ -1,27 +1,30 @@
 /**
- * Deletes that did not get through though nobody was told so: `failOpen` swallowed the failure, or nobody waits for the answer. What
- * they were to remove is out of date. So they are kept and sent as soon as a node takes them, and before any other command for their
- * key: nobody reads the old value from here.
+ * Retries deletes that failed without the caller being told, because of `failOpen` or `ack: 'none'`. The entries that
+ * they should have removed are stale. The client therefore keeps these deletes and sends each one as soon as a node
+ * accepts it, and before any other command for the same key, so that this client never reads the stale value.
  */
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
 import { setTimeout } from '../time/timers.ts'
 
-/** lateDeletesMax bounds them. The oldest is given up for one more. */
+/** Maximum number of pending late deletes. When it is reached, the oldest one is dropped. */
 export const lateDeletesMax = 10_000
 const retryMs = 250
-/** How many are sent at a time, once one got through. */
+/** Number of late deletes that are sent concurrently after one has succeeded. */
 const sentAtOnce = 256
 
-/** LateDelete is what became of a delete that did not get through: it is 'waiting', then 'done' or, beyond the bound or with the client, 'lost'. */
+/**
+ * A state change of a failed delete that the client retries in the background. The state is first `'waiting'` and then
+ * `'done'`. It is `'lost'` if too many deletes are pending, a node rejects it permanently, or the client is closed.
+ */
 export interface LateDelete {
   readonly cache: string
-  /** As it is stored. */
+  /** The key as it is stored on the nodes. */
   readonly key: string
   readonly state: 'waiting' | 'done' | 'lost'
 }
 
 export interface LateDeletesOptions {
-  /** Sends one, and returns why that failed. */
+  /** Sends one delete. Resolves with the error if it failed, and with undefined otherwise. */
   readonly send: (command: DeleteCommand) => Promise<unknown>
   readonly onChange: (change: LateDelete) => void
 }
@@ -31,14 +34,14 @@ export class LateDeletes {
   readonly #commands = new Map<string, DeleteCommand>()
   readonly #sending = new Map<DeleteCommand, Promise<boolean>>()
   #isRetrying = false
-  /** How many there are. */
+  /** Number of pending late deletes. */
   size = 0
 
   constructor(options: LateDeletesOptions) {
     this.#options = options
   }
 
-  /** before returns the one that must get through before a command; undefined: none. */
+  /** Returns the pending delete that must complete before the given command is sent, or undefined if there is none. */
   before(command: { readonly cache: string; readonly key: string }): DeleteCommand | undefined {
     if (this.#commands.size === 0) return undefined
     const late = this.#commands.get(idOf(command))
@@ -56,7 +59,7 @@ export class LateDeletes {
     if (!this.#isRetrying) void this.#retry()
   }
 
-  /** send tells whether a late delete is out of the way. */
+  /** Sends a late delete. Resolves with true if it is no longer pending, and with false if it must be retried. */
   send(command: DeleteCommand): Promise<boolean> {
     let sending = this.#sending.get(command)
     if (sending === undefined) {
@@ -66,7 +69,7 @@ export class LateDeletes {
     return sending
   }
 
-  /** giveUp forgets all. */
+  /** Drops all pending deletes and reports them as lost. */
   giveUp(): void {
     for (const command of [...this.#commands.values()]) this.#end(command, 'lost')
   }
@@ -78,7 +81,7 @@ export class LateDeletes {
     return true
   }
 
-  /** One alone finds out whether there is a node that takes it. */
+  /** Retries periodically. One delete is sent first as a probe, and the others follow only if it gets through. */
   async #retry(): Promise<void> {
     this.#isRetrying = true
     while (this.size > 0) {
@@ -103,7 +106,7 @@ export class LateDeletes {
   }
 }
 
-/** The name of a cache has no slash. */
+/** Returns a unique id for a cache and key. It is unambiguous because cache names cannot contain a slash. */
 function idOf({ cache, key }: { readonly cache: string; readonly key: string }): string {
   return `${cache}/${key}`
 }

@@ -1,4 +1,7 @@
-/** Calls that are requests of plain HTTP instead of commands. They end as all others do: by deadline, signal, or with their client. */
+/**
+ * Runs calls that use plain HTTP requests instead of command frames. Like all other calls, they end at their deadline,
+ * when their signal is aborted, or when the client is destroyed.
+ */
 import type { CallSettings } from '../call-options.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { offAbort, onAbort } from '../time/aborts.ts'
@@ -14,14 +17,17 @@ interface PlainCaller {
 export class PlainCalls {
   readonly #client: PlainCaller
   readonly #idle = new Waiters()
-  /** How many are under way. */
+  /** Number of plain HTTP calls in flight. */
   calls = 0
 
   constructor(client: PlainCaller) {
     this.#client = client
   }
 
-  /** run connects, and does `work`, which is to reject with RINGHOLD_TIMEOUT once `over` is aborted. */
+  /**
+   * Connects the client and runs `work`, which must reject with `RINGHOLD_TIMEOUT` when the signal passed to it is
+   * aborted.
+   */
   async run<T>({ timeoutMs, signal }: CallSettings, work: (over: AbortSignal) => Promise<T>): Promise<T> {
     const client = this.#client
     const over = new AbortController()
@@ -43,7 +49,7 @@ export class PlainCalls {
     }
   }
 
-  /** whenIdle resolves when the last one has ended, and after `ms` at the latest. */
+  /** Resolves when the last plain HTTP call has ended, or after `ms` milliseconds at the latest. */
   whenIdle(ms: number): Promise<void> {
     return this.#idle.wait(ms)
   }

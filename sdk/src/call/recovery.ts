@@ -1,11 +1,11 @@
 /**
- * Recovery performs what the router decides for calls that have no outcome yet: it sends them on, has them wait, or gives up.
+ * The slow path of a call: carries out the router's decisions to retry, wait or give up.
  *
- *      failed ─► decide ─┬─► wait for a while, or for the ring ─► route ─► sent again
- *                        └─► the call rejects
+ *       failed ─► decide ─┬─► back off, or wait for a new ring ─► route ─► retry
+ *                         └─► the call rejects
  *
- * What is sent again is paid for by the retry budget, once for all that follow a call in the line of its key.
- * A call that ended meanwhile, by its deadline or signal, is left alone.
+ * Retries are charged to the retry budget. Calls that follow a leader in a per-key queue share the leader's charge. A
+ * call that has meanwhile timed out or been aborted is not retried.
  */
 
 import type { Fleet, Peer } from '../fleet/fleet.ts'
@@ -39,21 +39,21 @@ export class Recovery {
   readonly #options: RecoveryOptions
   readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
 
-  /** By key, where a write is sent again or its way is in doubt. */
+  /** The per-key queues, for keys with a write that is being retried or whose coordinator has recently failed. */
   readonly #lines = new Map<string, KeyLine<Call>>()
-  /** How many keys have such writes. */
+  /** Number of keys that currently have a per-key queue. */
   lines = 0
 
   constructor(options: RecoveryOptions) {
     this.#options = options
   }
 
-  /** isBefore tells whether an earlier write of the same key is sent again. */
+  /** Returns whether the call must queue behind an earlier write to the same key. */
   isBefore({ command, skipsLine }: Call): boolean {
     return !skipsLine && this.#lines.has(placeOf(command))
   }
 
-  /** recover goes on with a call whose attempt brought no outcome. */
+  /** Handles a failed attempt by retrying the call or rejecting it. */
   async recover(call: Call, failure: Unanswered): Promise<void> {
     const { fleet, counters } = this.#options
     const peer = call.peer as Peer
@@ -63,9 +63,10 @@ export class Recovery {
     call.peer = undefined
     call.lastError = failure.error
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
-    // What its client sends to this key meanwhile waits from here on.
+    // From here on, this client's other calls on the same key queue behind this one.
     const line = call.skipsLine ? undefined : this.#enter(call)
-    // Whether it can be sent again depends on all who may get it, and a young client has not met them.
+    // A retry is safe only if every node that could receive it deduplicates writes. A new client may not have completed
+    // its handshakes with them yet.
     if (call.mayHaveRun && !isBlind(call.command)) await fleet.introduced()
     if (call.isCancelled) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
@@ -83,20 +84,22 @@ export class Recovery {
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
     else if (decision.isFree || turn === 'sent') this.#countRetry(call)
     if (turn === 'sent') return
-    // A node that answered knows best; one that did not is the last to ask.
+    // If the node responded, fetch the topology from it first, because it has the relevant ring. Do not prefer a node
+    // that was silent.
     await this.#perform(decision, call, failure.type === 'reply' ? fleet.urls.get(node) : undefined)
     await this.#findWay(call)
   }
 
-  /** route sends a new call that cannot go the usual way at once. */
+  /** Routes a new call that cannot take the fast path. */
   async route(call: Call): Promise<void> {
-    // While a coordinator is in doubt, one call may go there and the next to its replica.
+    // While the coordinator is failing, one call may go to it and the next to its replica, so the calls must queue to
+    // stay in order.
     const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
     const isLined = this.isBefore(call) || (isInDoubt && !call.skipsLine)
     if (!isLined || (await this.#enter(call).wait(call)) === 'alone') await this.#findWay(call)
   }
 
-  /** Sends a call where the router says, as soon as there is somebody to send it to. */
+  /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #findWay(call: Call): Promise<void> {
     const { fleet, lateDeletes } = this.#options
     while (!call.isCancelled) {
@@ -118,7 +121,8 @@ export class Recovery {
       }
       const { availability } = fleet
       availability.failed(now())
-      // Nobody waits for nodes without a usable address, which come back by no time.
+      // Fail immediately if the call is fail-open, the fleet is unavailable, or no node has a usable address (waiting
+      // would not fix that).
       if (call.settings.failOpen || availability.isAway || fleet.urls.size === 0) {
         call.end(this.#unreachable(call))
         return
@@ -127,7 +131,7 @@ export class Recovery {
     }
   }
 
-  /** timedOut notes that the time of a call is up, and returns its error. */
+  /** Records that a call has timed out, and returns the error to reject it with. */
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
     const { peer, lastError: cause, settings } = call
@@ -143,7 +147,7 @@ export class Recovery {
     return new RingholdError('RINGHOLD_TIMEOUT', { detail, node, executed: isSent ? 'unknown' : 'no', cause })
   }
 
-  /** Notes what a failure says about the node. */
+  /** Updates the node's circuit breaker and the fleet's availability after a failed attempt. */
   #note(call: Call, failure: Unanswered): void {
     const { routes, sentMs } = call
     const peer = call.peer as Peer
@@ -182,8 +186,8 @@ export class Recovery {
     if (decision.type === 'pause') await watch.changed.wait(decision.pauseMs)
     if (decision.isFree) return
     this.#countRetry(call)
-    // Where the budget is used up, the call waits until successes have filled it again or the ring has changed: failing
-    // at once would turn the loss of one node into an error for every call that was on its way there.
+    // If the retry budget is exhausted, wait until it refills or the ring changes. Failing immediately would turn the
+    // loss of one node into an error for every call that was in flight to it.
     for (let pauses = 0; !call.isCancelled; pauses++) {
       if (fleet.routes?.ring !== before || budget.take(now())) return
       await watch.changed.wait(pauseOf({ ...noAttempts, pauses }, Math.random()).pauseMs)
@@ -195,7 +199,7 @@ export class Recovery {
     if (retryChannel.hasSubscribers) retryChannel.publish({ command: type, cache, key, code: lastError?.code })
   }
 
-  /** Waits for the first topology; false where there is none, and the call has ended. */
+  /** Waits for the first topology. If it cannot be fetched, rejects the call and returns false. */
   async #isConnected(call: Call): Promise<boolean> {
     const { fleet, watch } = this.#options
     void watch.refresh()
@@ -222,7 +226,7 @@ export class Recovery {
     return line
   }
 
-  /** The way by which a call was answered; undefined where others cannot take it as it is. */
+  /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
   #wayOf({ command, routes, isDirect }: Call, peer: Peer): Way<Call> | undefined {
     const { fleet, lateDeletes } = this.#options
     const isOutdated = routes?.ring !== fleet.routes?.ring || peer.name === undefined
@@ -236,7 +240,7 @@ export class Recovery {
     }
   }
 
-  /** Nodes that know a write again execute it once, whatever its condition. */
+  /** Describes a call for the router. Every write is safe to retry if all nodes deduplicate writes. */
   #routed({ command, attempts }: Call): RoutedCall {
     return {
       key: command.key,
@@ -266,7 +270,7 @@ export class Recovery {
   }
 }
 
-/** What a blind command leaves behind is the same when it runs twice. */
+/** Returns whether a command leaves the same state when it is executed twice, even without deduplication. */
 function isBlind(command: Command): boolean {
   return capabilityOf(command) === 0 && conditionOf(command) === undefined
 }

@@ -1,22 +1,29 @@
 /**
- * The retry budget: retries are paid for by successes, so that a client can never multiply the load of a fleet that is
- * in trouble. A healthy client always has the full budget. Figures of the AWS SDKs (standard retry mode).
+ * The retry budget, a token bucket that keeps a client from multiplying the load on a struggling fleet. Retries and
+ * timeouts cost tokens and successes earn them, so a healthy client always has a full budget. The numbers are those of
+ * the AWS SDKs' standard retry mode.
  *
- * Where all that is under way waits for the budget nothing succeeds any more: after a while it fills by itself.
+ * If every call in flight is waiting for tokens, no call can succeed and earn any. The budget therefore also refills
+ * over time once it has been exhausted for a while.
  */
 export const tokensMax = 500
 export const retryCost = 5
 export const timeoutCost = 10
-/** How long it has been short when it begins to fill by itself, and with how many tokens in a millisecond. */
+/**
+ * How long after running out the budget starts to refill over time. It then gains `tokensPerMs` tokens per millisecond.
+ */
 export const shortMsMax = 500
 export const tokensPerMs = 2
 
 export class RetryBudget {
   tokens = tokensMax
-  /** Until when it has filled by itself, or from when it will; undefined: it has not been short. */
+  /**
+   * The time up to which the time-based refill has been credited, or at which it will start. Undefined if the budget
+   * has not run out since it was last full.
+   */
   #filledUntil: number | undefined
 
-  /** take pays for a retry; false, and nothing is taken, where the budget does not suffice. */
+  /** Pays for one retry. Returns false, and takes nothing, if there are not enough tokens. */
   take(now: number): boolean {
     if (this.tokens < retryCost) this.#fill(now)
     if (this.tokens < retryCost) return false
@@ -24,7 +31,7 @@ export class RetryBudget {
     return true
   }
 
-  /** timedOut notes a call that ran out of time. */
+  /** Charges the budget for a call that timed out. */
   timedOut(): void {
     this.tokens = Math.max(0, this.tokens - timeoutCost)
   }

@@ -1,18 +1,23 @@
-/** Addresses: which URLs a client takes, and where nodes are reached when what they advertise does not work from here. */
 import { RingholdError } from '../protocol/index.ts'
 
-/** AddressMap turns what a node advertises into the URL at which this process reaches it. */
+/**
+ * Maps the address that a node advertises to the URL at which this process can reach it, for example through NAT or a
+ * port forward. It is either an object keyed by node name or advertised URL, or a function.
+ */
 export type AddressMap =
   | Readonly<Record<string, string | undefined>>
   | ((node: { readonly name: string; readonly url: string }) => string | undefined)
 
-/** originOf returns the normal form of a node's URL. Throws RINGHOLD_BAD_OPTION unless it is scheme, host and port only. */
+/**
+ * Returns the normalized form of a node's URL. Throws `RINGHOLD_BAD_OPTION` unless the URL consists of only an HTTP(S)
+ * scheme, a host and a port.
+ */
 export function originOf(address: unknown, option: string): string {
   const url = typeof address === 'string' && URL.canParse(address) ? new URL(address) : undefined
   const isOfHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
-  // Compared whole, so that nothing is dropped quietly: a path, a query, a user name.
+  // Compare the whole URL, so that a path, query or user name is rejected instead of silently dropped.
   if (url && isOfHttp && url.href === `${url.origin}/`) return url.origin
-  // A password must not end up in a log.
+  // Leave the credentials out of the message, so that a password cannot end up in a log.
   const shown = url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)
   throw badOption(
     `\`${option}\` must be a URL like http://127.0.0.1:7001, with no path, query or credentials, not ${shown}`,

@@ -1,50 +1,57 @@
-/**
- * Whether the fleet serves, as far as this client can tell. Whoever says that it does not serve (it is joining, or was cut off)
- * counts as one that cannot be reached.
- *
- *      serving ──a node does not serve──▶ in doubt ──2 s──▶ away
- *         ▲                                  │               │
- *         └─────────── a node serves ────────┴───────────────┘
- *
- * While it is in doubt calls go on trying: a proxy that is reloaded is back in a moment. When it is away they fail at once, so that
- * a page with thirty look-ups does not wait a minute for a cache that is gone. Pure: time is an argument.
- */
+/** How long no node may serve a command before the fleet counts as unavailable. */
 export const doubtMs = 2_000
 
+/**
+ * Tracks whether the fleet as a whole is available to this client. A node that reports that it is not ready counts as
+ * unreachable.
+ *
+ *       serving ──a node fails──▶ in doubt ──2 s──▶ away
+ *          ▲                         │               │
+ *          └───── a node serves ─────┴───────────────┘
+ *
+ * While the fleet is in doubt, calls keep retrying, because a reloading proxy is back in a moment. Once it is away,
+ * calls fail immediately, so that a page with thirty lookups does not wait a minute for a cache that is down.
+ */
 export class Availability {
-  /** Since when no node has served though some were asked; undefined: the last one did. */
+  /**
+   * The time of the first failure since a node last served a command. Undefined if there has been no failure since
+   * then.
+   */
   #sinceMs: number | undefined
-  /** When a node said last that it does not serve. */
+  /** The last time that a node reported that it is not ready. */
   #refusedMs = Number.NEGATIVE_INFINITY
-  /** Whether no node has served since one did not. */
+  /** Whether a node has failed and none has served a command since. */
   isInDoubt = false
   isAway = false
   readonly #onChange: (isAway: boolean) => void
 
-  /** `onChange` is called when the fleet is away, and when it is back. */
+  /** `onChange` is called when the fleet becomes unavailable, and when it recovers. */
   constructor(onChange: (isAway: boolean) => void) {
     this.#onChange = onChange
   }
 
-  /** served notes that a node did what a command asks for, or knew why not. */
+  /** Records that a node executed a command, or rejected it for a reason other than not being ready. */
   served(): void {
     this.#sinceMs = undefined
     this.isInDoubt = false
     if (this.isAway) this.#become(false)
   }
 
-  /** answered notes that a node told the topology, which it does also when it takes no commands. */
+  /**
+   * Records a successful topology fetch. Nodes serve the topology even when they are not ready, so it counts only if
+   * none has recently refused a command.
+   */
   answered(now: number): void {
     if (now - this.#refusedMs >= doubtMs) this.served()
   }
 
-  /** refused notes that a node takes no commands. */
+  /** Records that a node refused a command because it is not ready. */
   refused(now: number): void {
     this.#refusedMs = now
     this.failed(now)
   }
 
-  /** failed notes that a node could not be reached. */
+  /** Records that a node could not be reached. */
   failed(now: number): void {
     this.#sinceMs ??= now
     this.isInDoubt = true

@@ -1,19 +1,23 @@
 /**
- * The breaker of a node: after three failures in a row nothing is sent to it for a second, then one call may probe.
- *
- *      closed ──3 failures──▶ open ──1 s──▶ half-open ──▶ closed on success, open again on failure
- *
- * Failures of attempts that were under way together count as one: a hundred calls that end at once, because a socket
- * was reset or this process stood still, are one piece of evidence. Any reply of the node is a success, errors too: it
- * answers. Pure: time is an argument.
+ * The client's view of health: a circuit breaker for each node, and the availability of the fleet as a whole. Both are
+ * pure state machines that take the current time as an argument.
  */
 export const failuresToOpen = 3
 export const openMs = 1000
 
 export type BreakerState = 'closed' | 'open' | 'half-open'
 
+/**
+ * A circuit breaker for one node. After three consecutive failures, nothing is sent to the node for a second, and then
+ * one call may probe it.
+ *
+ *       closed ──3 failures──▶ open ──1 s──▶ half-open ──▶ closed on success, open again on failure
+ *
+ * Concurrent attempts that fail count as one failure, because a hundred calls failing from one socket reset or one
+ * event-loop stall are a single piece of evidence. Any response from the node counts as a success, even an error.
+ */
 export class Breaker {
-  /** Failures since the last success. */
+  /** Number of consecutive failures since the last success. */
   failures = 0
   #lastFailureMs = Number.NEGATIVE_INFINITY
   #openUntilMs = 0
@@ -27,7 +31,10 @@ export class Breaker {
     return this.failures < failuresToOpen || now >= this.#openUntilMs
   }
 
-  /** sent notes that something goes out: the probe of a half-open breaker, which shuts it for all others until it reports. */
+  /**
+   * Records that an attempt is being sent. If the breaker is half-open, this attempt is the probe, and other calls are
+   * blocked again.
+   */
   sent(now: number): void {
     if (this.failures >= failuresToOpen) this.#openUntilMs = now + openMs
   }
@@ -36,7 +43,7 @@ export class Breaker {
     this.failures = 0
   }
 
-  /** failed notes an attempt that brought no reply, and when it was begun. */
+  /** Records that an attempt, which started at `startedMs`, got no response. */
   failed(begunMs: number, now: number): void {
     if (begunMs < this.#lastFailureMs) return
     this.#lastFailureMs = now

@@ -1,7 +1,7 @@
 /**
- * The nodes that the client knows: the seeds it was given, kept for ever, and the members of the newest topology with
- * the connection and the breaker of each. Connections belong to addresses: a node that comes back under another URL
- * gets a new one, and what belongs to no seed and no member any more is closed.
+ * The nodes that a client knows: its seed addresses, which it never forgets, and the members of the latest topology,
+ * each with a connection and a circuit breaker. Connections are keyed by address. A node that returns under a different
+ * URL gets a new connection, and a connection whose address is neither a seed nor a member is closed.
  */
 
 import { isOnRing, RingholdError, type Topology, type TopologyMember } from '../protocol/index.ts'
@@ -13,10 +13,10 @@ import { Availability } from './availability.ts'
 import { Breaker, type BreakerState } from './breaker.ts'
 import { type Routes, routesOf } from './router.ts'
 
-/** Peer is an address with everything that is known about it. */
+/** A node address together with its connection, circuit breaker and counters. */
 export interface Peer {
   readonly url: string
-  /** Name of the node on the ring that has the address now; undefined: none. */
+  /** Name of the ring member that currently has this address, or undefined if none has. */
   name: string | undefined
   readonly connection: Connection
   readonly breaker: Breaker
@@ -25,11 +25,11 @@ export interface Peer {
   lastError: RingholdError | undefined
 }
 
-/** NodeStats are the counters of one node. */
+/** The client's statistics for one node. */
 export interface NodeStats {
   readonly url: string
   readonly requests: number
-  /** Attempts that brought no answer: refused, broken or out of time. */
+  /** Number of attempts that got no response, because the connection was refused or lost or the call timed out. */
   readonly failures: number
   readonly breaker: BreakerState
 }
@@ -38,20 +38,20 @@ export interface FleetOptions {
   readonly seeds: readonly string[]
   readonly addressMap: AddressMap
   open(url: string): Connection
-  /** Called when no node serves any more, and when one does again. */
+  /** Called when the whole fleet becomes unavailable, and when it recovers. */
   onAway(isAway: boolean): void
 }
 
 export class Fleet {
   readonly #options: FleetOptions
   readonly #peers = new Map<string, Peer>()
-  /** Connections to addresses that belong to nobody any more, until what is under way there has ended. */
+  /** Connections to addresses that have left the topology, kept until their in-flight commands have ended. */
   readonly #departing = new Set<Connection>()
   #urls = new Map<string, string>()
-  /** routes are those of the newest topology; undefined before the first. */
+  /** The latest topology and its ring. Undefined until the first topology has been fetched. */
   routes: Routes | undefined = undefined
   readonly availability: Availability
-  /** By token; undefined where its coordinator has no usable address. */
+  /** The coordinator of each ring token, or undefined if that node has no usable address. */
   #coordinators: readonly (Peer | undefined)[] = []
 
   constructor(options: FleetOptions) {
@@ -59,40 +59,43 @@ export class Fleet {
     this.availability = new Availability(options.onAway)
   }
 
-  /** urls are where the nodes on the ring are reached, by name. */
+  /** The URLs at which this client reaches the ring's members, by node name. */
   get urls(): ReadonlyMap<string, string> {
     return this.#urls
   }
 
-  /** coordinatorOf returns where the commands for a key go; undefined before the first topology, and where that node has no usable address. */
+  /**
+   * Returns the node that coordinates a key. Returns undefined if there is no topology yet or that node has no usable
+   * address.
+   */
   coordinatorOf(key: string): Peer | undefined {
     const ring = this.routes?.ring
     return ring && this.#coordinators[ring.token(key)]
   }
 
-  /** ownerOf returns the name of the coordinator of a key; undefined before the first topology. */
+  /** Returns the name of a key's coordinator, or undefined if there is no topology yet. */
   ownerOf(key: string): string | undefined {
     const ring = this.routes?.ring
     return ring?.coordinator(ring.token(key))
   }
 
-  /** node returns the peer of a node on the ring; undefined where there is none or it has no usable address. */
+  /** Returns the peer for a ring member's name, or undefined if the member is unknown or has no usable address. */
   node(name: string): Peer | undefined {
     const url = this.#urls.get(name)
     return url === undefined ? undefined : this.peer(url)
   }
 
-  /** knows tells whether every node on the ring has said that it knows this, see capabilities.ts. */
+  /** Returns whether every ring member has announced the given capability (see protocol/capabilities.ts). */
   knows(capability: number): boolean {
     return [...this.#urls.values()].every((url) => (this.peer(url).connection.knows & capability) !== 0)
   }
 
-  /** introduced resolves when all nodes on the ring that can be reached have said what they know. */
+  /** Resolves when the handshake with every ring member has completed or timed out. */
   async introduced(): Promise<void> {
     await Promise.all([...this.#urls.values()].map((url) => this.peer(url).connection.introduce()))
   }
 
-  /** peer returns the peer of an address, and makes it where there is none. */
+  /** Returns the peer for an address, creating it if necessary. */
   peer(url: string): Peer {
     let peer = this.#peers.get(url)
     if (!peer) {
@@ -112,8 +115,8 @@ export class Fleet {
   }
 
   /**
-   * adopt makes a topology the present one, and returns what is wrong with addresses in it: a node without a usable one
-   * is reached through the others. Throws RINGHOLD_BAD_REPLY where nothing can be routed by the topology.
+   * Switches to a new topology. Returns an error for each member that has no usable address; commands for such a member
+   * go through other nodes. Throws `RINGHOLD_BAD_REPLY` if the topology cannot be used for routing.
    */
   adopt(topology: Topology): RingholdError[] {
     const fleet = this.routes?.topology.fleet ?? topology.fleet
@@ -182,7 +185,7 @@ export class Fleet {
     for (const [url, { connection }] of this.#peers) {
       if (wanted.has(url)) continue
       this.#peers.delete(url)
-      // What is under way there ends by itself, by its answer or by its deadline.
+      // Close gracefully: commands in flight on this connection still end with their response or their deadline.
       this.#departing.add(connection)
       const forget = () => this.#departing.delete(connection)
       connection.close().then(forget, forget)

@@ -1,67 +1,79 @@
 /**
- * The router: where a command goes and what a failure means. Pure: the ring, the time and the random number come in,
- * plain decisions go out; executor.ts performs them.
+ * The routing and retry policy: which node gets a command, and what to do when an attempt fails. The functions are
+ * pure. They take the ring and a random number and return decisions, which call/recovery.ts carries out.
  *
- *      a round      owner, direct ─fails─▶ next owner ─fails─▶ one more node ─fails─▶ pause, then a new round
+ *       one round:   coordinator ─fails─▶ next owner ─fails─▶ one other node ─fails─▶ back off, then a new round
  *
- * The first owner of the token, its coordinator, gets the command marked `direct`: a node that is not the coordinator
- * by its own ring answers 421, and the ring is fetched anew. When the coordinator cannot be reached, the next owner gets
- * the command at once, marked too: it holds a replica, and passes the command on where it still reaches the coordinator,
- * or executes it in its stead. Past the owners any node may know better: it gets the command unmarked and forwards it,
- * unless the command must not run twice, because a broken forward leaves open whether it ran.
+ * The command first goes to the token's coordinator with the `direct` flag. If that node is not the coordinator
+ * according to its own ring, it responds with 421 and the client fetches the topology again. If the coordinator is
+ * unreachable, the next owner gets the command immediately, also as `direct`. That replica forwards the command if it
+ * can still reach the coordinator, and otherwise takes over and executes it. After the owners, any other node is tried.
+ * It gets the command without the flag and forwards it, unless the command is unsafe to repeat, because a failed
+ * forward leaves its outcome unknown.
  *
- * A pause lasts until the ring changes or a jittered time has passed, so that a call outlives the second or two in
- * which the fleet replaces a dead owner, without asking anybody in between more often than needed.
+ * A backoff lasts until the ring changes or a jittered delay has passed. A call thus survives the second or two that a
+ * failover takes, without sending more requests than necessary.
  */
 import { type RingholdError, ringOf, type Topology } from '../protocol/index.ts'
 import type { Ring } from '../ring/index.ts'
 
-/** candidatesMax is how many nodes a round tries. */
+/** Maximum number of nodes that a call tries in one round. */
 export const candidatesMax = 3
-/** redirectsMax is how many 421 a call follows without a pause: rings that disagree are waited for, not chased. */
+/**
+ * Maximum number of redirects (421) that a call follows without backing off. Beyond that, it waits for the nodes to
+ * agree on the ring.
+ */
 export const redirectsMax = 2
 export const pauseBaseMs = 25
 export const pauseMaxMs = 400
 
-/** Routes is a topology made ready for routing. */
+/** A topology together with the ring computed from it. */
 export interface Routes {
   readonly topology: Topology
   readonly ring: Ring
 }
 
-/** routesOf computes the routes of a topology. */
+/** Computes the ring for a topology, and returns both. */
 export function routesOf(topology: Topology): Routes {
   return { topology, ring: ringOf(topology) }
 }
 
-/** Attempts is what happened to a call so far. */
+/** The retry history of a call. */
 export interface Attempts {
-  /** Nodes that failed in this round. */
+  /** Names of the nodes that have failed in the current round. */
   readonly passed: readonly string[]
-  /** The node that lost the connection in this round and is asked once more: an idle connection may have been closed as the command left. */
+  /**
+   * The node that gets a second attempt in this round after a lost connection, because an idle connection may have been
+   * closed just as the command was sent.
+   */
   readonly askedAgain: string | undefined
   readonly redirects: number
   readonly pauses: number
 }
 
-/** noAttempts are those of a call that was not sent yet. */
+/** The retry history of a call that has not been sent yet. */
 export const noAttempts: Attempts = { passed: [], askedAgain: undefined, redirects: 0, pauses: 0 }
 
-/** Step is where a command goes now. */
+/** The router's choice for the next attempt: send to a node, or back off. */
 export type Step =
   | { readonly type: 'send'; readonly node: string; readonly isDirect: boolean }
-  /** Every candidate of this round failed or is shut off. */
+  /** Every candidate in this round has failed or has an open circuit breaker. */
   | { readonly type: 'pause' }
 
-/** RoutedCall is the call as the router sees it. */
+/** The fields of a call that the router uses. */
 export interface RoutedCall {
   readonly key: string
-  /** Whether the command may run twice with the same result: reads, and writes without a condition. */
+  /**
+   * Whether the command is safe to retry when its outcome is unknown: reads, unconditional sets and deletes, and any
+   * write if all nodes deduplicate.
+   */
   readonly isRepeatable: boolean
   readonly attempts: Attempts
 }
 
-/** stepOf decides where a call goes next. `allows` tells whether the breaker of a node lets a command through. */
+/**
+ * Chooses the node for a call's next attempt. `allows` returns whether a node's circuit breaker lets a command through.
+ */
 export function stepOf(
   { ring }: Routes,
   { key, isRepeatable, attempts }: RoutedCall,
@@ -81,7 +93,10 @@ export function stepOf(
   return { type: 'pause' }
 }
 
-/** Beginning at the token spreads the calls of one lost owner over all the others. */
+/**
+ * Returns a usable fallback node. The search starts at an offset given by the token, which spreads a failed owner's
+ * calls over all other nodes.
+ */
 function otherCandidate(ring: Ring, token: number, isUsable: (node: string) => boolean): string | undefined {
   const { members } = ring
   for (let offset = 0; offset < members.length; offset++) {
@@ -91,34 +106,37 @@ function otherCandidate(ring: Ring, token: number, isUsable: (node: string) => b
   return undefined
 }
 
-/** Failure is an attempt that brought no outcome. */
+/** An attempt that ended without an outcome. */
 export interface Failure {
-  /** 'refused': nothing was sent. 'lost': it was sent, and the connection broke. 'reply': the node answered with an error. */
+  /**
+   * `'refused'`: the command was not sent. `'lost'`: the connection broke after it was sent. `'reply'`: the node
+   * responded with an error.
+   */
   readonly type: 'refused' | 'lost' | 'reply'
   readonly node: string
   readonly error: RingholdError
-  /** Checksum of the ring that the answering node has, where it answered. */
+  /** The ring checksum of the node, if it responded with one. */
   readonly ring: string | undefined
 }
 
-/** Situation is what a decision depends on besides the failure. */
+/** The inputs to a retry decision, other than the failure itself. */
 export interface Situation {
   readonly call: RoutedCall
-  /** Checksum of the ring by which the command was sent, and of the ring now. */
+  /** The checksum of the ring that the failed attempt was routed by. `ringNow` is the client's current one. */
   readonly ringSent: string
   readonly ringNow: string
-  /** A random number from 0 to 1. */
+  /** A random number between 0 and 1, used for jitter. */
   readonly random: number
 }
 
-/** Decision is what to do about a failure. */
+/** What to do after a failed attempt. `isFree` means that the retry is not charged to the retry budget. */
 export type Decision =
   | { readonly type: 'give-up' }
-  /** Send on at once; `refresh`: fetch the topology meanwhile. */
+  /** Retry immediately. If `refresh` is set, also fetch the topology in the background. */
   | { readonly type: 'resend'; readonly attempts: Attempts; readonly refresh: boolean; readonly isFree: boolean }
-  /** Fetch the topology from the node that answered, then send again. */
+  /** Fetch the topology from the node that responded, then retry. */
   | { readonly type: 'refresh'; readonly attempts: Attempts; readonly isFree: boolean }
-  /** Wait until the ring changes or the time has passed, fetching the topology meanwhile. */
+  /** Wait until the ring changes or `pauseMs` has passed. If `refresh` is set, fetch the topology in the meantime. */
   | {
       readonly type: 'pause'
       readonly attempts: Attempts
@@ -127,12 +145,13 @@ export type Decision =
       readonly isFree: boolean
     }
 
-/** decide turns a failure into what to do about it. */
+/** Decides whether and how to retry a failed attempt. */
 export function decide(failure: Failure, situation: Situation): Decision {
   const { call } = situation
   const { attempts } = call
   if (!call.isRepeatable && executedOf(failure) === 'unknown') return { type: 'give-up' }
-  // It costs that node next to nothing, so that going on to the next candidate asks no more of the fleet than the call did at first.
+  // A refused attempt cost the node almost nothing, so trying the next candidate adds no load and is not charged to the
+  // retry budget.
   if (failure.type === 'refused' || failure.error.code === 'RINGHOLD_NOT_READY')
     return { ...resend({ ...attempts, passed: [...attempts.passed, failure.node] }), isFree: true }
   if (failure.type === 'lost') {
@@ -157,7 +176,7 @@ export function decide(failure: Failure, situation: Situation): Decision {
   }
 }
 
-/** pauseOf is the pause at the end of a round: full jitter, twice as long each time up to a bound. */
+/** Returns the backoff at the end of a round: capped exponential backoff with full jitter. */
 export function pauseOf(attempts: Attempts, random: number): Extract<Decision, { type: 'pause' }> {
   const longestMs = Math.min(pauseMaxMs, pauseBaseMs * 2 ** attempts.pauses)
   const next = { ...noAttempts, redirects: attempts.redirects, pauses: attempts.pauses + 1 }
@@ -176,7 +195,7 @@ function resend(attempts: Attempts): Extract<Decision, { type: 'resend' }> {
   return { type: 'resend', attempts, refresh: true, isFree: false }
 }
 
-/** executedOf tells what may be assumed of the command after a failure. */
+/** Returns `'no'` if the failed attempt was certainly not executed, and `'unknown'` otherwise. */
 export function executedOf(failure: Pick<Failure, 'type' | 'error'>): 'no' | 'unknown' {
   return failure.type === 'refused' ? 'no' : failure.error.executed
 }

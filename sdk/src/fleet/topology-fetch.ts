@@ -1,18 +1,12 @@
-/**
- * Fetching the topology from whichever address answers first. Addresses are asked one after the other, the next one as
- * soon as one fails and at the latest after a share of the time, so that all get their turn within it. The first
- * topology that the fleet accepts wins, and the requests still open are dropped.
- */
-
 import { RingholdError } from '../protocol/index.ts'
 import { onAbort } from '../time/aborts.ts'
 import { Waiters } from '../time/timers.ts'
 import type { Fleet } from './fleet.ts'
 
-/** hedgeMsMax is the longest time that one silent address holds up the next. */
+/** Maximum time to wait for one address before also requesting the topology from the next. */
 const hedgeMsMax = 100
 
-/** Source is where the newest topology came from, and its ETag there. */
+/** The address that the latest topology came from, and the ETag that it returned. */
 export interface Source {
   readonly url: string
   readonly etag: string | undefined
@@ -20,20 +14,30 @@ export interface Source {
 
 export interface FetchOptions {
   readonly fleet: Fleet
-  /** Ends the fetch; the fetch ends its own requests by it when it has what it came for. */
+  /** Aborts the fetch. The fetch also uses it to cancel its remaining requests once it has a topology. */
   readonly abort: AbortController
   readonly timeoutMs: number
-  /** Where an unchanged topology needs not to be sent again. */
+  /**
+   * The source of the current topology. A request to that address is conditional, so an unchanged topology is not sent
+   * again.
+   */
   readonly source: Source | undefined
 }
 
-/** Fetched says where an accepted topology came from and which addresses in it are not usable. */
+/** The result of a topology fetch: its source, and an error for each member that has no usable address. */
 export interface Fetched {
   readonly source: Source
   readonly problems: readonly RingholdError[]
 }
 
-/** fetchTopology has the fleet adopt the topology of the first address that answers. Rejects with RINGHOLD_UNAUTHORIZED where a node wants another token, else with RINGHOLD_NO_NODES, saying what each address did. */
+/**
+ * Fetches the topology with hedged requests and makes the fleet adopt it. The addresses are tried in order. The next
+ * one is tried as soon as one fails, or after a share of the timeout, so that all get a chance. The first acceptable
+ * topology wins, and the other requests are aborted.
+ *
+ * Rejects with `RINGHOLD_UNAUTHORIZED` if a node refused the access token, and otherwise with `RINGHOLD_NO_NODES` and
+ * the failure of each address.
+ */
 export async function fetchTopology(urls: readonly string[], options: FetchOptions): Promise<Fetched> {
   const { abort, timeoutMs } = options
   const { signal } = abort
@@ -65,7 +69,10 @@ export async function fetchTopology(urls: readonly string[], options: FetchOptio
   throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node could be reached: ${reports.join(', ')}` })
 }
 
-/** ask returns what came of one address, or why nothing did. Nothing is adopted once the fetch is over. */
+/**
+ * Requests the topology from one address, and returns the result or the reason for the failure. A topology that arrives
+ * after the fetch has ended is ignored.
+ */
 async function ask(
   url: string,
   { abort: { signal }, fleet, source, timeoutMs }: FetchOptions,

@@ -1,13 +1,13 @@
 /**
- * Keeping the topology up to date. Three things start a fetch; there is never more than one under way, nor two within
- * a tenth of a second, so that thousands of clients do not turn a change of the ring into a storm.
+ * Keeps the client's topology up to date. At most one fetch is in flight, and fetches are at least 100 ms apart, so
+ * that a ring change does not cause a thundering herd among thousands of clients. Three events start a fetch:
  *
- *      refresh        a node answered 421, or could not be reached      as soon as the interval allows
- *      noteRing       a reply carries the checksum of another ring      after 0.5 to 1 s: by then the nodes agree
- *      check          nothing happened                                  every 5 s ± 20 %, mostly answered 304; every second while
- *                                                                       nobody answers
+ *       refresh     a node responded with 421 or was unreachable    as soon as the minimum interval allows
+ *       noteRing    a response carried a different ring checksum    after 0.5 to 1 s, when the nodes have converged
+ *       check       the periodic poll, mostly answered with 304     every 5 s ± 20 %; every second while it fails
  *
- * Asked are the node that gave rise to it, the last source, some other nodes, and the seeds, for ever.
+ * A fetch tries the node that triggered it, the source of the last topology, a few other members, and finally the
+ * seeds.
  */
 
 import type { RingholdError } from '../protocol/index.ts'
@@ -20,12 +20,12 @@ import { type Fetched, fetchTopology, type Source } from './topology-fetch.ts'
 
 export const refreshIntervalMs = 100
 const refreshJitterMs = 50
-/** How often a fleet that does not answer is asked whether it is back. */
+/** Interval between topology fetches while the fleet is unreachable. */
 const probeMs = 1000
 const soonMs = 500
 const soonJitterMs = 500
 const checkJitter = 0.2
-/** nodesAsked is how many nodes besides the seeds a fetch may ask. */
+/** Number of randomly chosen members that a fetch may try in addition to the seeds. */
 const nodesAsked = 5
 
 export interface TopologyWatchOptions {
@@ -34,16 +34,16 @@ export interface TopologyWatchOptions {
   readonly seeds: readonly string[]
   readonly timeoutMs: number
   readonly checkIntervalMs: number
-  /** Called when the ring is another one than before; `before` is undefined the first time. */
+  /** Called when the ring has changed. `before` is undefined for the first topology. */
   onRing(routes: Routes, before: Routes | undefined): void
-  /** Called once when fetches begin to fail, and for unusable addresses. */
+  /** Called for the first of a series of failed fetches, and for each member that has no usable address. */
   onError(error: RingholdError): void
 }
 
 export class TopologyWatch {
-  /** Who waits for the end of a fetch, successful or not. */
+  /** Notified when a fetch ends, whether or not it succeeded. */
   readonly refreshed = new Waiters()
-  /** Who waits for another ring. */
+  /** Notified when the ring changes. */
   readonly changed = new Waiters()
   readonly #options: TopologyWatchOptions
   #flight: Promise<void> | undefined
@@ -63,12 +63,15 @@ export class TopologyWatch {
     this.#options = options
   }
 
-  /** lastError is why the last fetch failed; undefined when it did not. */
+  /** The error of the last fetch, or undefined if it succeeded. */
   get lastError(): RingholdError | undefined {
     return this.#lastError
   }
 
-  /** isDown tells whether the last fetch failed within the last second: whoever needs the topology is not to wait for the next. */
+  /**
+   * Whether the last fetch failed less than a second ago. Calls that need a topology then fail immediately instead of
+   * waiting for the next fetch.
+   */
   get isDown(): boolean {
     return this.#lastError !== undefined && now() < this.#lastEndMs + probeMs
   }
@@ -77,7 +80,7 @@ export class TopologyWatch {
     return { refreshes: this.#refreshes, refreshFailures: this.#failures }
   }
 
-  /** refresh fetches the topology, from a given address first. Resolves after the fetch, also when it failed. */
+  /** Fetches the topology, trying `url` first if it is given. Resolves when the fetch ends, even if it failed. */
   refresh(url?: string): Promise<void> {
     if (this.#isStopped) return Promise.resolve()
     this.#preferred = url ?? this.#preferred
@@ -88,7 +91,7 @@ export class TopologyWatch {
     return this.#flight
   }
 
-  /** noteRing takes the news that a node has a ring, which may be the one that was fetched meanwhile. */
+  /** Schedules a fetch if a node reports a ring checksum that differs from the client's. */
   noteRing(ring: string, url: string): void {
     const { routes } = this.#options.fleet
     if (ring === '' || routes === undefined || ring === routes.ring.checksum) return
@@ -96,7 +99,7 @@ export class TopologyWatch {
     this.#soonTimer = setTimeout(() => this.refresh(url), soonMs + Math.random() * soonJitterMs).unref()
   }
 
-  /** stop ends all fetching. */
+  /** Aborts the current fetch and stops all future ones. */
   stop(): void {
     this.#isStopped = true
     clearTimeout(this.#checkTimer)
@@ -109,7 +112,7 @@ export class TopologyWatch {
     clearTimeout(this.#soonTimer)
     this.#soonTimer = undefined
     await this.#keepInterval()
-    // That does not count against the time for the answer.
+    // Load the HTTP library first, so that its import time does not count against the timeout.
     await loadHttp()
     if (this.#isStopped) return
     const { fleet, deadlines, timeoutMs, onRing } = this.#options

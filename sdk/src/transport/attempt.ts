@@ -1,10 +1,10 @@
 /**
- * An attempt is one command on its way to one node. Transports carry attempts and tell them what became of them, each exactly
- * once, or not at all when they were cancelled.
+ * The contract between calls and transports. An attempt is one transmission of a command to one node. A transport
+ * reports the result of each attempt exactly once, unless the attempt was cancelled.
  *
- *      submit ─► queued ─► sent ─┬─► succeed(outcome)
- *                  │        │    └─► fail(answer)          the node said no, or the connection broke
- *                  └────────┴──────► cancelled             by whoever waits for it
+ *       submit ─► queued ─► sent ─┬─► succeed(outcome)
+ *                   │        │    └─► fail(failure)         the node returned an error, or the connection broke
+ *                   └────────┴──────► cancelled             by the caller
  */
 import {
   type Command,
@@ -20,51 +20,65 @@ import {
 import { soon } from '../time/timers.ts'
 import { traceparentOf } from '../tracing/channels.ts'
 
-/** Attempt is a command with what a transport notes of it. */
+/** A command together with the state that a transport keeps for it. */
 export interface Attempt {
   readonly command: Command<string | Uint8Array>
-  /** Whether a node that is not the coordinator shall answer 421 instead of forwarding. */
+  /** Whether a node that is not the coordinator should respond with 421 instead of forwarding the command. */
   readonly isDirect: boolean
-  /** Its number on the connection that it was sent on; 0: it was not sent yet. */
+  /** The request id on the connection that the attempt was sent on, or 0 if it has not been sent. */
   id: number
-  /** The number of a write, when it was submitted, and how long it may still be begun from then on. */
+  /**
+   * The sequence number of a write. The node must start the write within `leftMs` of `sentMs`, the time when it was
+   * submitted.
+   */
   readonly sequence: number
   readonly sentMs: number
   readonly leftMs: number
-  /** Whether it was cancelled: transports then leave it out, or drop its answer. */
+  /** Whether the attempt was cancelled. A transport then skips it, or discards its response. */
   isCancelled: boolean
-  /** Who is to be told when it is cancelled; undefined: nobody. */
+  /** The HTTP request to notify if the attempt is cancelled, if any. */
   carrier: Carrier | undefined
-  /** succeed takes the outcome. A hit and its value are overwritten then: what is kept of them must be copied at once. */
+  /**
+   * Receives the outcome. A hit and its value are overwritten after this method returns, so copy anything that must
+   * live longer.
+   */
   succeed(outcome: Outcome): void
   fail(failure: Unanswered): void
 }
 
-/** Unanswered is what became of an attempt without an outcome. */
+/** The failure of an attempt that ended without an outcome. */
 export type Unanswered =
-  /** The node answered with an error. */
+  /** The node responded with an error. */
   | { readonly type: 'reply'; readonly error: RingholdError; readonly ring: string | undefined }
-  /** 'refused': nothing was sent. 'lost': it was sent, and the connection broke before the answer came. */
+  /**
+   * `'refused'`: the command was not sent. `'lost'`: it was sent, but the connection broke before the response arrived.
+   */
   | { readonly type: 'refused' | 'lost'; readonly error: RingholdError; readonly ring: undefined }
 
-/** Carrier is what an attempt was sent with, where cancelling it saves something. */
+/** A request that carries attempts, and that can free resources when they are cancelled. */
 export interface Carrier {
-  /** left is called with each attempt that is cancelled. */
+  /** Called for each attempt that is cancelled. */
   left(attempt: Attempt): void
 }
 
-/** Transport carries attempts to one node. */
+/** Sends attempts to one node. */
 export interface Transport {
   submit(attempt: Attempt): void
-  /** distrust says that an answer was owed from `sinceMs` until now: connections that brought nothing in that time get no more attempts. */
+  /**
+   * Reports that a response has been outstanding since `sinceMs`. Connections that have received nothing since then get
+   * no new attempts.
+   */
   distrust(sinceMs: number): void
-  /** close resolves when what is under way is done. */
+  /** Closes the transport gracefully, and resolves when the attempts in flight have completed. */
   close(): Promise<void>
-  /** destroy fails what is under way. */
+  /** Closes the transport immediately, failing the attempts in flight. */
   destroy(): Promise<void>
 }
 
-/** sendingOf is an attempt as a node reads it that knows these capabilities, and that may tell of changes by a feed. */
+/**
+ * Returns the frame fields for sending an attempt to a node with the given capabilities. If the command is a watching
+ * get and the node supports watches, also links it to the invalidation stream `feed`.
+ */
 export function sendingOf(attempt: Attempt, knows: number, feed?: object): Sending {
   const { command } = attempt
   if (command.type === 'get' && command.watch !== undefined)
@@ -74,14 +88,19 @@ export function sendingOf(attempt: Attempt, knows: number, feed?: object): Sendi
   return { id, isDirect }
 }
 
-/** writeAttempt appends the command of an attempt for a node with these capabilities, and to which trace it belongs. */
+/**
+ * Appends an attempt's command frame, preceded by a trace frame if the command is traced and the node supports that.
+ */
 export function writeAttempt(writer: FrameWriter, { command }: Attempt, knows: number, sending: Sending): void {
   const traceparent = traceparentOf(command)
   if (traceparent !== undefined && (knows & capabilities.traces) !== 0) writeTrace(writer, traceparent)
   writeCommand(writer, command, sending)
 }
 
-/** isRefused fails an attempt that a node with these capabilities cannot execute, and tells whether it did. */
+/**
+ * Fails the attempt with `RINGHOLD_UNSUPPORTED` if the node lacks a capability that it needs. Returns whether it did
+ * so.
+ */
 export function isRefused(attempt: Attempt, knows: number, node: string): boolean {
   const needed = capabilityOf(attempt.command)
   if ((needed & knows) === needed) return false
@@ -93,7 +112,7 @@ export function isRefused(attempt: Attempt, knows: number, node: string): boolea
   return true
 }
 
-/** cancel takes an attempt off its transport, and tells whether it had been sent. */
+/** Cancels an attempt, and returns whether it had already been sent. */
 export function cancel(attempt: Attempt): boolean {
   attempt.isCancelled = true
   attempt.carrier?.left(attempt)

@@ -1,7 +1,7 @@
 import { RingholdError } from '../protocol/index.ts'
 import type { Unanswered } from './attempt.ts'
 
-/** brokenOff is the failure of an attempt whose connection broke. */
+/** Returns the failure for an attempt whose connection was lost or could not be established. */
 export function brokenOff(
   url: string,
   { isSent, cause }: { readonly isSent: boolean; readonly cause: Error | undefined },
@@ -17,15 +17,19 @@ export function brokenOff(
 }
 
 /**
- * misunderstood is the failure of an attempt that was sent on a connection on which one side could not read the other. What the
- * node says is the answer of all who wait for one; what the node could not read was one of them, and says nothing of the others.
+ * Returns the failure for an attempt on a connection that had a protocol error. An invalid response from the node fails
+ * all pending attempts with that error. If the node could not parse a frame, only one unknown attempt was at fault, so
+ * all are treated as having lost their connection.
  */
 export function misunderstood(url: string, error: RingholdError): Unanswered {
   if (error.code === 'RINGHOLD_BAD_REPLY') return { type: 'reply', error, ring: undefined }
   return brokenOff(url, { isSent: true, cause: error })
 }
 
-/** reasonOf names what the system said: ECONNREFUSED and the like, also where several addresses were tried. */
+/**
+ * Returns the message of a socket error, such as ECONNREFUSED. If several addresses were tried, it uses the first
+ * error.
+ */
 function reasonOf(error: (Error & { readonly code?: unknown }) | undefined): string {
   if (error === undefined) return 'closed by the remote side'
   const first = error instanceof AggregateError ? (error.errors[0] as Error | undefined) : undefined

@@ -1,6 +1,6 @@
-/** A reply as it comes in, collected within a bound. */
 import type { HttpReply } from '../protocol/index.ts'
 
+/** Buffers an HTTP response up to a size limit. */
 export class CollectedReply {
   readonly #bytesMax: number
   #status = 0
@@ -8,7 +8,7 @@ export class CollectedReply {
   readonly #chunks: Uint8Array[] = []
   #bytes = 0
 
-  /** `bytesMax` is the longest body. */
+  /** `bytesMax` is the maximum size of the body. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
@@ -21,13 +21,13 @@ export class CollectedReply {
     return this.#headers
   }
 
-  /** begin takes the head. */
+  /** Stores the status and headers. */
   begin(status: number, headers: HttpReply['headers']): void {
     this.#status = status
     this.#headers = headers
   }
 
-  /** add takes a piece of the body; false where the body is too long with it. */
+  /** Appends a chunk of the body. Returns false if the body now exceeds the limit. */
   add(chunk: Uint8Array): boolean {
     this.#bytes += chunk.byteLength
     if (this.#bytes > this.#bytesMax) return false
@@ -35,7 +35,7 @@ export class CollectedReply {
     return true
   }
 
-  /** whole returns the reply when all of it is there. */
+  /** Returns the complete response. Call it after the last chunk. */
   whole(): HttpReply {
     const [first = noBytes] = this.#chunks
     const body = this.#chunks.length > 1 ? Buffer.concat(this.#chunks, this.#bytes) : first

@@ -1,11 +1,12 @@
 /**
- * The connection to one node: attempts in, answers out. What carries them is its own business:
+ * The client's connection to one node, which chooses the transport for each attempt:
  *
- *      submit ─┬─► streams       frames over an upgraded connection
- *              └─► requests      where somebody on the way declines the upgrade; streams are tried again now and then
+ *       submit ─┬─► streams          frames over an upgraded connection
+ *               └─► POST requests    the fallback if a proxy declines the upgrade; streams are retried periodically
  *
- * Guarantees: every attempt is answered once, or cancelled; what is cancelled before it was sent is never sent. Replies
- * are read within bounds. The topology does not queue behind commands: it is needed most when they pile up.
+ * Every attempt gets exactly one result unless it is cancelled, and an attempt cancelled before it was sent is never
+ * sent. Response sizes are limited. Topology requests use separate sockets, because the topology is needed most when
+ * commands are piling up.
  */
 
 import {
@@ -35,37 +36,43 @@ import { PostTransport } from './post-transport.ts'
 import { StreamTransport } from './stream-transport.ts'
 import type { TlsOptions } from './upgrade.ts'
 
-/** TopologyAnswer is what became of a request for the topology; 'aborted': by its signal. */
+/** The result of a topology request. `'aborted'` means that its signal was aborted. */
 export type TopologyAnswer = { readonly type: 'topology'; readonly reply: TopologyReply } | Unanswered | Aborted
 
 interface Aborted {
   readonly type: 'aborted'
 }
 
-/** TopologyReply is a topology with its ETag; undefined: it is still the one of the ETag that was sent. */
+/** A topology with its ETag, or undefined if the topology has not changed since the ETag in the request. */
 export type TopologyReply = { readonly topology: Topology; readonly etag: string | undefined } | undefined
 
-/** Connection is everything that the rest of the client knows of the wire. */
+/** The interface through which the rest of the client communicates with one node. */
 export interface Connection {
-  /** Scheme, host and port. */
+  /** The node's origin: scheme, host and port. */
   readonly url: string
-  /** What the node knows, as far as it has said so, see capabilities.ts. */
+  /** Bit mask of the capabilities that the node has announced. It is 0 before the handshake. */
   readonly knows: number
-  /** introduce resolves when the node has said what it knows, or has had the time to. */
+  /** Performs the handshake if it has not happened yet. Resolves when it has completed or timed out. */
   introduce(): Promise<void>
   submit(attempt: Attempt): void
-  /** distrust says that a call waited in vain from `sinceMs` until now: what brought nothing in that time is replaced. */
+  /**
+   * Reports that a call has waited since `sinceMs` without a response. Sockets that have received nothing since then
+   * are replaced.
+   */
   distrust(sinceMs: number): void
   topology(etag: string | undefined, signal: AbortSignal): Promise<TopologyAnswer>
-  /** exchange sends a plain HTTP request. */
+  /** Sends a plain HTTP request and buffers the response. */
   exchange(request: ExchangeRequest, signal: AbortSignal): Promise<Exchanged | Aborted>
-  /** close resolves when what is under way is done. */
+  /** Closes the connection gracefully, and resolves when the requests in flight have completed. */
   close(): Promise<void>
-  /** destroy breaks what is under way. */
+  /** Closes the connection immediately, failing the requests in flight. */
   destroy(): Promise<void>
 }
 
-/** TransportName is how commands travel. 'stream': over upgraded connections, by requests where that is declined. 'post': by requests only. */
+/**
+ * How commands are sent. `'stream'` uses upgraded connections, and falls back to POST requests if the upgrade is
+ * declined. `'post'` uses only POST requests.
+ */
 export type TransportName = 'stream' | 'post'
 
 export interface ConnectionOptions {
@@ -75,30 +82,39 @@ export interface ConnectionOptions {
   readonly connectionsMax: number
   readonly connectTimeoutMs: number
   readonly limits: Limits
-  /** Default: none are shown. */
+  /** Supplies the access token. Default: no token is sent. */
   readonly credentials?: Credentials | undefined
-  /** For https URLs. */
+  /** TLS settings for https URLs. */
   readonly tls?: TlsOptions | undefined
-  /** The number by which nodes know this client, see Hello. */
+  /** The client id that is sent in the hello frame. */
   readonly client?: number | undefined
-  /** The near caches that are told of changes. Default: none. */
+  /** The near caches that receive invalidation messages. Default: none. */
   readonly near?: InvalidationListener | undefined
-  /** How many calls of the client are under way: one alone leaves at once, many in a few writes. Default: those of each stream. */
+  /**
+   * The client's count of calls in flight. A single call is written immediately, while concurrent calls are batched.
+   * Default: each stream counts its own.
+   */
   readonly underWay?: { readonly calls: number } | undefined
-  /** Called with the checksum of the node's ring: with each greeting, and when it has changed. */
+  /** Called with the node's ring checksum after each handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
-  /** How long commands go by requests after an upgrade was declined, before streams are tried again; up to half as long again. Default: 30,000. */
+  /**
+   * How long to use POST requests after a declined upgrade before trying a stream again, in milliseconds. Up to 50 %
+   * jitter is added. Default: 30,000.
+   */
   readonly declinedMs?: number
 }
 
-/** replyBytesMax is room for the records of tens of thousands of members. */
+/** Maximum size of a plain HTTP response. It is enough for a topology with tens of thousands of members. */
 const replyBytesMax = 16_777_216
-/** Plain requests at a time: the topology and what takes long, like counting all keys, do not wait for each other. */
+/**
+ * Maximum number of concurrent plain HTTP requests to a node, so that a topology fetch does not wait behind a slow
+ * request such as a key count.
+ */
 const plainConnectionsMax = 16
-/** How long a node has to say what it knows. */
+/** How long `handshake()` waits for the node's hello frame. */
 const introductionMs = 500
 
-/** openConnection makes a connection, which connects when it is first used. */
+/** Creates a connection to a node. It connects lazily, on first use. */
 export function openConnection(options: ConnectionOptions): Connection {
   return new NodeConnection(options)
 }
@@ -115,12 +131,12 @@ class NodeConnection implements Connection {
   readonly #connectTimeoutMs: number
   readonly #credentials: Credentials
   #usesStreams: boolean
-  /** Largest value that the node takes: as every node, until it says otherwise. */
+  /** The largest value that the node accepts. The default limit is assumed until the handshake. */
   #valueBytesMax = defaultLimits.valueBytesMax
-  /** What waits for its greeting, and the request that asks for that. */
+  /** Attempts that are waiting for the handshake, or undefined if none is waiting. */
   #held: Attempt[] | undefined
   #asking: Promise<Unanswered | undefined> | undefined
-  /** When streams are tried again. */
+  /** The time at which to try a stream again after a declined upgrade. */
   #retryMs = Number.POSITIVE_INFINITY
 
   constructor(options: ConnectionOptions) {
@@ -195,12 +211,16 @@ class NodeConnection implements Connection {
     await Promise.all([this.#posts.destroy(), this.#streams.destroy(), this.#plainPool.destroy()])
   }
 
-  /** A stream waits for the greeting by itself. A request that went ahead of it would carry its writes without their identity. */
+  /**
+   * Returns whether an attempt must wait for the handshake. A stream does that by itself, but a POST request sent too
+   * early would carry writes without their idempotency keys.
+   */
   #needsGreeting({ command }: Attempt): boolean {
     if (command.type === 'get') return false
     if (this.#usesStreams || this.#streams.isOpen)
       return !this.#hasGreeted && command.type === 'set' && command.value.length > this.#valueBytesMax
-    // Nothing tells between requests that the node was upgraded.
+    // Without a persistent connection, the client does not notice that the node was upgraded, so repeat the handshake
+    // if a capability is missing.
     return !this.#hasGreeted || (capabilityOf(command) & ~this.knows) !== 0
   }
 
@@ -215,7 +235,10 @@ class NodeConnection implements Connection {
     }
   }
 
-  /** A node that cannot read a frame ends the connection, and with it what others have under way there. */
+  /**
+   * Rejects an oversized value in the client. The node would close the connection on such a frame, failing all other
+   * commands in flight on it.
+   */
   #refuseLarge(attempt: Attempt, bytes: number): void {
     const detail = `the value is ${bytes} bytes, but the node accepts at most ${this.#valueBytesMax}`
     const error = new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail, node: this.url })
@@ -224,7 +247,10 @@ class NodeConnection implements Connection {
     })
   }
 
-  /** What comes behind an attempt that waits for the greeting waits with it: commands on one key keep their order. */
+  /**
+   * Holds an attempt until the handshake has completed. Later attempts are held too, so that commands on the same key
+   * stay in order.
+   */
   async #hold(first: Attempt): Promise<void> {
     this.#held = [first]
     const failure = await this.#greet(this.#connectTimeoutMs)
@@ -237,7 +263,7 @@ class NodeConnection implements Connection {
     }
   }
 
-  /** Has the node say what it knows, and returns why it did not. */
+  /** Performs the handshake. Returns the failure, or undefined if it succeeded. */
   async #greet(timeoutMs: number): Promise<Unanswered | undefined> {
     if (this.#usesStreams) {
       this.#streams.connect()
@@ -251,9 +277,9 @@ class NodeConnection implements Connection {
     return this.#asking
   }
 
-  /** A request without commands is answered with the greeting alone. */
+  /** Performs the handshake with an empty POST request, to which the node responds with only its hello frame. */
   async #greetByPost(timeoutMs: number): Promise<Unanswered | undefined> {
-    // The connection that has just brought the topology is free in the next turn.
+    // Wait one event-loop iteration, so that the socket that has just delivered the topology can be reused.
     await new Promise((resolve) => setImmediate(resolve))
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
     const exchanged = await this.exchange(request, AbortSignal.timeout(timeoutMs))
@@ -277,7 +303,7 @@ class NodeConnection implements Connection {
     this.#usesStreams = false
     this.#greeting.notify()
     this.#planRetry()
-    // They were submitted before what is held.
+    // The attempts that waited for the stream were submitted before the held ones, so they go first.
     if (this.#held !== undefined) this.#held = [...waiting, ...this.#held]
     else for (const attempt of waiting) if (!attempt.isCancelled) this.submit(attempt)
   }

@@ -1,17 +1,20 @@
-/** By which a client proves to nodes who it is: the token in the header fields of its requests, and of those that open streams. */
+/** Client authentication: supplies the Authorization header for HTTP requests, including those that open streams. */
 import { RingholdError } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
 
-/** Token is the token itself, or a function that gives the present one. */
+/** An access token, or a function that returns the current one. */
 export type Token = string | (() => string | Promise<string>)
 
 export type TokenHeaders = Readonly<Record<string, string>>
 
-/** How long a token that a function gave is used for requests. Connections ask anew. */
+/**
+ * How long the result of the `token` function is reused for HTTP requests. A new stream always calls the function
+ * again.
+ */
 const tokenMs = 10_000
 const none: TokenHeaders = {}
 
-/** As RFC 6750 has them. */
+/** The syntax of a bearer token according to RFC 6750. */
 export const tokenPattern = /^[A-Za-z0-9\-._~+/]+=*$/
 
 export class Credentials {
@@ -19,13 +22,16 @@ export class Credentials {
   #headers: TokenHeaders
   #askedMs = Number.NEGATIVE_INFINITY
 
-  /** Default: there is none. */
+  /** Without an access token, no Authorization header is sent. */
   constructor(token?: Token | undefined) {
     this.#token = token
     this.#headers = typeof token === 'string' ? headersOf(token) : none
   }
 
-  /** fresh returns the fields for a new connection. Rejects with RINGHOLD_UNAUTHORIZED where the function gives no token. */
+  /**
+   * Returns the headers for a new connection, calling the `token` function if there is one. Rejects with
+   * `RINGHOLD_UNAUTHORIZED` if that function fails or returns an invalid access token.
+   */
   async fresh(): Promise<TokenHeaders> {
     if (typeof this.#token !== 'function') return this.#headers
     try {
@@ -41,7 +47,10 @@ export class Credentials {
     }
   }
 
-  /** use calls `send` with the fields for a request: at once if they are there, and otherwise `fail` where there are none. */
+  /**
+   * Calls `send` with the headers for a request, synchronously if they are cached. Calls `fail` instead if no access
+   * token can be obtained.
+   */
   use(send: (headers: TokenHeaders) => void, fail: (error: RingholdError) => void): void {
     if (typeof this.#token !== 'function' || now() - this.#askedMs < tokenMs) send(this.#headers)
     else this.fresh().then(send, fail)

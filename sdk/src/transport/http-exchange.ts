@@ -1,4 +1,3 @@
-/** One HTTP request and its reply, read to the end within a bound, over a pool of kept-alive sockets. */
 import type { Dispatcher } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import type { Unanswered } from './attempt.ts'
@@ -13,18 +12,19 @@ export interface ExchangeRequest {
   readonly headers: Record<string, string>
 }
 
-/** Wire is where an exchange takes place. */
+/** The node that an HTTP request is sent to, and how to reach it. */
 export interface Wire {
   readonly url: string
   readonly pool: HttpPool
   readonly credentials: Credentials
-  /** Longest body of a reply. */
+  /** Maximum size of the response body, in bytes. */
   readonly bytesMax: number
 }
 
-/** Exchanged is what became of a request. */
+/** The result of an HTTP request: a complete response, or a failure. */
 export type Exchanged = { readonly type: 'answered'; readonly reply: HttpReply } | Unanswered
 
+/** Sends one HTTP request through a pool, and buffers its response up to a size limit. */
 export class HttpExchange implements Dispatcher.DispatchHandler {
   readonly #wire: Wire
   readonly #onEnd: (exchanged: Exchanged) => void
@@ -32,7 +32,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   #isOver = false
   readonly #reply: CollectedReply
 
-  /** Sends the request; `onEnd` is called once, unless the exchange is aborted. */
+  /** Sends the request. `onEnd` is called exactly once, unless the exchange is aborted. */
   constructor(wire: Wire, request: ExchangeRequest, onEnd: (exchanged: Exchanged) => void) {
     this.#wire = wire
     this.#onEnd = onEnd
@@ -43,12 +43,12 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
     )
   }
 
-  /** isSent tells whether the request has left the queue of the pool. */
+  /** Whether the request has left the pool's queue, so that the node may have received it. */
   get isSent(): boolean {
     return this.#controller !== undefined
   }
 
-  /** abort drops the request, and whatever comes of it. */
+  /** Aborts the request and discards any response. */
   abort(): void {
     this.#isOver = true
     this.#controller?.abort(aborted)

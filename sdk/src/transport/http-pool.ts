@@ -1,14 +1,18 @@
-/** Kept-alive connections to one address, for plain HTTP requests. */
+/**
+ * Plain HTTP on top of undici: a lazily loaded pool of keep-alive connections to one node, and requests whose responses
+ * are buffered.
+ */
 import type { Dispatcher, Pool } from 'undici'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
 
-/** loadHttp loads undici, which takes longer than all else of an import. Later calls cost nothing. */
+/** Loads undici on first use, because importing it takes longer than importing the rest of the SDK. */
 export function loadHttp(): Promise<typeof import('undici')> {
-  // By its file: Bun has a module of its own under the name `undici`, without what is used here. Webpack would make a second file.
+  // Import the file rather than the package, because Bun replaces `undici` with a built-in module that lacks the API
+  // used here. The magic comment stops webpack from emitting a separate chunk.
   return import(/* webpackMode: "eager" */ 'undici/index.js')
 }
 
-/** Where a connection breaks in the same moment undici may never say that it is done. */
+/** Maximum wait for `destroy()`. undici may never resolve it if a connection breaks at the same moment. */
 const destroyMsMax = 500
 
 export class HttpPool {
@@ -22,19 +26,19 @@ export class HttpPool {
     this.#options = options
   }
 
-  /** dispatch sends a request, and tells the handler what becomes of it. */
+  /** Sends a request, and reports its progress to the handler. */
   dispatch(request: Dispatcher.DispatchOptions, handler: Dispatcher.DispatchHandler): void {
     this.#pool ??= this.#open()
     void this.#pool.then((pool) => pool.dispatch(request, handler))
   }
 
-  /** close resolves when the requests under way are done. */
+  /** Closes the pool gracefully, and resolves when the requests in flight have completed. */
   async close(): Promise<void> {
     this.#isClosed = true
     await (await this.#pool)?.close()
   }
 
-  /** destroy breaks them. */
+  /** Closes the pool immediately, failing the requests in flight. */
   async destroy(): Promise<void> {
     this.#isClosed = true
     const pool = await this.#pool
@@ -45,7 +49,7 @@ export class HttpPool {
         resolve()
       }
       const timer = setTimeout(done, destroyMsMax)
-      // A failure of it is nobody's to handle: what is under way has ended already.
+      // Ignore errors from destroying the pool, because its requests have already ended.
       pool.destroy().then(done, done)
     })
   }

@@ -1,4 +1,7 @@
-/** What nodes use to pass commands on to each other: the streams of the client, without its router. */
+/**
+ * The `@ringhold/sdk/lane` entry point: the client's low-level connection code, without routing. Nodes use it to
+ * connect to each other.
+ */
 
 export { keepTicksFast } from '../tuning/ticks.ts'
 export { type Attempt, type Carrier, cancel, type Unanswered } from './attempt.ts'

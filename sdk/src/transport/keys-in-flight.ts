@@ -1,28 +1,30 @@
-/**
- * Keys under way are those of attempts that were sent and are not answered yet, for requests that overtake each other: what
- * concerns one key waits until the others have answered for it. Reads of a key do not wait for each other.
- */
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import type { Attempt } from './attempt.ts'
 
-/** What is under way for the keys of one hash. Those that share it wait for each other, which is harmless. */
+/** The commands in flight for one key hash. Keys with the same hash wait for each other, which is harmless. */
 interface UnderWay {
-  /** The request that has all of them; undefined: there are several. */
+  /** The request that carries all of these commands, or undefined if they are spread over several. */
   request: object | undefined
   commands: number
   writes: number
 }
 
+/**
+ * Tracks the keys of commands that were sent but not yet answered. Concurrent HTTP requests can be reordered, so a
+ * command must wait while another request has its key in flight. Reads of the same key do not wait for each other.
+ */
 export class KeysUnderWay {
   readonly #byHash = new Map<number, UnderWay>()
   readonly #onFree: () => void
 
-  /** `onFree` is called when nothing is under way any more for some key. */
+  /** `onFree` is called whenever the last command in flight for a key has ended. */
   constructor(onFree = () => {}) {
     this.#onFree = onFree
   }
 
-  /** mustWait tells whether an attempt would overtake one of another request, or be overtaken by it. */
+  /**
+   * Returns whether sending the attempt in `request` could reorder it with a conflicting command in another request.
+   */
   mustWait(attempt: Attempt, request: object): boolean {
     if (this.#byHash.size === 0) return false
     const underWay = this.#byHash.get(hashOf(attempt))
@@ -39,7 +41,7 @@ export class KeysUnderWay {
     underWay.commands++
   }
 
-  /** delete takes off an attempt that was added: it is answered, or nobody waits for it any more. */
+  /** Stops tracking an attempt that was answered or cancelled. */
   delete(attempt: Attempt): void {
     const hash = hashOf(attempt)
     const underWay = this.#byHash.get(hash) as UnderWay

@@ -1,7 +1,6 @@
 /**
- * Pending requests are the attempts that wait for their answers on one connection, by the id that they were sent with. Ids are
- * small numbers that are used again: looking one up is one read of an array. What the node says is read here, and each answer
- * handed to the attempt that waits for it.
+ * Matches responses to requests on one connection. It parses the frames from the node and passes each response to the
+ * attempt with the same id. Ids are small integers that are reused, so a lookup is a single array access.
  */
 import {
   FrameReader,
@@ -19,26 +18,26 @@ import {
 } from '../protocol/index.ts'
 import type { Attempt } from './attempt.ts'
 
-/** pendingMax is how many answers may be outstanding, those that nobody waits for any more included. */
+/** Maximum number of outstanding responses on a connection, including those of cancelled attempts. */
 export const pendingMax = 65_536
 
 export interface PendingRequestsOptions {
   readonly valueBytesMax: number
-  /** Called with the checksum of the node's ring: at first, and when it has changed. */
+  /** Called with the node's ring checksum after the handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
   readonly onGoodbye?: () => void
-  /** Called with what the node tells of keys that this client keeps values of. */
+  /** Called with each invalidation message for the client's near caches. */
   readonly onNews?: (news: News) => void
-  /** Called with how the node introduces itself. */
+  /** Called with the node's hello frame. */
   readonly onHello?: ((hello: Hello) => void) | undefined
 }
 
 export class PendingRequests {
-  /** How many wait. */
+  /** Number of attempts that are waiting for a response. */
   size = 0
   readonly #options: PendingRequestsOptions
   readonly #reader: FrameReader
-  /** Whoever gets it reads it at once, or keeps a copy. */
+  /** Reused for every hit. An attempt must read it immediately or copy it. */
   readonly #hit = new ReceivedHit()
   readonly #attempts: (Attempt | undefined)[] = [undefined]
   readonly #free: number[] = []
@@ -49,12 +48,12 @@ export class PendingRequests {
     this.#reader = new FrameReader({ frameBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   }
 
-  /** isAwaited tells whether somebody still waits for one of the answers. */
+  /** Whether any pending attempt has not been cancelled. */
   get isAwaited(): boolean {
     return this.#attempts.some((attempt) => attempt !== undefined && !attempt.isCancelled)
   }
 
-  /** take gives an attempt its id, from 1. */
+  /** Registers an attempt and assigns it a request id. Ids start at 1. */
   take(attempt: Attempt): number {
     const id = this.#free.pop() ?? this.#attempts.length
     this.#attempts[id] = attempt
@@ -63,7 +62,7 @@ export class PendingRequests {
     return id
   }
 
-  /** give returns the attempt of an id, which is free again then; undefined for an id that is not in use. */
+  /** Removes and returns the attempt with this id, and frees the id. Returns undefined if the id is not in use. */
   give(id: number): Attempt | undefined {
     const attempt = this.#attempts[id]
     if (attempt === undefined) return undefined
@@ -73,7 +72,7 @@ export class PendingRequests {
     return attempt
   }
 
-  /** clear returns all attempts and forgets them. */
+  /** Removes and returns all pending attempts. */
   clear(): Attempt[] {
     const attempts = this.#attempts.filter((attempt) => attempt !== undefined)
     this.#attempts.length = 1
@@ -82,7 +81,10 @@ export class PendingRequests {
     return attempts
   }
 
-  /** receive takes a chunk of what the node says. Throws a RingholdError after which the connection is of no use. */
+  /**
+   * Processes a chunk of input from the node. Throws a `RingholdError` on a protocol error, after which the connection
+   * must be closed.
+   */
   receive(chunk: Uint8Array): void {
     const reader = this.#reader
     reader.feed(chunk)
@@ -98,7 +100,8 @@ export class PendingRequests {
         throw answer instanceof RingholdError ? unread(answer) : reader.bad(`no pending request has id ${id}`)
       }
       if (attempt.isCancelled) continue
-      // A call whose time is not up came too late by the clock of the node: one of the two stood still. A new connection compares anew.
+      // The node considers the deadline expired although the client does not, so one of them was stalled. Reconnect, so
+      // that the node measures the clock offset again.
       if (answer instanceof RingholdError && answer.code === 'RINGHOLD_TIMEOUT') this.#options.onGoodbye?.()
       if (answer instanceof RingholdError) attempt.fail({ type: 'reply', error: answer, ring: answer.facts.ring })
       else attempt.succeed(answer)
@@ -118,7 +121,10 @@ export class PendingRequests {
   }
 }
 
-/** An error of id 0: the node could not read what it got, and ends the connection. */
+/**
+ * Returns the error for a connection-level error frame (id 0), which means that the node could not parse a frame and is
+ * closing the connection.
+ */
 function unread(cause: RingholdError): RingholdError {
   const detail = `the node could not parse a frame: ${cause.facts.detail ?? cause.code}`
   return new RingholdError('RINGHOLD_CONNECTION_LOST', { detail, cause })

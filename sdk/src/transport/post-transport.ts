@@ -1,10 +1,11 @@
 /**
- * Commands to a node as requests: the frames of a stream as their bodies, where connections cannot be upgraded.
+ * The fallback transport for networks where connections cannot be upgraded. It sends the same frames as a stream, in
+ * the bodies of POST requests.
  *
- *      submit ─► queue ─► POST /v1/commands      what comes while all connections are busy goes with the next request
+ *       submit ─► queue ─► POST /v1/commands      commands queued while all sockets are busy share the next request
  *
- * Requests overtake each other, so what concerns one key waits until those before it have answered for it. A request that
- * was cancelled by all who waited for it is dropped, and so makes room for the next.
+ * Concurrent requests can be reordered, so a command waits until earlier requests have answered for its key. A request
+ * whose commands have all been cancelled is aborted, which frees its socket for the next one.
  */
 
 import type { Dispatcher } from 'undici'
@@ -50,9 +51,12 @@ export interface PostTransportOptions {
   readonly onHello?: ((hello: Hello) => void) | undefined
 }
 
-/** A body is closed when it is so long: the largest command still fits into what a node takes. */
+/**
+ * No more commands are added to a request body beyond this size, so that even with the largest command it stays within
+ * the node's limit.
+ */
 const bodyBytesHigh = 1_048_576
-/** Longest body of a reply that is no frames. */
+/** Maximum size of a response body that does not consist of frames, such as an error document. */
 const problemBytesMax = 65_536
 
 export class PostTransport implements Transport {
@@ -60,13 +64,13 @@ export class PostTransport implements Transport {
   #pool: HttpPool
   #queue: Attempt[] = []
   #sweepAt = pendingMax
-  /** Requests of this pool, and the keys of what they have not answered. */
+  /** Number of requests in flight in the current pool. */
   #active = 0
   #keys = this.#newKeys()
-  /** When this pool brought something last; 0: it has not yet. */
+  /** The time when the current pool last received a response, or 0 if it has not received any. */
   #heardMs = 0
   #isScheduled = false
-  /** What the node knows; undefined before it has said so, here or elsewhere. */
+  /** Bit mask of the node's capabilities. Undefined until a handshake on any transport has completed. */
   knows: number | undefined
 
   constructor(options: PostTransportOptions) {
@@ -82,7 +86,7 @@ export class PostTransport implements Transport {
 
   distrust(sinceMs: number): void {
     if (this.#heardMs === 0 || this.#heardMs >= sinceMs) return
-    // Its requests end by the deadlines of their commands.
+    // The old pool's requests still end when the deadlines of their commands pass.
     void this.#pool.close()
     this.#pool = poolOf(this.#options)
     this.#active = 0
@@ -105,7 +109,10 @@ export class PostTransport implements Transport {
     })
   }
 
-  /** At the end of this turn: what is submitted in it goes together, and what is cancelled in it does not go. */
+  /**
+   * Schedules a flush after the current synchronous code, so that commands submitted together share a request and
+   * cancelled ones are never sent.
+   */
   #flushSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -115,7 +122,10 @@ export class PostTransport implements Transport {
     })
   }
 
-  /** Those under way are bounded by the executor; those that were cancelled are not. */
+  /**
+   * Removes cancelled attempts from the queue. Admission control limits only the live ones, so cancelled ones could
+   * otherwise accumulate.
+   */
   #sweep(): void {
     this.#queue = this.#queue.filter(({ isCancelled }) => !isCancelled)
     this.#sweepAt = Math.max(pendingMax, 2 * this.#queue.length)
@@ -126,7 +136,7 @@ export class PostTransport implements Transport {
     while (isSent && this.#queue.length > 0 && this.#active < this.#options.connectionsMax) isSent = this.#post()
   }
 
-  /** Sends one request with what can go now, and tells whether there was anything. */
+  /** Sends one request with the queued commands that may be sent now. Returns false if there were none. */
   #post(): boolean {
     const { limits, client } = this.#options
     const writer = new FrameWriter()
@@ -182,7 +192,7 @@ export class PostTransport implements Transport {
 }
 
 function poolOf({ url, connectionsMax, connectTimeoutMs, tls }: PostTransportOptions): HttpPool {
-  // Deadlines are those of the commands, which are exact where these timers are coarse.
+  // Disable undici's coarse response timeouts, because each command has its own exact deadline.
   const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
   return new HttpPool(url, { ...timeouts, connections: connectionsMax })
 }
@@ -191,20 +201,20 @@ const headers = { 'content-type': framesContentType }
 
 interface PostOptions extends PendingRequestsOptions {
   readonly url: string
-  /** The keys of all requests: an attempt is taken off when it is answered or cancelled. */
+  /** The keys in flight across all requests. An attempt is removed when it is answered or cancelled. */
   readonly keys: KeysUnderWay
-  /** Called when a part of the reply comes. */
+  /** Called when the response headers arrive. */
   readonly onHeard: () => void
-  /** Called once when the request is over. */
+  /** Called once, when the request has ended. */
   readonly onEnd: () => void
 }
 
-/** Post is one request with its commands. Answers are handed out as they come. */
+/** One POST request and its commands. Each response frame is delivered as soon as it arrives. */
 class Post implements Dispatcher.DispatchHandler, Carrier {
   readonly pending: PendingRequests
   readonly #options: PostOptions
   #controller: Dispatcher.DispatchController | undefined
-  /** A reply that is no frames. */
+  /** Holds the status and headers, and also the body if the response does not consist of frames. */
   readonly #problem = new CollectedReply(problemBytesMax)
   #isOver = false
 
@@ -213,7 +223,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
     this.pending = new PendingOfKeys(options)
   }
 
-  /** When nobody waits any more, the request makes room for the next. */
+  /** Handles a cancelled attempt. If it was the last live one, aborts the request to free its socket. */
   left(attempt: Attempt): void {
     this.#options.keys.delete(attempt)
     if (this.pending.isAwaited) return
@@ -221,7 +231,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
     this.#end(undefined)
   }
 
-  /** refuse ends the request before it was sent. */
+  /** Fails all commands of a request that could not be sent. */
   refuse(error: RingholdError): void {
     this.#end({ type: 'reply', error, ring: undefined })
   }
@@ -288,7 +298,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
   }
 }
 
-/** PendingOfKeys takes each attempt that is answered off the keys under way, before its caller hears of it. */
+/** Pending requests that also release an attempt's key when its response arrives, before the caller is notified. */
 class PendingOfKeys extends PendingRequests {
   readonly #keys: KeysUnderWay
 

@@ -1,7 +1,8 @@
 /**
- * Commands to a node over streams, which it keeps open, as long as there are commands for it. What is submitted while it
- * connects waits; when it cannot connect, what waits is refused at once, so that it can go elsewhere. So is what comes within a
- * random time after a failure, longer after each: a node that comes back is not stormed.
+ * The default transport, which sends commands to a node over persistent streams and reconnects on demand. Attempts that
+ * are submitted while it is connecting wait. If connecting fails, they are refused immediately so that they can go to
+ * another node. New attempts are also refused during the following backoff (exponential, with jitter), which protects a
+ * recovering node from a reconnect storm.
  */
 
 import type { Hello, Limits } from '../protocol/index.ts'
@@ -21,19 +22,19 @@ const leaving = new Error('the node is not accepting new connections')
 
 export interface StreamTransportOptions {
   readonly url: string
-  /** Streams to the node. */
+  /** Number of streams to keep open to the node. */
   readonly streams: number
   readonly connectTimeoutMs: number
   readonly limits: Limits
   readonly credentials?: Credentials | undefined
-  /** For https URLs. */
+  /** TLS settings for https URLs. */
   readonly tls?: TlsOptions | undefined
   readonly client?: number | undefined
   readonly near?: InvalidationListener | undefined
   readonly underWay?: { readonly calls: number } | undefined
   readonly onRing: (ring: string) => void
   readonly onHello?: ((hello: Hello) => void) | undefined
-  /** Called with what waits when somebody answers who does not upgrade. */
+  /** Called with the waiting attempts when the server responds but declines the upgrade. */
   readonly onDeclined: (waiting: readonly Attempt[], error: Error) => void
 }
 
@@ -44,7 +45,7 @@ export class StreamTransport implements Transport {
   readonly #abort = new AbortController()
   #waiting: Attempt[] = []
   #connecting = 0
-  /** Failures in a row, the last one, and until when nobody connects after it. */
+  /** Number of consecutive failures to connect, which determines the backoff until `#retryMs`. */
   #failures = 0
   #lastError = closed
   #retryMs = 0
@@ -54,12 +55,12 @@ export class StreamTransport implements Transport {
     this.#options = options
   }
 
-  /** isOpen tells whether a stream is open. */
+  /** Whether at least one stream is open. */
   get isOpen(): boolean {
     return this.#streams.length > 0
   }
 
-  /** connect opens a stream, unless there are as many as there should be, or one is being opened. */
+  /** Opens a stream, unless enough are open or opening, or the transport is backing off. */
   connect(): void {
     const isWanted = this.#streams.length + this.#connecting < this.#options.streams
     if (isWanted && !this.#isClosed && now() >= this.#retryMs) void this.#connect()
@@ -74,7 +75,7 @@ export class StreamTransport implements Transport {
   }
 
   distrust(sinceMs: number): void {
-    // It closes when it has brought what it still owes, or a sign of life is missing.
+    // Retire silent streams. Each one closes once its outstanding responses have arrived or a ping has timed out.
     for (const stream of [...this.#streams]) if (stream.owesSince(sinceMs)) void stream.close()
   }
 
@@ -91,7 +92,7 @@ export class StreamTransport implements Transport {
     await Promise.all([...this.#streams, ...this.#leaving].map((stream) => stream.destroy()))
   }
 
-  /** What concerns one key goes over one stream, where it keeps its order. */
+  /** Chooses a stream by key hash, so that commands on the same key stay in order. */
   #streamOf({ command: { key } }: Attempt): Stream {
     const hash = typeof key === 'string' ? hash32(key, 0) : hash32Bytes(key, 0)
     return this.#streams[hash % this.#streams.length] as Stream

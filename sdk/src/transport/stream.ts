@@ -1,16 +1,16 @@
 /**
- * A stream is one upgraded connection to a node: frames out, frames in, answers in any order.
+ * A stream is one upgraded connection to a node. Commands are pipelined, and responses can arrive in any order.
  *
- *      submit ─► queue ─► one write        at once when the client has nothing else under way: a lone call pays no wait;
- *                                          else with all that comes in this turn of the event loop, or in several writes
+ *       submit ─► queue ─► socket write     A single call is written immediately. Concurrent calls are batched until
+ *                                           the end of the event-loop iteration, or until a batch is large enough.
  *
- * What does not fit into the socket stays in the queue, where it can still be cancelled without having been sent. What the
- * system refuses goes back there: the connection has broken, which the system knows before the event loop tells. A stream
- * does not keep the process alive.
+ * Under backpressure, attempts stay in the queue, where they can be cancelled without having been sent. If a write
+ * fails synchronously, its attempts return to the queue: the connection is broken, but the event loop has not reported
+ * that yet. A stream does not keep the process alive.
  *
- * Firewalls, balancers and machines that were replaced forget connections without a word. So whoever owes an answer is pinged,
- * and given up when nothing at all comes within a second: what was under way is sent again over a new connection. A stream on
- * which a call waited in vain gets no more of them before that.
+ * Firewalls, load balancers and replaced machines drop connections silently. A stream therefore pings the node when a
+ * response is overdue, and closes if nothing arrives within a second. Its commands are then retried on a new
+ * connection. A stream on which a call has timed out in silence gets no new commands even before that.
  */
 
 import type { Duplex } from 'node:stream'
@@ -33,31 +33,34 @@ import { InvalidationStream } from './invalidation-stream.ts'
 import { PendingRequests, pendingMax } from './pending-requests.ts'
 import type { Opened } from './upgrade.ts'
 
-/** While so much waits in the socket, nothing more is written. */
+/** Backpressure threshold: the stream stops writing while the socket has this many bytes buffered. */
 const outputBytesHigh = 1_048_576
-/** So much is put together for one write. */
+/** Target size of one socket write, in bytes. */
 const writeBytes = 262_144
-/** How often a stream looks whether the node owes it something, and after how many of these times without a byte it is given up. */
+/** Interval between a stream's liveness checks. */
 export const checkMs = 200
+/** Number of liveness checks without any input after a ping, beyond which the stream is closed. */
 export const silentChecksMax = 3
-/** A slow line has one more of them for so many bytes that are on their way. */
+/**
+ * For every this many bytes sent since the last input, a stream waits one more liveness check, to allow for slow links.
+ */
 const bytesInCheck = 262_144
-/** A stream at rest pings after so many. */
+/** Number of liveness checks after which an idle stream sends a keep-alive ping. */
 const restingChecksMax = 75
 
 export interface StreamOptions {
   readonly url: string
   readonly limits: Limits
-  /** The number of the client, see Hello. */
+  /** The client id that is sent in the hello frame. */
   readonly client?: number | undefined
-  /** The near caches that are told of changes. Default: none. */
+  /** The near caches that receive invalidation messages. Default: none. */
   readonly near?: InvalidationListener | undefined
-  /** How many calls of the client are under way. Default: those of this stream. */
+  /** The client's count of calls in flight. Default: the count on this stream. */
   readonly underWay?: { readonly calls: number } | undefined
-  /** Called with the checksum of the node's ring: at first, and when it has changed. */
+  /** Called with the node's ring checksum after the handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
   readonly onHello?: ((hello: Hello) => void) | undefined
-  /** Called once when the stream takes nothing more: the node leaves, or the connection is closed. */
+  /** Called once, when the stream stops accepting attempts because the node is leaving or the connection is closing. */
   readonly onGone: (stream: Stream) => void
 }
 
@@ -74,19 +77,19 @@ export class Stream {
   }
   readonly #feed: InvalidationStream | undefined
   #queue: Attempt[] = []
-  /** What the node knows; undefined before it has greeted: nothing is sent until then. */
+  /** Bit mask of the node's capabilities. Undefined until the handshake, before which no commands are sent. */
   #knows: number | undefined
-  /** Whether that is all that this client knows: then it takes every command. */
+  /** Whether the node supports all of this client's capabilities, so that commands need no capability check. */
   #isCurrent = false
   #sweepAt = pendingMax
   #isScheduled = false
   #isGone = false
   #isClosing = false
-  /** Checks since something came, and whether a ping is to be answered. */
+  /** Number of liveness checks since the last input or ping. */
   #silentChecks = 0
   #isPinged = false
   #heardMs = now()
-  /** What was written since something came. */
+  /** Number of bytes written since the last input. */
   #unheardBytes = 0
   readonly #closed: Promise<void>
 
@@ -106,7 +109,8 @@ export class Stream {
       onGoodbye: () => this.#leave(),
       onNews: (news) => this.#feed?.take(news),
     })
-    // In the check phase, after the sockets were read: this process may have stood still.
+    // Run the check in setImmediate, after pending input was read, so that a stall of this process is not mistaken for
+    // a silent node.
     this.#checks = setInterval(() => setImmediate(() => this.#check()), checkMs).unref()
     listen((chunk) => this.#receive(chunk))
     socket.on('drain', () => this.#flush())
@@ -122,24 +126,27 @@ export class Stream {
     this.#write()
   }
 
-  /** begin reads what came together with the upgrade. That may be a goodbye: whoever keeps the stream must know it before. */
+  /**
+   * Processes the bytes that arrived with the upgrade response. They may contain a goodbye that triggers `onGone`, so
+   * the owner must register the stream first.
+   */
   begin(): void {
     if (this.#head.length > 0) this.#receive(this.#head)
   }
 
-  /** load is how many attempts are under way. */
+  /** Number of attempts that are queued or waiting for a response. */
   get load(): number {
     return this.#pending.size + this.#queue.length
   }
 
-  /** owesSince tells whether an answer is outstanding and nothing came since then. */
+  /** Returns whether a response is outstanding and nothing has been received since `sinceMs`. */
   owesSince(sinceMs: number): boolean {
     return this.load > 0 && this.#heardMs < sinceMs
   }
 
   submit(attempt: Attempt): void {
     if (this.#isLone()) {
-      // Past the queue: to empty an array takes the engine as long as to write the frame.
+      // Bypass the queue, because clearing an array takes V8 as long as encoding the frame.
       this.#put(attempt)
       if (!this.#write()) this.#queue.push(this.#takenBack(attempt))
       return
@@ -153,19 +160,19 @@ export class Stream {
     }
   }
 
-  /** close resolves when all is answered and the connection is closed. */
+  /** Closes the stream gracefully, and resolves when all responses have arrived and the socket is closed. */
   close(): Promise<void> {
     this.#leave()
     return this.#closed
   }
 
-  /** destroy breaks the connection: what is under way fails. */
+  /** Closes the socket immediately, failing the attempts in flight. */
   destroy(): Promise<void> {
     this.#socket.destroy()
     return this.#closed
   }
 
-  /** Whether what is submitted has no other to leave with. */
+  /** Returns whether a new attempt can be written immediately, because there is nothing to batch it with. */
   #isLone(): boolean {
     return (
       this.load === 0 &&
@@ -177,7 +184,7 @@ export class Stream {
   }
 
   #isWorthWriting(commands: number): boolean {
-    // What finds others in the socket would only wait there.
+    // If the socket still has buffered data, an early write would only wait behind it.
     return commands >= flushSizeOf(this.#underWay()) && this.#socket.writableLength === 0
   }
 
@@ -204,7 +211,10 @@ export class Stream {
       this.#break(new Error(`${pendingMax} responses are outstanding`))
   }
 
-  /** Those under way are bounded by the executor; those that were cancelled are not. */
+  /**
+   * Removes cancelled attempts from the queue. Admission control limits only the live ones, so cancelled ones could
+   * otherwise accumulate.
+   */
   #sweep(): void {
     this.#queue = this.#queue.filter(({ isCancelled }) => !isCancelled)
     this.#sweepAt = Math.max(pendingMax, 2 * this.#queue.length)
@@ -220,30 +230,33 @@ export class Stream {
     writeAttempt(this.#writer, attempt, knows, isUsual ? attempt : sendingOf(attempt, knows, this.#feed))
   }
 
-  /** Asks the node whether it has told of all changes. */
+  /** Sends a watch ping, to check that no invalidation message was missed. */
   #ask(id: number): void {
     writeAsk(this.#writer, id)
     this.#write()
   }
 
-  /** An attempt that was put and not sent. */
+  /** Unregisters and returns an attempt that was encoded but could not be written. */
   #takenBack(attempt: Attempt): Attempt {
     this.#pending.give(attempt.id)
     attempt.id = 0
     return attempt
   }
 
-  /** Sends what was put; false where the system refuses it, of which it has taken nothing then. */
+  /**
+   * Writes the encoded frames to the socket. Returns false if the write failed, in which case none of them was sent.
+   */
   #write(): boolean {
     if (this.#writer.length === 0) return true
-    // The other side has ended it, of which the event loop tells later.
+    // The socket is already closed, but the event loop has not delivered its close event yet.
     if (this.#socket.destroyed) {
       this.#writer.clear()
       return false
     }
     this.#unheardBytes += this.#writer.length
     this.#socket.write(this.#writer.bytes)
-    // What the system has taken at once may be overwritten; what waits in the socket may not.
+    // The buffer can be reused if the kernel accepted all of it. Otherwise the socket still refers to it, and the
+    // writer needs a new one.
     if (this.#socket.writableLength === 0) this.#writer.clear()
     else this.#writer.take()
     return this.#socket.errored === null
@@ -260,7 +273,7 @@ export class Stream {
       if (!(error instanceof RingholdError)) throw error
       this.#break(error)
     }
-    // What had no room until something was answered.
+    // Send the attempts that were held back until some responses had arrived.
     if (this.#queue.length > 0 && !this.#isScheduled) this.#flush()
     if (this.#isClosing) this.#endWhenDone()
   }
@@ -278,7 +291,7 @@ export class Stream {
     }
   }
 
-  /** Takes nothing more, and closes when all is answered. */
+  /** Stops accepting attempts, and closes the socket once all responses have arrived. */
   #leave(): void {
     this.#isClosing = true
     this.#goneOnce()

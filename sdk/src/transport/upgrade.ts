@@ -1,4 +1,4 @@
-/** Opening a stream: an HTTP/1.1 request that asks the node to go on with frames, of clients if nothing else is said. */
+/** Opens a stream with an HTTP/1.1 Upgrade request. By default it upgrades to the clients' binary protocol. */
 
 import type { ClientRequest, IncomingHttpHeaders } from 'node:http'
 import { request as httpsRequest } from 'node:https'
@@ -8,42 +8,48 @@ import { upgradeProtocol } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
 import { hasWires, request as httpRequest, type Receive, Wire } from '../tuning/wire.ts'
 
-/** Opened is a connection that speaks frames, and what came behind the reply already. */
+/** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
   readonly socket: Duplex
   readonly head: Uint8Array
-  /** listen has what comes go to `receive`. To be called in the turn in which it was opened. */
+  /**
+   * Registers the callback for incoming data. Call it in the same event-loop iteration in which the connection was
+   * opened.
+   */
   readonly listen: (receive: Receive) => void
 }
 
-/** Upgraded is what became of an attempt to open a stream. */
+/** The result of an attempt to open a stream. */
 export type Upgraded =
-  /** `knows`: what the node says it knows beyond the first release, a bit for each thing. */
+  /** The upgrade succeeded. `knows` is the bit mask of capabilities in the node's `Ringhold-Knows` header. */
   | ({ readonly type: 'upgraded'; readonly knows: number; readonly headers: IncomingHttpHeaders } & Opened)
-  /** Somebody answers there, but not by upgrading: a proxy that does not pass that on. */
+  /** The server was reachable but did not upgrade, typically because it is a proxy that does not forward upgrades. */
   | { readonly type: 'declined'; readonly error: Error }
   | { readonly type: 'failed'; readonly error: Error }
 
 export interface UpgradeOptions {
   readonly connectTimeoutMs: number
   readonly signal: AbortSignal
-  /** Default: the stream of clients. */
+  /** The request path. Default: `/v1/stream`, the endpoint for clients. */
   readonly path?: string
   readonly protocol?: string
   readonly headers?: Readonly<Record<string, string>>
-  /** For an https URL: authorities, own certificate and key, as Node takes them. Default: the authorities that Node trusts. */
+  /** TLS settings for an https URL: CA certificates, client certificate and key. Default: the CAs that Node trusts. */
   readonly tls?: TlsOptions | undefined
-  /** Whether chunks are good only until whoever receives them returns; not over TLS. Default: they are nobody else's. */
+  /**
+   * Whether to reuse the read buffer, so that a chunk is valid only until the receive callback returns. Ignored with
+   * TLS. Default: false.
+   */
   readonly reusesChunks?: boolean
 }
 
-/** TlsOptions are what a connection over TLS is made with. */
+/** The supported subset of the options of Node's `tls.connect`. */
 export type TlsOptions = Pick<
   ConnectionOptions,
   'ca' | 'cert' | 'key' | 'passphrase' | 'servername' | 'rejectUnauthorized' | 'checkServerIdentity'
 >
 
-/** ConnectTimeout says that nobody answered in time. */
+/** The error for a connection that was not established and upgraded within the connect timeout. */
 class ConnectTimeout extends Error {
   readonly code = 'ETIMEDOUT'
 
@@ -52,7 +58,7 @@ class ConnectTimeout extends Error {
   }
 }
 
-/** upgrade connects to a node. Never rejects. */
+/** Connects to a node and upgrades the connection. Never rejects; a failure is returned as a result. */
 export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded> {
   const { connectTimeoutMs, signal, path = '/v1/stream', protocol = upgradeProtocol } = options
   const target = new URL(path, url)
@@ -72,7 +78,7 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
           })
         : (isTls ? httpsRequest : httpRequest)(target, { agent: false, headers, signal, ...(isTls && options.tls) })
     let isConnected = false
-    // Commands that wait for the connection keep the process alive by their deadlines.
+    // The socket need not keep the process alive, because the deadline timers of the waiting commands do.
     request.on('socket', (socket) => {
       socket.unref()
       socket.once(isTls ? 'secureConnect' : 'connect', () => {
@@ -108,7 +114,7 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
       })
     })
     request.on('error', (error: NodeJS.ErrnoException) => {
-      // Some proxies answer an upgrade by closing the connection.
+      // Some proxies respond to an upgrade request by closing the connection.
       const isCut = isConnected && (error.code === 'ECONNRESET' || error.code?.startsWith('HPE_') === true)
       settle({ type: isCut ? 'declined' : 'failed', error })
     })
