@@ -1,7 +1,7 @@
 /** The engine of a client: what all its key spaces share, put together, started and stopped in one place. */
 import { availableParallelism } from 'node:os'
 import { Admission } from './call/admission.ts'
-import { Call, type Counters, type Dependencies } from './call/call.ts'
+import { Call, type CallDependencies, type Counters } from './call/call.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
@@ -68,7 +68,7 @@ export interface ResultDecoder<C extends Command, R> {
   readonly whenUnreachable: R
 }
 
-export class Engine implements Dependencies {
+export class Engine implements CallDependencies {
   readonly settings: Settings
   readonly limits: Limits
   readonly events = new Events()
@@ -224,7 +224,7 @@ export class Engine implements Dependencies {
     const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true }
     const call = new Call(this, command, () => undefined)
     // It stands in no line: those who do wait for it.
-    call.skipsLine = true
+    call.skipsQueue = true
     return new Promise((resolve) => call.begin(settings, resolve, resolve))
   }
 

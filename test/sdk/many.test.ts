@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import { test } from 'tap'
-import { portionMax } from '#sdk/call/batch.js'
+import { batchInFlightMax } from '#sdk/call/batch.js'
 import { Ringhold, RingholdPartialError } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { stopwatch } from '../stopwatch.ts'
@@ -107,7 +107,7 @@ overBoth('a large call goes in portions, each with its own time, and tells how f
   const progress: string[] = []
   const entries = Array.from({ length: 2_500 }, (_, index) => [`key-${index}`, index] as const)
   await cache.setMany(entries, { onProgress: ({ done, total }) => progress.push(`${done}/${total}`) })
-  t.equal(most, portionMax)
+  t.equal(most, batchInFlightMax)
   t.strictSame(progress, ['1000/2500', '2000/2500', '2500/2500'])
 })
 

@@ -20,13 +20,13 @@ export class Admission {
    * Returns whether another call with a value of this size can start. A value above the byte limit is allowed if no
    * other values are in flight.
    */
-  hasRoomFor(bytes: number): boolean {
+  hasCapacityFor(bytes: number): boolean {
     return this.calls < this.#callsMax && (bytes === 0 || this.bytes === 0 || this.bytes + bytes <= this.#bytesMax)
   }
 
   /** Counts a call as in flight. Throws `RINGHOLD_QUEUE_FULL` if that would exceed a limit. */
   enter(bytes: number): void {
-    if (!this.hasRoomFor(bytes)) {
+    if (!this.hasCapacityFor(bytes)) {
       const isFull = this.calls >= this.#callsMax
       throw queueFull(
         isFull ? `${this.calls} calls are already in flight` : `${this.bytes} bytes are already in flight`,

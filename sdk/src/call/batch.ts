@@ -7,17 +7,17 @@
 import type { CallSettings, ManyOptions } from '../call-options.ts'
 import { type Command, type OutcomeOf, RingholdError } from '../protocol/index.ts'
 import { soon } from '../time/timers.ts'
-import { Call, type Dependencies } from './call.ts'
+import { Call, type CallDependencies } from './call.ts'
 
 /** How long a batch waits before checking again when other calls have used up the client's in-flight limit. */
-const roomPauseMs = 10
+const capacityPollMs = 10
 
 /**
  * Maximum number of commands (and, below, bytes of values) that one batch has in flight. Each command's timeout starts
  * only when the batch starts that command.
  */
-export const portionMax = 1_000
-const portionBytesMax = 4_194_304
+export const batchInFlightMax = 1_000
+const batchInFlightBytesMax = 4_194_304
 
 /**
  * The results of a batch. `values` has one element per command, in the same order, which is undefined if the command
@@ -40,7 +40,7 @@ export interface BatchOptions<C extends Command, R> extends ManyOptions {
  * client is closed.
  */
 export async function executeMany<C extends Command, R>(
-  dependencies: Dependencies,
+  dependencies: CallDependencies,
   commands: readonly C[],
   options: BatchOptions<C, R>,
 ): Promise<BatchResult<R>> {
@@ -61,12 +61,12 @@ function lastOfEachKey<C extends Command>(commands: readonly C[]): readonly C[] 
 class Batch<C extends Command, R> {
   readonly failures = new Map<string, RingholdError>()
   readonly #calls: readonly Call<C, R>[]
-  readonly #dependencies: Dependencies
+  readonly #dependencies: CallDependencies
   readonly #settings: CallSettings
   readonly #ownSettings: BatchOptions<C, R>['ownSettings']
   #next = 0
-  #underWay = 0
-  #bytesUnderWay = 0
+  #inFlight = 0
+  #bytesInFlight = 0
   readonly #onProgress: ManyOptions['onProgress']
   #isBeginning = false
   #isOver = false
@@ -83,7 +83,7 @@ class Batch<C extends Command, R> {
   }
 
   constructor(
-    dependencies: Dependencies,
+    dependencies: CallDependencies,
     commands: readonly C[],
     { settings, ownSettings, read, onProgress }: BatchOptions<C, R>,
   ) {
@@ -116,37 +116,38 @@ class Batch<C extends Command, R> {
     const { admission } = this.#dependencies
     while (this.#next < this.#calls.length && !this.#isOver) {
       const call = this.#calls[this.#next] as Call<C, R>
-      const isFull = this.#underWay >= portionMax || this.#bytesUnderWay + call.bytes > portionBytesMax
-      if (isFull && this.#underWay > 0) break
-      if (admission.hasRoomFor(call.bytes)) {
+      const isFull = this.#inFlight >= batchInFlightMax || this.#bytesInFlight + call.bytes > batchInFlightBytesMax
+      if (isFull && this.#inFlight > 0) break
+      if (admission.hasCapacityFor(call.bytes)) {
         this.#next++
-        this.#underWay++
-        this.#bytesUnderWay += call.bytes
+        this.#inFlight++
+        this.#bytesInFlight += call.bytes
         call.begin(this.#ownSettings?.get(call.command) ?? this.#settings, this.#succeeded, this.#failed)
-      } else if (this.#underWay > 0) break
-      else await admission.whenIdle(roomPauseMs)
+      } else if (this.#inFlight > 0) break
+      else await admission.whenIdle(capacityPollMs)
     }
     this.#isBeginning = false
     this.#endIfDone()
   }
 
   #ended({ bytes }: Call<C, R>): void {
-    this.#underWay--
-    this.#bytesUnderWay -= bytes
-    this.#tellProgress()
+    this.#inFlight--
+    this.#bytesInFlight -= bytes
+    this.#reportProgress()
     if (this.#isBeginning) return
     if (this.#next < this.#calls.length && !this.#isOver) void this.#begin()
     else this.#endIfDone()
   }
 
-  #tellProgress(): void {
+  #reportProgress(): void {
     const onProgress = this.#onProgress
     const total = this.#calls.length
-    const done = this.#next - this.#underWay
-    if (onProgress !== undefined && (done % portionMax === 0 || done === total)) soon(() => onProgress({ done, total }))
+    const done = this.#next - this.#inFlight
+    if (onProgress !== undefined && (done % batchInFlightMax === 0 || done === total))
+      soon(() => onProgress({ done, total }))
   }
 
   #endIfDone(): void {
-    if (this.#underWay === 0 && this.#next === this.#calls.length) this.#resolve()
+    if (this.#inFlight === 0 && this.#next === this.#calls.length) this.#resolve()
   }
 }

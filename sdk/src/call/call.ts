@@ -36,7 +36,7 @@ export interface Counters {
 }
 
 /** The parts of the client that a call uses. */
-export interface Dependencies {
+export interface CallDependencies {
   readonly fleet: Fleet
   readonly admission: Admission
   readonly deadlines: Deadlines
@@ -48,8 +48,8 @@ export interface Dependencies {
   /** Handles calls that cannot take the fast path, and calls whose attempt failed. */
   readonly recovery: {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
-    readonly lines: number
-    isBefore(call: Call): boolean
+    readonly queuedKeys: number
+    mustQueue(call: Call): boolean
     route(call: Call): Promise<void>
     recover(call: Call, failure: Unanswered): Promise<void>
     timedOut(call: Call, isSent: boolean): RingholdError
@@ -104,18 +104,18 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
    */
   onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
   /** Set for a late delete. It bypasses the per-key queue, because the queued calls are waiting for this delete. */
-  skipsLine = false
+  skipsQueue = false
   /** The call's result, once it has succeeded. */
   value: R | undefined = undefined
-  #begunMs = 0
-  readonly #dependencies: Dependencies
+  #startedMs = 0
+  readonly #dependencies: CallDependencies
   readonly #read: (outcome: OutcomeOf<C>, command: C) => R
-  #resolve: (value: R, call: this) => void = nobody
-  #reject: (error: unknown, call: this) => void = nobody
+  #resolve: (value: R, call: this) => void = noop
+  #reject: (error: unknown, call: this) => void = noop
   #onAbort: (() => void) | undefined = undefined
 
   /** `read` converts the node's outcome to the call's result. If it throws, the call rejects with that error. */
-  constructor(dependencies: Dependencies, command: C, read: (outcome: OutcomeOf<C>, command: C) => R) {
+  constructor(dependencies: CallDependencies, command: C, read: (outcome: OutcomeOf<C>, command: C) => R) {
     this.command = command
     this.bytes = command.type === 'set' ? command.value.length : 0
     this.#dependencies = dependencies
@@ -123,7 +123,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   }
 
   get leftMs(): number {
-    return Math.max(0, this.settings.timeoutMs - (this.sentMs - this.#begunMs))
+    return Math.max(0, this.settings.timeoutMs - (this.sentMs - this.#startedMs))
   }
 
   /** Starts the call. Exactly one of `resolve` and `reject` is called when it ends. */
@@ -153,12 +153,13 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       return
     }
     this.sentMs = now()
-    this.#begunMs = this.sentMs
+    this.#startedMs = this.sentMs
     deadlines.add(this, settings.timeoutMs, this.sentMs)
     if (signal !== undefined) this.#listen(signal)
     const peer = fleet.coordinatorOf(this.command.key)
-    const isNext = lateDeletes.size === 0 && (recovery.lines === 0 || !recovery.isBefore(this as unknown as Call))
-    if (peer?.breaker.failures === 0 && isNext) {
+    const isUnblocked =
+      lateDeletes.size === 0 && (recovery.queuedKeys === 0 || !recovery.mustQueue(this as unknown as Call))
+    if (peer?.breaker.failures === 0 && isUnblocked) {
       this.send(peer)
       if (admission.calls === 1) busyWait.begin(this.sentMs)
     } else void recovery.route(this as unknown as Call)
@@ -166,7 +167,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
 
   /** Sends one attempt to the given node. */
   send(peer: Peer, isDirect = true): void {
-    if (this.sentMs - this.#begunMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun) this.#takeSequence()
+    if (this.sentMs - this.#startedMs >= renumberAfterMs && this.sequence !== 0 && !this.mayHaveRun)
+      this.#takeSequence()
     this.peer = peer
     this.routes = this.#dependencies.fleet.routes
     this.isDirect = isDirect
@@ -180,9 +182,9 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (breaker.failures > 0) breaker.succeeded()
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
-    const isLone = admission.calls === 1
+    const isOnlyCall = admission.calls === 1
     this.#leave(this.peer)
-    if (isLone) busyWait.ended(now() - this.sentMs)
+    if (isOnlyCall) busyWait.ended(now() - this.sentMs)
     try {
       this.value = this.#read(outcome as OutcomeOf<C>, this.command)
     } catch (error) {
@@ -254,4 +256,4 @@ function isRetryable(error: unknown): boolean {
 
 const noSettings: CallSettings = { timeoutMs: 0, signal: undefined, failOpen: false }
 
-function nobody(): void {}
+function noop(): void {}

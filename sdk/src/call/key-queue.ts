@@ -13,16 +13,16 @@
  */
 
 /** The fields of a call that the per-key queue uses. */
-export interface Lined {
+export interface QueuedCall {
   /** The position of this call in the order in which the client started its calls. */
   readonly number: number
   readonly command: { readonly type: string }
 }
 
 /** A route to a node that has just responded, which the queued calls can reuse. */
-export interface Way<C> {
+export interface KnownRoute<C> {
   /** Whether a newly started call would be routed to the same node. */
-  readonly isUsual: boolean
+  readonly isDefault: boolean
   send(call: C): void
 }
 
@@ -30,73 +30,73 @@ export interface Way<C> {
  * How a queued call's wait ended. `'alone'`: it must now route itself. `'sent'`: the queue has sent it along the
  * leader's route. `'ended'`: it timed out or was aborted.
  */
-export type Turn = 'alone' | 'sent' | 'ended'
+export type WaitResult = 'alone' | 'sent' | 'ended'
 
-export class KeyLine<C extends Lined> {
-  readonly #underWay = new Set<C>()
-  readonly #waiting: { readonly call: C; readonly resolve: (turn: Turn) => void }[] = []
-  readonly #onOver: () => void
+export class KeyQueue<C extends QueuedCall> {
+  readonly #inFlight = new Set<C>()
+  readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
+  readonly #onDrained: () => void
   /** The write that is currently sent on its own to find a responding node. */
   #leader: C | undefined
-  #isOver = false
+  #isDrained = false
 
   /** `onDrained` is called once, when no call has to wait any more and the queue can be discarded. */
-  constructor(onOver: () => void) {
-    this.#onOver = onOver
+  constructor(onDrained: () => void) {
+    this.#onDrained = onDrained
   }
 
   /** Adds a call as in flight. No queued call proceeds until this one calls `wait()` or `leave()`. */
   enter(call: C): void {
-    this.#underWay.add(call)
+    this.#inFlight.add(call)
   }
 
   /** Moves a call that has entered to the waiting list, and resolves when it may proceed. */
-  wait(call: C): Promise<Turn> {
+  wait(call: C): Promise<WaitResult> {
     return new Promise((resolve) => {
       const before = this.#waiting.findLastIndex((other) => other.call.number < call.number)
       this.#waiting.splice(before + 1, 0, { call, resolve })
-      this.#underWay.delete(call)
+      this.#inFlight.delete(call)
       this.#advance(undefined)
     })
   }
 
   /** Removes a call that has ended. `route` is the route on which it got a response, if any. */
-  leave(call: C, way: Way<C> | undefined): void {
-    if (this.#isOver) return
-    if (this.#underWay.delete(call)) this.#advance(call === this.#leader ? way : undefined)
+  leave(call: C, route: KnownRoute<C> | undefined): void {
+    if (this.#isDrained) return
+    if (this.#inFlight.delete(call)) this.#advance(call === this.#leader ? route : undefined)
     else {
       const at = this.#waiting.findIndex((other) => other.call === call)
       if (at >= 0) this.#waiting.splice(at, 1)[0]?.resolve('ended')
     }
   }
 
-  #advance(way: Way<C> | undefined): void {
-    if (this.#underWay.size > 0) return
+  #advance(route: KnownRoute<C> | undefined): void {
+    if (this.#inFlight.size > 0) return
     this.#leader = undefined
-    if (way === undefined) this.#lead()
-    else this.#follow(way)
-    if (this.#underWay.size > 0) return
-    this.#isOver = true
-    this.#onOver()
+    if (route === undefined) this.#lead()
+    else this.#follow(route)
+    if (this.#inFlight.size > 0) return
+    this.#isDrained = true
+    this.#onDrained()
   }
 
   #lead(): void {
     const firstWrite = this.#waiting.findIndex(({ call }) => isWrite(call))
     this.#leader = this.#waiting[firstWrite]?.call
-    if (this.#leader !== undefined) this.#underWay.add(this.#leader)
+    if (this.#leader !== undefined) this.#inFlight.add(this.#leader)
     const count = firstWrite < 0 ? this.#waiting.length : firstWrite + 1
     for (const { resolve } of this.#waiting.splice(0, count)) resolve('alone')
   }
 
-  #follow(way: Way<C>): void {
+  #follow(route: KnownRoute<C>): void {
     for (const { call, resolve } of this.#waiting.splice(0)) {
-      if (isWrite(call) && !way.isUsual) this.#underWay.add(call)
-      way.send(call)
+      if (isWrite(call) && !route.isDefault) this.#inFlight.add(call)
+      route.send(call)
       resolve('sent')
     }
   }
 }
 
-function isWrite({ command }: Lined): boolean {
+function isWrite({ command }: QueuedCall): boolean {
   return command.type !== 'get' && command.type !== 'lease'
 }

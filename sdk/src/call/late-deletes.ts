@@ -55,7 +55,7 @@ export class LateDeletes {
     if (this.size >= lateDeletesMax && oldest !== undefined) this.#end(oldest, 'lost')
     this.#commands.set(id, command)
     this.size = this.#commands.size
-    this.#tell(command, 'waiting')
+    this.#report(command, 'waiting')
     if (!this.#isRetrying) void this.#retry()
   }
 
@@ -98,10 +98,10 @@ export class LateDeletes {
     if (this.#commands.get(idOf(command)) !== command) return
     this.#commands.delete(idOf(command))
     this.size = this.#commands.size
-    this.#tell(command, state)
+    this.#report(command, state)
   }
 
-  #tell({ cache, key }: DeleteCommand, state: LateDelete['state']): void {
+  #report({ cache, key }: DeleteCommand, state: LateDelete['state']): void {
     this.#options.onChange({ cache, key, state })
   }
 }

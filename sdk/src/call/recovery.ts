@@ -23,7 +23,7 @@ import { now } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
 import type { Unanswered } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
-import { KeyLine, type Way } from './key-queue.ts'
+import { KeyQueue, type KnownRoute } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
 
@@ -40,17 +40,17 @@ export class Recovery {
   readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
 
   /** The per-key queues, for keys with a write that is being retried or whose coordinator has recently failed. */
-  readonly #lines = new Map<string, KeyLine<Call>>()
+  readonly #queues = new Map<string, KeyQueue<Call>>()
   /** Number of keys that currently have a per-key queue. */
-  lines = 0
+  queuedKeys = 0
 
   constructor(options: RecoveryOptions) {
     this.#options = options
   }
 
   /** Returns whether the call must queue behind an earlier write to the same key. */
-  isBefore({ command, skipsLine }: Call): boolean {
-    return !skipsLine && this.#lines.has(placeOf(command))
+  mustQueue({ command, skipsQueue: skipsLine }: Call): boolean {
+    return !skipsLine && this.#queues.has(queueIdOf(command))
   }
 
   /** Handles a failed attempt by retrying the call or rejecting it. */
@@ -64,30 +64,30 @@ export class Recovery {
     call.lastError = failure.error
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
     // From here on, this client's other calls on the same key queue behind this one.
-    const line = call.skipsLine ? undefined : this.#enter(call)
+    const queue = call.skipsQueue ? undefined : this.#enter(call)
     // A retry is safe only if every node that could receive it deduplicates writes. A new client may not have completed
     // its handshakes with them yet.
-    if (call.mayHaveRun && !isBlind(call.command)) await fleet.introduced()
+    if (call.mayHaveRun && !isIdempotent(call.command)) await fleet.handshakeAll()
     if (call.isCancelled) return
     const ringNow = fleet.routes?.ring.checksum ?? ''
     const situation = { call: this.#routed(call), ringSent, ringNow, random: Math.random() }
     const decision = decide({ ...failure, node }, situation)
     if (decision.type === 'give-up') {
-      const isForGood = failure.type === 'reply' && !failure.error.retryable
+      const isPermanent = failure.type === 'reply' && !failure.error.retryable
       const mayBeApplied = call.mayHaveRun && call.command.type !== 'get'
-      call.end(mayBeApplied ? withUnknownOutcome(failure.error) : failure.error, isForGood ? peer : undefined)
+      call.end(mayBeApplied ? withUnknownOutcome(failure.error) : failure.error, isPermanent ? peer : undefined)
       return
     }
     call.attempts = decision.attempts
-    const turn = (await line?.wait(call)) ?? 'alone'
-    if (turn === 'ended') return
+    const waited = (await queue?.wait(call)) ?? 'alone'
+    if (waited === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
-    else if (decision.isFree || turn === 'sent') this.#countRetry(call)
-    if (turn === 'sent') return
+    else if (decision.isFree || waited === 'sent') this.#countRetry(call)
+    if (waited === 'sent') return
     // If the node responded, fetch the topology from it first, because it has the relevant ring. Do not prefer a node
     // that was silent.
     await this.#perform(decision, call, failure.type === 'reply' ? fleet.urls.get(node) : undefined)
-    await this.#findWay(call)
+    await this.#sendWhenPossible(call)
   }
 
   /** Routes a new call that cannot take the fast path. */
@@ -95,12 +95,12 @@ export class Recovery {
     // While the coordinator is failing, one call may go to it and the next to its replica, so the calls must queue to
     // stay in order.
     const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
-    const isLined = this.isBefore(call) || (isInDoubt && !call.skipsLine)
-    if (!isLined || (await this.#enter(call).wait(call)) === 'alone') await this.#findWay(call)
+    const isQueued = this.mustQueue(call) || (isInDoubt && !call.skipsQueue)
+    if (!isQueued || (await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)
   }
 
   /** Sends a call to the node that the router chooses, waiting until one is available. */
-  async #findWay(call: Call): Promise<void> {
+  async #sendWhenPossible(call: Call): Promise<void> {
     const { fleet, lateDeletes } = this.#options
     while (!call.isCancelled) {
       const { routes } = fleet
@@ -209,30 +209,30 @@ export class Recovery {
     return false
   }
 
-  #enter(call: Call): KeyLine<Call> {
-    const place = placeOf(call.command)
-    const line = this.#lines.get(place) ?? this.#newLine(place)
-    line.enter(call)
-    call.onEnd = (answeredBy) => line.leave(call, answeredBy && this.#wayOf(call, answeredBy))
-    return line
+  #enter(call: Call): KeyQueue<Call> {
+    const id = queueIdOf(call.command)
+    const queue = this.#queues.get(id) ?? this.#newQueue(id)
+    queue.enter(call)
+    call.onEnd = (answeredBy) => queue.leave(call, answeredBy && this.#routeOf(call, answeredBy))
+    return queue
   }
 
-  #newLine(place: string): KeyLine<Call> {
-    const line = new KeyLine<Call>(() => {
-      this.#lines.delete(place)
-      this.lines = this.#lines.size
+  #newQueue(id: string): KeyQueue<Call> {
+    const queue = new KeyQueue<Call>(() => {
+      this.#queues.delete(id)
+      this.queuedKeys = this.#queues.size
     })
-    this.lines = this.#lines.set(place, line).size
-    return line
+    this.queuedKeys = this.#queues.set(id, queue).size
+    return queue
   }
 
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
-  #wayOf({ command, routes, isDirect }: Call, peer: Peer): Way<Call> | undefined {
+  #routeOf({ command, routes, isDirect }: Call, peer: Peer): KnownRoute<Call> | undefined {
     const { fleet, lateDeletes } = this.#options
     const isOutdated = routes?.ring !== fleet.routes?.ring || peer.name === undefined
     if (isOutdated || lateDeletes.before(command) !== undefined) return undefined
     return {
-      isUsual: peer === fleet.coordinatorOf(command.key),
+      isDefault: peer === fleet.coordinatorOf(command.key),
       send: (call) => {
         call.sentMs = now()
         call.send(peer, isDirect || !this.#routed(call).isRepeatable)
@@ -244,7 +244,7 @@ export class Recovery {
   #routed({ command, attempts }: Call): RoutedCall {
     return {
       key: command.key,
-      isRepeatable: isBlind(command) || this.#options.fleet.knows(capabilities.identity),
+      isRepeatable: isIdempotent(command) || this.#options.fleet.supports(capabilities.identity),
       attempts,
     }
   }
@@ -271,10 +271,10 @@ export class Recovery {
 }
 
 /** Returns whether a command leaves the same state when it is executed twice, even without deduplication. */
-function isBlind(command: Command): boolean {
+function isIdempotent(command: Command): boolean {
   return capabilityOf(command) === 0 && conditionOf(command) === undefined
 }
 
-function placeOf({ cache, key }: Command): string {
+function queueIdOf({ cache, key }: Command): string {
   return `${cache}/${key}`
 }

@@ -12,7 +12,7 @@ export const timeoutCost = 10
 /**
  * How long after running out the budget starts to refill over time. It then gains `tokensPerMs` tokens per millisecond.
  */
-export const shortMsMax = 500
+export const refillDelayMs = 500
 export const tokensPerMs = 2
 
 export class RetryBudget {
@@ -42,7 +42,7 @@ export class RetryBudget {
   }
 
   #fill(now: number): void {
-    this.#filledUntil ??= now + shortMsMax
+    this.#filledUntil ??= now + refillDelayMs
     const filled = Math.max(0, Math.floor((now - this.#filledUntil) * tokensPerMs))
     this.tokens = Math.min(tokensMax, this.tokens + filled)
     this.#filledUntil += filled / tokensPerMs

@@ -44,8 +44,8 @@ export class Breaker {
   }
 
   /** Records that an attempt, which started at `startedMs`, got no response. */
-  failed(begunMs: number, now: number): void {
-    if (begunMs < this.#lastFailureMs) return
+  failed(startedMs: number, now: number): void {
+    if (startedMs < this.#lastFailureMs) return
     this.#lastFailureMs = now
     this.failures++
     if (this.failures >= failuresToOpen) this.#openUntilMs = now + openMs

@@ -86,13 +86,13 @@ export class Fleet {
   }
 
   /** Returns whether every ring member has announced the given capability (see protocol/capabilities.ts). */
-  knows(capability: number): boolean {
-    return [...this.#urls.values()].every((url) => (this.peer(url).connection.knows & capability) !== 0)
+  supports(capability: number): boolean {
+    return [...this.#urls.values()].every((url) => (this.peer(url).connection.capabilities & capability) !== 0)
   }
 
   /** Resolves when the handshake with every ring member has completed or timed out. */
-  async introduced(): Promise<void> {
-    await Promise.all([...this.#urls.values()].map((url) => this.peer(url).connection.introduce()))
+  async handshakeAll(): Promise<void> {
+    await Promise.all([...this.#urls.values()].map((url) => this.peer(url).connection.handshake()))
   }
 
   /** Returns the peer for an address, creating it if necessary. */

@@ -41,18 +41,18 @@ export function routesOf(topology: Topology): Routes {
 /** The retry history of a call. */
 export interface Attempts {
   /** Names of the nodes that have failed in the current round. */
-  readonly passed: readonly string[]
+  readonly failedNodes: readonly string[]
   /**
    * The node that gets a second attempt in this round after a lost connection, because an idle connection may have been
    * closed just as the command was sent.
    */
-  readonly askedAgain: string | undefined
+  readonly retriedNode: string | undefined
   readonly redirects: number
   readonly pauses: number
 }
 
 /** The retry history of a call that has not been sent yet. */
-export const noAttempts: Attempts = { passed: [], askedAgain: undefined, redirects: 0, pauses: 0 }
+export const noAttempts: Attempts = { failedNodes: [], retriedNode: undefined, redirects: 0, pauses: 0 }
 
 /** The router's choice for the next attempt: send to a node, or back off. */
 export type Step =
@@ -82,9 +82,9 @@ export function stepOf(
   const token = ring.token(key)
   const coordinator = ring.coordinator(token)
   if (coordinator === undefined) return { type: 'pause' }
-  const isUsable = (name: string) => !attempts.passed.includes(name) && allows(name)
+  const isUsable = (name: string) => !attempts.failedNodes.includes(name) && allows(name)
   if (isUsable(coordinator)) return { type: 'send', node: coordinator, isDirect: true }
-  if (attempts.passed.length < candidatesMax) {
+  if (attempts.failedNodes.length < candidatesMax) {
     const owner = ring.owners(token).find(isUsable)
     if (owner !== undefined) return { type: 'send', node: owner, isDirect: true }
     const node = otherCandidate(ring, token, isUsable)
@@ -120,7 +120,7 @@ export interface Failure {
 }
 
 /** The inputs to a retry decision, other than the failure itself. */
-export interface Situation {
+export interface RetryContext {
   readonly call: RoutedCall
   /** The checksum of the ring that the failed attempt was routed by. `ringNow` is the client's current one. */
   readonly ringSent: string
@@ -146,29 +146,29 @@ export type Decision =
     }
 
 /** Decides whether and how to retry a failed attempt. */
-export function decide(failure: Failure, situation: Situation): Decision {
-  const { call } = situation
+export function decide(failure: Failure, context: RetryContext): Decision {
+  const { call } = context
   const { attempts } = call
   if (!call.isRepeatable && executedOf(failure) === 'unknown') return { type: 'give-up' }
   // A refused attempt cost the node almost nothing, so trying the next candidate adds no load and is not charged to the
   // retry budget.
   if (failure.type === 'refused' || failure.error.code === 'RINGHOLD_NOT_READY')
-    return { ...resend({ ...attempts, passed: [...attempts.passed, failure.node] }), isFree: true }
+    return { ...resend({ ...attempts, failedNodes: [...attempts.failedNodes, failure.node] }), isFree: true }
   if (failure.type === 'lost') {
-    if (attempts.askedAgain !== failure.node) return resend({ ...attempts, askedAgain: failure.node })
-    return resend({ ...attempts, passed: [...attempts.passed, failure.node] })
+    if (attempts.retriedNode !== failure.node) return resend({ ...attempts, retriedNode: failure.node })
+    return resend({ ...attempts, failedNodes: [...attempts.failedNodes, failure.node] })
   }
   switch (failure.error.code) {
     case 'RINGHOLD_WRONG_OWNER':
-      return redirect(failure, situation)
+      return redirect(failure, context)
     case 'RINGHOLD_RING_UNSETTLED':
     case 'RINGHOLD_OWNER_UNREACHABLE':
     case 'RINGHOLD_OWNER_TIMEOUT':
     case 'RINGHOLD_TIMEOUT':
-      return { ...pauseOf(attempts, situation.random), refresh: true }
+      return { ...pauseOf(attempts, context.random), refresh: true }
     case 'RINGHOLD_QUOTA_EXCEEDED':
     case 'RINGHOLD_OVERLOADED': {
-      const pause = pauseOf(attempts, situation.random)
+      const pause = pauseOf(attempts, context.random)
       return { ...pause, pauseMs: pause.pauseMs + (failure.error.facts.retryAfterMs ?? 0) }
     }
     default:
@@ -183,7 +183,7 @@ export function pauseOf(attempts: Attempts, random: number): Extract<Decision, {
   return { type: 'pause', attempts: next, pauseMs: random * longestMs, refresh: false, isFree: false }
 }
 
-function redirect(failure: Failure, { call: { attempts }, ringSent, ringNow, random }: Situation): Decision {
+function redirect(failure: Failure, { call: { attempts }, ringSent, ringNow, random }: RetryContext): Decision {
   const redirected = { ...attempts, redirects: attempts.redirects + 1 }
   if (ringNow !== ringSent) return { type: 'resend', attempts: redirected, refresh: false, isFree: true }
   if (attempts.redirects < redirectsMax && failure.ring !== ringNow)

@@ -7,7 +7,7 @@ import type { Fleet } from './fleet.ts'
 const hedgeMsMax = 100
 
 /** The address that the latest topology came from, and the ETag that it returned. */
-export interface Source {
+export interface TopologySource {
   readonly url: string
   readonly etag: string | undefined
 }
@@ -21,12 +21,12 @@ export interface FetchOptions {
    * The source of the current topology. A request to that address is conditional, so an unchanged topology is not sent
    * again.
    */
-  readonly source: Source | undefined
+  readonly source: TopologySource | undefined
 }
 
 /** The result of a topology fetch: its source, and an error for each member that has no usable address. */
-export interface Fetched {
-  readonly source: Source
+export interface FetchedTopology {
+  readonly source: TopologySource
   readonly problems: readonly RingholdError[]
 }
 
@@ -38,30 +38,30 @@ export interface Fetched {
  * Rejects with `RINGHOLD_UNAUTHORIZED` if a node refused the access token, and otherwise with `RINGHOLD_NO_NODES` and
  * the failure of each address.
  */
-export async function fetchTopology(urls: readonly string[], options: FetchOptions): Promise<Fetched> {
+export async function fetchTopology(urls: readonly string[], options: FetchOptions): Promise<FetchedTopology> {
   const { abort, timeoutMs } = options
   const { signal } = abort
   const hedgeMs = Math.min(hedgeMsMax, timeoutMs / (urls.length + 1))
-  const news = new Waiters()
-  onAbort(signal, () => news.notify())
+  const progress = new Waiters()
+  onAbort(signal, () => progress.notify())
   const reasons = new Map<string, string>()
-  let fetched: Fetched | undefined
+  let fetched: FetchedTopology | undefined
   let refusal: RingholdError | undefined
-  const askNext = async (url: string) => {
-    const result = await ask(url, options)
+  const tryAddress = async (url: string) => {
+    const result = await fetchFrom(url, options)
     if (typeof result === 'string') reasons.set(url, result)
     else if (result instanceof RingholdError) {
       refusal = result
       reasons.set(url, result.facts.detail ?? result.code)
     } else fetched ??= result
-    news.notify()
+    progress.notify()
   }
   for (const url of urls) {
     if (fetched || signal.aborted) break
-    void askNext(url)
-    await news.wait(hedgeMs)
+    void tryAddress(url)
+    await progress.wait(hedgeMs)
   }
-  while (!fetched && !signal.aborted && reasons.size < urls.length) await news.wait()
+  while (!fetched && !signal.aborted && reasons.size < urls.length) await progress.wait()
   abort.abort()
   if (fetched) return fetched
   if (refusal !== undefined) throw refusal
@@ -73,10 +73,10 @@ export async function fetchTopology(urls: readonly string[], options: FetchOptio
  * Requests the topology from one address, and returns the result or the reason for the failure. A topology that arrives
  * after the fetch has ended is ignored.
  */
-async function ask(
+async function fetchFrom(
   url: string,
   { abort: { signal }, fleet, source, timeoutMs }: FetchOptions,
-): Promise<Fetched | RingholdError | string> {
+): Promise<FetchedTopology | RingholdError | string> {
   const { connection, breaker } = fleet.peer(url)
   const etag = source?.url === url ? source.etag : undefined
   const answer = await connection.topology(etag, signal)

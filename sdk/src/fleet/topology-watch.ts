@@ -16,7 +16,7 @@ import { clearTimeout, now, setTimeout, Waiters } from '../time/timers.ts'
 import { loadHttp } from '../transport/http-pool.ts'
 import type { Fleet } from './fleet.ts'
 import type { Routes } from './router.ts'
-import { type Fetched, fetchTopology, type Source } from './topology-fetch.ts'
+import { type FetchedTopology, fetchTopology, type TopologySource } from './topology-fetch.ts'
 
 export const refreshIntervalMs = 100
 const refreshJitterMs = 50
@@ -26,7 +26,7 @@ const soonMs = 500
 const soonJitterMs = 500
 const checkJitter = 0.2
 /** Number of randomly chosen members that a fetch may try in addition to the seeds. */
-const nodesAsked = 5
+const membersTriedMax = 5
 
 export interface TopologyWatchOptions {
   readonly fleet: Fleet
@@ -48,7 +48,7 @@ export class TopologyWatch {
   readonly #options: TopologyWatchOptions
   #flight: Promise<void> | undefined
   #preferred: string | undefined
-  #source: Source | undefined
+  #source: TopologySource | undefined
   #lastEndMs = Number.NEGATIVE_INFINITY
   #lastError: RingholdError | undefined
   #isStopped = false
@@ -138,7 +138,7 @@ export class TopologyWatch {
     }
   }
 
-  #succeeded({ source, problems }: Fetched): void {
+  #succeeded({ source, problems }: FetchedTopology): void {
     this.#source = source
     this.#lastError = undefined
     this.#options.fleet.availability.answered(now())
@@ -155,7 +155,7 @@ export class TopologyWatch {
 
   #addresses(): string[] {
     const { fleet, seeds } = this.#options
-    const nodes = shuffled([...fleet.urls.values()]).slice(0, nodesAsked)
+    const nodes = shuffled([...fleet.urls.values()]).slice(0, membersTriedMax)
     const first = [this.#preferred, this.#source?.url].filter((url) => url !== undefined)
     this.#preferred = undefined
     return [...new Set([...first, ...nodes, ...shuffled(seeds)])]

@@ -89,8 +89,8 @@ export function writeHitHead(writer: FrameWriter, id: number, head: HitHead, val
   const { contentType, version, ttlMs, tags, flags = 0 } = head
   const number = contentTypeNumber(contentType)
   const more = hitHeadBytes + u53Bytes + tagsBytes(tags) + contentTypeBytes(number, contentType) + valueBytes
-  const ofFields = (ttlMs === undefined ? 0 : frameFlags.ttl) | (tags === undefined ? 0 : frameFlags.hitTags)
-  writer.begin(frameTypes.hit, id, flags | ofFields, more)
+  const fieldFlags = (ttlMs === undefined ? 0 : frameFlags.ttl) | (tags === undefined ? 0 : frameFlags.hitTags)
+  writer.begin(frameTypes.hit, id, flags | fieldFlags, more)
   writer.u8(number)
   writer.u53(version)
   if (ttlMs !== undefined) writer.u53(ttlMs)
@@ -150,7 +150,7 @@ export function receiveAnswer(reader: FrameReader, hit: ReceivedHit): Outcome | 
     case frameTypes.error:
       return readError(reader)
     default: {
-      const outcome = readPlain(reader)
+      const outcome = readOutcome(reader)
       reader.done()
       return outcome
     }
@@ -159,8 +159,8 @@ export function receiveAnswer(reader: FrameReader, hit: ReceivedHit): Outcome | 
 
 function receiveHit(reader: FrameReader, hit: ReceivedHit): void {
   const number = reader.u8()
-  hit.version = wholeNumber(reader)
-  hit.ttlMs = (reader.flags & frameFlags.ttl) === 0 ? undefined : wholeNumber(reader)
+  hit.version = readInteger(reader)
+  hit.ttlMs = (reader.flags & frameFlags.ttl) === 0 ? undefined : readInteger(reader)
   hit.tags = (reader.flags & frameFlags.hitTags) === 0 ? undefined : reader.view(reader.u16())
   hit.isWatched = (reader.flags & frameFlags.watch) !== 0
   hit.isKnown = (reader.flags & frameFlags.version) !== 0
@@ -171,29 +171,29 @@ function receiveHit(reader: FrameReader, hit: ReceivedHit): void {
   reader.at = reader.end
 }
 
-function readPlain(reader: FrameReader): Outcome {
+function readOutcome(reader: FrameReader): Outcome {
   switch (reader.type) {
     case frameTypes.miss:
       return (reader.flags & frameFlags.reason) === 0 ? miss : { type: 'miss', reason: readReason(reader) }
     case frameTypes.deleted:
-      return isOfVersion(reader) ? { type: 'deleted', version: wholeNumber(reader), copies: reader.u16() } : deleted
+      return hasVersion(reader) ? { type: 'deleted', version: readInteger(reader), copies: reader.u16() } : deleted
     case frameTypes.absent:
-      return isOfVersion(reader) ? { type: 'absent', version: wholeNumber(reader), copies: reader.u16() } : absent
+      return hasVersion(reader) ? { type: 'absent', version: readInteger(reader), copies: reader.u16() } : absent
     case frameTypes.accepted:
       return accepted
     case frameTypes.held:
       return held
     case frameTypes.created:
-      return { type: 'created', version: wholeNumber(reader), copies: reader.u16() }
+      return { type: 'created', version: readInteger(reader), copies: reader.u16() }
     case frameTypes.replaced:
-      return { type: 'replaced', version: wholeNumber(reader), copies: reader.u16() }
+      return { type: 'replaced', version: readInteger(reader), copies: reader.u16() }
     case frameTypes.counted: {
-      const [value, created, version, copies] = [reader.i64(), reader.u8() === 1, wholeNumber(reader), reader.u16()]
-      const ttlMs = (reader.flags & frameFlags.ttl) === 0 ? undefined : wholeNumber(reader)
+      const [value, created, version, copies] = [reader.i64(), reader.u8() === 1, readInteger(reader), reader.u16()]
+      const ttlMs = (reader.flags & frameFlags.ttl) === 0 ? undefined : readInteger(reader)
       return { type: 'counted', value, created, version, copies, ttlMs }
     }
     case frameTypes.conditionFailed: {
-      return { type: 'condition-failed', version: isOfVersion(reader) ? wholeNumber(reader) : undefined }
+      return { type: 'condition-failed', version: hasVersion(reader) ? readInteger(reader) : undefined }
     }
     default:
       throw reader.bad('expected a response frame')
@@ -205,11 +205,11 @@ function readReason(reader: FrameReader): MissReason | undefined {
   return missReasons[reader.u8()]
 }
 
-function isOfVersion({ flags }: FrameReader): boolean {
+function hasVersion({ flags }: FrameReader): boolean {
   return (flags & frameFlags.version) !== 0
 }
 
-function wholeNumber(reader: FrameReader): number {
+function readInteger(reader: FrameReader): number {
   const number = reader.u53()
   if (Number.isNaN(number)) throw reader.bad('an integer exceeds 2^53 - 1')
   return number

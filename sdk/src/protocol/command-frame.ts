@@ -58,13 +58,13 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
       if (identity !== 0) writeIdentity(writer, sending)
       if (condition !== undefined) writeCondition(writer, condition)
     } else if (command.type === 'set') writeSet(writer, command, sending, { flags, more })
-    else writeOther(writer, command, sending, { flags, more })
+    else writeDerivedCommand(writer, command, sending, { flags, more })
   }
   writer.end()
 }
 
 /** Encodes the commands whose effect depends on the current entry: increment, touch, get-and-touch, take and lease. */
-function writeOther(
+function writeDerivedCommand(
   writer: FrameWriter,
   command: Exclude<Command<string | Uint8Array>, { type: 'get' | 'set' | 'delete' }>,
   sending: Sending,

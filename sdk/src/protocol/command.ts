@@ -241,7 +241,7 @@ export interface Accepted {
  * The outcome of a lease request while another client holds the lease. If that client releases the lease without
  * storing a value, the outcome is a miss instead.
  */
-export interface Held {
+export interface LeaseHeld {
   readonly type: 'held'
 }
 
@@ -251,7 +251,7 @@ export interface ConditionFailed {
   readonly version?: Version | undefined
 }
 
-export type Outcome = Hit | Miss | Written | Deleted | Counted | Accepted | Held | ConditionFailed
+export type Outcome = Hit | Miss | Written | Deleted | Counted | Accepted | LeaseHeld | ConditionFailed
 
 /** The outcomes that a given command type can have. */
 export type OutcomeOf<C extends Command<string | Uint8Array>> =
@@ -264,5 +264,5 @@ export type OutcomeOf<C extends Command<string | Uint8Array>> =
         : C extends IncrementCommand<string | Uint8Array>
           ? Counted | Accepted
           : C extends LeaseCommand<string | Uint8Array>
-            ? Accepted | Held | Miss | ConditionFailed
+            ? Accepted | LeaseHeld | Miss | ConditionFailed
             : Hit | Miss | Written | Accepted

@@ -1,13 +1,13 @@
 import type { FrameReader } from './frame-reader.ts'
 
-const slots = 16
+const nameSlots = 16
 
 /**
  * Decodes cache names and caches the resulting strings, because thousands of commands per second use the same few
  * names.
  */
 export class Names {
-  readonly #texts: string[] = new Array<string>(slots).fill('')
+  readonly #names: string[] = new Array<string>(nameSlots).fill('')
 
   /** Reads a cache name of `length` characters from the current frame. */
   read(reader: FrameReader, length: number): string {
@@ -20,17 +20,17 @@ export class Names {
   /** Decodes the cache name at the given offset. The caller must have checked the bounds. */
   textOf(bytes: Uint8Array, at: number, length: number): string {
     if (length === 0) return ''
-    const slot = (length * 7 + (bytes[at + length - 1] as number)) % slots
-    const known = this.#texts[slot] as string
-    if (isAt(known, bytes, at, length)) return known
+    const slot = (length * 7 + (bytes[at + length - 1] as number)) % nameSlots
+    const known = this.#names[slot] as string
+    if (matchesAt(known, bytes, at, length)) return known
     let text = ''
     for (let index = at; index < at + length; index++) text += String.fromCharCode(bytes[index] as number)
-    this.#texts[slot] = text
+    this.#names[slot] = text
     return text
   }
 }
 
-function isAt(text: string, bytes: Uint8Array, at: number, length: number): boolean {
+function matchesAt(text: string, bytes: Uint8Array, at: number, length: number): boolean {
   if (text.length !== length) return false
   for (let index = 0; index < length; index++) if (text.charCodeAt(index) !== bytes[at + index]) return false
   return true

@@ -63,7 +63,7 @@ export class FrameReader {
   #partialLength = 0
   /** The reusable initial buffer for partial frames. Used only with a buffer pool. */
   #small: Uint8Array = none
-  #lent: Uint8Array | undefined
+  #borrowed: Uint8Array | undefined
   /** Whether `next()` returned false because the pool had no buffer available. */
   isWaiting = false
 
@@ -83,7 +83,7 @@ export class FrameReader {
 
   /** Advances to the next frame. Returns false if the reader needs more input, or has to wait for a buffer. */
   next(): boolean {
-    if (this.#lent !== undefined && this.#partial === undefined) this.release()
+    if (this.#borrowed !== undefined && this.#partial === undefined) this.release()
     if (this.#partial !== undefined) return this.#nextAcrossChunks()
     const left = this.chunk.length - this.#chunkAt
     if (left < lengthBytes) return this.#begin(lengthBytes)
@@ -120,9 +120,9 @@ export class FrameReader {
 
   /** Returns the current frame's buffer to the pool, if it was borrowed. */
   release(): void {
-    if (this.#lent === undefined || this.#partial !== undefined) return
-    this.#options.room?.give(this.#lent)
-    this.#lent = undefined
+    if (this.#borrowed === undefined || this.#partial !== undefined) return
+    this.#options.room?.give(this.#borrowed)
+    this.#borrowed = undefined
   }
 
   /**
@@ -242,13 +242,13 @@ export class FrameReader {
     if (this.unread === 0) return false
     this.#partial = this.#small
     this.#partialLength = 0
-    return this.#has(bytes) && this.#nextAcrossChunks()
+    return this.#fill(bytes) && this.#nextAcrossChunks()
   }
 
   #nextAcrossChunks(): boolean {
-    if (!this.#has(lengthBytes)) return false
+    if (!this.#fill(lengthBytes)) return false
     const bytes = lengthBytes + this.#lengthAt(this.#partial as Uint8Array, 0)
-    if (!this.#has(bytes)) return false
+    if (!this.#fill(bytes)) return false
     const whole = this.#partial as Uint8Array
     this.#partial = undefined
     this.#open(whole, 0, bytes)
@@ -256,7 +256,7 @@ export class FrameReader {
   }
 
   /** Copies input into the partial frame, and returns whether its first `bytes` bytes are now complete. */
-  #has(bytes: number): boolean {
+  #fill(bytes: number): boolean {
     if (this.#partialLength >= bytes) return true
     const have = Math.min(bytes, this.#partialLength + this.unread)
     if (have > (this.#partial as Uint8Array).length && !this.#grow(have, bytes)) return false
@@ -277,7 +277,7 @@ export class FrameReader {
       this.#small = larger
     } else {
       larger = room.take(bytes)
-      this.#lent = larger
+      this.#borrowed = larger
     }
     this.isWaiting = larger === undefined
     if (larger === undefined) return false

@@ -10,7 +10,7 @@
  */
 import { headBytes, lengthBytes } from './frame-layout.ts'
 
-const capacityUsual = 16_384
+const capacityDefault = 16_384
 /** A buffer that has grown beyond this many bytes is discarded when the writer is cleared. */
 const capacityKept = 1_048_576
 const two32 = 4_294_967_296
@@ -45,7 +45,7 @@ export interface HandedOver {
 export class FrameWriter {
   readonly #memory: WriterMemory | undefined
   /** The writer's own buffer, which is in use whenever no buffer is borrowed. */
-  #kept: Uint8Array
+  #own: Uint8Array
   /** The current output buffer. Any write may replace it with a larger one. */
   buffer: Uint8Array
   /** Number of bytes written so far. */
@@ -56,10 +56,10 @@ export class FrameWriter {
    * `capacity` is the size of the writer's own buffer, in bytes. Without a `memory` pool, the writer allocates larger
    * buffers itself.
    */
-  constructor(capacity: number = capacityUsual, memory?: WriterMemory) {
+  constructor(capacity: number = capacityDefault, memory?: WriterMemory) {
     this.#memory = memory
-    this.#kept = new Uint8Array(capacity)
-    this.buffer = this.#kept
+    this.#own = new Uint8Array(capacity)
+    this.buffer = this.#own
   }
 
   /** A view of the bytes written so far, valid until the next write. */
@@ -69,13 +69,13 @@ export class FrameWriter {
 
   /** Whether the output is currently in a buffer borrowed from the pool. */
   get isLent(): boolean {
-    return this.buffer !== this.#kept
+    return this.buffer !== this.#own
   }
 
   /** Passes the borrowed buffer and its contents to the caller, and switches back to the writer's own buffer. */
   handOver(): HandedOver {
     const { bytes, buffer } = this
-    this.buffer = this.#kept
+    this.buffer = this.#own
     this.length = 0
     return { bytes, buffer }
   }
@@ -86,7 +86,7 @@ export class FrameWriter {
    */
   take(): Uint8Array {
     const { bytes } = this
-    this.#keep(new Uint8Array(capacityUsual))
+    this.#keep(new Uint8Array(capacityDefault))
     return bytes
   }
 
@@ -94,7 +94,7 @@ export class FrameWriter {
   clear(): void {
     this.length = 0
     if (this.isLent) this.#memory?.give(this.handOver().buffer)
-    else if (this.buffer.length > capacityKept) this.#keep(new Uint8Array(capacityUsual))
+    else if (this.buffer.length > capacityKept) this.#keep(new Uint8Array(capacityDefault))
   }
 
   /** Starts a frame and reserves `bytes` bytes for its body. */
@@ -130,7 +130,7 @@ export class FrameWriter {
     if (this.#memory === undefined) {
       const larger = new Uint8Array(Math.max(needed, this.buffer.length * 2))
       larger.set(this.bytes)
-      this.#kept = larger
+      this.#own = larger
       this.buffer = larger
     } else this.#moveTo(this.#memory.take(needed))
   }
@@ -242,7 +242,7 @@ export class FrameWriter {
   }
 
   #keep(buffer: Uint8Array): void {
-    this.#kept = buffer
+    this.#own = buffer
     this.buffer = buffer
     this.length = 0
   }

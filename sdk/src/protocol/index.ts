@@ -49,7 +49,6 @@ export {
   parseEtags,
   parseTags,
 } from './http.ts'
-export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from './kept-value.ts'
 export {
   checkCacheName,
   checkContentType,
@@ -74,5 +73,6 @@ export {
   tagsMax,
   ttlMsMax,
 } from './limits.ts'
+export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from './stale-value.ts'
 export { encodeTag, packTags, tagsBytes, tagsIn, unpackTags, writeTags } from './tags.ts'
 export { isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'

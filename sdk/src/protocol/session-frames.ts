@@ -22,7 +22,7 @@ export interface Hello {
 }
 
 /** The fields that the sender of a hello frame provides. `knows` defaults to all capabilities of this version. */
-export interface Greeting extends Pick<Hello, 'limits' | 'name' | 'ring'> {
+export interface HelloFields extends Pick<Hello, 'limits' | 'name' | 'ring'> {
   readonly knows?: number | undefined
   readonly client?: number | undefined
 }
@@ -34,7 +34,7 @@ const newsBytes = 9
 /** Appends a hello frame for the current protocol version. */
 export function writeHello(
   writer: FrameWriter,
-  { limits, name, ring, knows = allCapabilities, client = 0 }: Greeting,
+  { limits, name, ring, knows = allCapabilities, client = 0 }: HelloFields,
 ): void {
   writer.begin(frameTypes.hello, 0, 0, helloBytes + name.length + ring.length)
   writer.u16(protocolRelease)

@@ -59,7 +59,7 @@ function isTopology(value: unknown): value is Topology {
   return (
     [fleet, ring, node].every((text) => typeof text === 'string') &&
     Number.isInteger(ringSeed) &&
-    isWholeFrom(1, copies) &&
+    isIntegerFrom(1, copies) &&
     Array.isArray(members) &&
     members.length <= maxMembers &&
     members.every(isTopologyMember) &&
@@ -73,11 +73,11 @@ function isTopologyMember(value: unknown): value is TopologyMember {
   return (
     [name, url, zone].every((text) => typeof text === 'string') &&
     statuses.includes(status as Status) &&
-    isWholeFrom(1, weight) &&
+    isIntegerFrom(1, weight) &&
     (weight as number) <= maxWeight
   )
 }
 
-function isWholeFrom(least: number, value: unknown): boolean {
+function isIntegerFrom(least: number, value: unknown): boolean {
   return Number.isInteger(value) && (value as number) >= least
 }

@@ -37,7 +37,7 @@ const headroom = 1.05
 // that already owns the token, and is so low that no criterion makes it positive.
 const couldCoordinate = 1 << scoreBits
 const inNewZone = 2 << scoreBits
-const hasRoom = 4 << scoreBits
+const hasCapacity = 4 << scoreBits
 const taken = -0x80000000
 
 /** The properties of a member that determine which tokens it owns. */
@@ -162,10 +162,10 @@ function sortedMembers(members: readonly RingMember[]): Required<RingMember>[] {
 
 function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: number): Uint16Array {
   const scores = new Scores(members)
-  const mean = tokenCount / scores.places
-  const roomPerPlace = Math.max(Math.ceil(mean), Math.floor(mean * headroom))
-  const room = Array.from({ length: ownersPerToken }, () =>
-    Int32Array.from(members, ({ weight }) => weight * roomPerPlace),
+  const mean = tokenCount / scores.vnodes
+  const capacityPerWeight = Math.max(Math.ceil(mean), Math.floor(mean * headroom))
+  const capacity = Array.from({ length: ownersPerToken }, () =>
+    Int32Array.from(members, ({ weight }) => weight * capacityPerWeight),
   )
   const zones = zoneNumbers(members)
   const lastTokenOfZone = new Int32Array(members.length).fill(-1)
@@ -176,8 +176,8 @@ function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: 
   for (let token = 0; token < tokenCount; token++) {
     const candidates = { token, scores: scores.of(token), zones, lastTokenOfZone }
     for (let rank = 0; rank < ownersPerToken; rank++) {
-      const left = room[rank] as Int32Array
-      const owner = bestMember(candidates, left, room[0] as Int32Array)
+      const left = capacity[rank] as Int32Array
+      const owner = bestMember(candidates, left, capacity[0] as Int32Array)
       table[token * ownersPerToken + rank] = owner
       left[owner] = (left[owner] as number) - 1
       candidates.scores[owner] = taken
@@ -213,7 +213,7 @@ function bestMember(candidates: Candidates, left: Int32Array, leftAsCoordinator:
   let bestWorth = -1
   for (let member = 0; member < scores.length; member++) {
     let worth = scores[member] as number
-    if ((left[member] as number) > 0) worth += hasRoom
+    if ((left[member] as number) > 0) worth += hasCapacity
     if (lastTokenOfZone[zones[member] as number] !== token) worth += inNewZone
     if ((leftAsCoordinator[member] as number) > 0) worth += couldCoordinate
     if (worth > bestWorth) {

@@ -29,7 +29,7 @@ const goldenRatio = 0x9e3779b9
  * for each of 28 common naming schemes (node-1, node-0, cache-01, 10.0.0.1:7001, …). It also leaves the most loaded of
  * node-1 … node-5 at 1.009 × the mean.
  */
-const firstPlace = 2_106_000
+const firstVnodeSeed = 2_106_000
 
 /** Computes the scores of all members, one token at a time. */
 export class Scores {
@@ -37,8 +37,8 @@ export class Scores {
    * The number of virtual nodes, which is the sum of all weights. A member's score is the best score among its virtual
    * nodes.
    */
-  readonly places: number
-  readonly #memberOfPlace: Uint16Array
+  readonly vnodes: number
+  readonly #memberOfVnode: Uint16Array
   /**
    * The permutation key for each virtual node and round: an xor mask in the low 14 bits, and a multiplier (made odd) in
    * the high 18 bits.
@@ -48,9 +48,9 @@ export class Scores {
   readonly #scores: Int32Array
 
   constructor(members: readonly { readonly name: string; readonly weight: number }[]) {
-    this.#memberOfPlace = Uint16Array.from(members.flatMap(({ weight }, index) => Array(weight).fill(index)))
-    this.places = this.#memberOfPlace.length
-    this.#keys = Int32Array.from(members.flatMap(({ name, weight }) => placeKeys(name, weight)))
+    this.#memberOfVnode = Uint16Array.from(members.flatMap(({ weight }, index) => Array(weight).fill(index)))
+    this.vnodes = this.#memberOfVnode.length
+    this.#keys = Int32Array.from(members.flatMap(({ name, weight }) => vnodeKeys(name, weight)))
     this.#ties = Int32Array.from(members, ({ name }) => hash32(name, 0) & mask)
     this.#scores = new Int32Array(members.length)
   }
@@ -60,22 +60,22 @@ export class Scores {
     const scores = this.#scores
     const ties = this.#ties
     const keys = this.#keys
-    const memberOfPlace = this.#memberOfPlace
+    const memberOfVnode = this.#memberOfVnode
     const flips = finalMix(token + 1) & mask
     scores.fill(-1)
-    for (let place = 0; place < memberOfPlace.length; place++) {
-      const member = memberOfPlace[place] as number
-      const score = (permute(token, keys, place * rounds) << tokenBits) | ((ties[member] as number) ^ flips)
+    for (let vnode = 0; vnode < memberOfVnode.length; vnode++) {
+      const member = memberOfVnode[vnode] as number
+      const score = (permute(token, keys, vnode * rounds) << tokenBits) | ((ties[member] as number) ^ flips)
       if (score > (scores[member] as number)) scores[member] = score
     }
     return scores
   }
 }
 
-function placeKeys(name: string, weight: number): number[] {
+function vnodeKeys(name: string, weight: number): number[] {
   const keys: number[] = []
-  for (let place = 0; place < weight; place++) {
-    let key = hash32(name, firstPlace + place)
+  for (let vnode = 0; vnode < weight; vnode++) {
+    let key = hash32(name, firstVnodeSeed + vnode)
     for (let round = 0; round < rounds; round++) {
       key = finalMix((key + goldenRatio) | 0)
       keys.push(key)

@@ -79,11 +79,11 @@ export interface Transport {
  * Returns the frame fields for sending an attempt to a node with the given capabilities. If the command is a watching
  * get and the node supports watches, also links it to the invalidation stream `feed`.
  */
-export function sendingOf(attempt: Attempt, knows: number, feed?: object): Sending {
+export function sendingOf(attempt: Attempt, supported: number, feed?: object): Sending {
   const { command } = attempt
   if (command.type === 'get' && command.watch !== undefined)
-    command.watch.heardBy = (knows & capabilities.watches) === 0 ? undefined : feed
-  if ((knows & capabilities.identity) !== 0) return attempt
+    command.watch.heardBy = (supported & capabilities.watches) === 0 ? undefined : feed
+  if ((supported & capabilities.identity) !== 0) return attempt
   const { id, isDirect } = attempt
   return { id, isDirect }
 }
@@ -91,9 +91,9 @@ export function sendingOf(attempt: Attempt, knows: number, feed?: object): Sendi
 /**
  * Appends an attempt's command frame, preceded by a trace frame if the command is traced and the node supports that.
  */
-export function writeAttempt(writer: FrameWriter, { command }: Attempt, knows: number, sending: Sending): void {
+export function writeAttempt(writer: FrameWriter, { command }: Attempt, supported: number, sending: Sending): void {
   const traceparent = traceparentOf(command)
-  if (traceparent !== undefined && (knows & capabilities.traces) !== 0) writeTrace(writer, traceparent)
+  if (traceparent !== undefined && (supported & capabilities.traces) !== 0) writeTrace(writer, traceparent)
   writeCommand(writer, command, sending)
 }
 
@@ -101,9 +101,9 @@ export function writeAttempt(writer: FrameWriter, { command }: Attempt, knows: n
  * Fails the attempt with `RINGHOLD_UNSUPPORTED` if the node lacks a capability that it needs. Returns whether it did
  * so.
  */
-export function isRefused(attempt: Attempt, knows: number, node: string): boolean {
+export function failIfUnsupported(attempt: Attempt, supported: number, node: string): boolean {
   const needed = capabilityOf(attempt.command)
-  if ((needed & knows) === needed) return false
+  if ((needed & supported) === needed) return false
   const detail = `the node does not support this ${attempt.command.type} command`
   const error = new RingholdError('RINGHOLD_UNSUPPORTED', { detail, node })
   soon(() => {

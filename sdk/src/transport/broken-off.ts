@@ -2,7 +2,7 @@ import { RingholdError } from '../protocol/index.ts'
 import type { Unanswered } from './attempt.ts'
 
 /** Returns the failure for an attempt whose connection was lost or could not be established. */
-export function brokenOff(
+export function connectionFailure(
   url: string,
   { isSent, cause }: { readonly isSent: boolean; readonly cause: Error | undefined },
 ): Unanswered {
@@ -21,9 +21,9 @@ export function brokenOff(
  * all pending attempts with that error. If the node could not parse a frame, only one unknown attempt was at fault, so
  * all are treated as having lost their connection.
  */
-export function misunderstood(url: string, error: RingholdError): Unanswered {
+export function protocolFailure(url: string, error: RingholdError): Unanswered {
   if (error.code === 'RINGHOLD_BAD_REPLY') return { type: 'reply', error, ring: undefined }
-  return brokenOff(url, { isSent: true, cause: error })
+  return connectionFailure(url, { isSent: true, cause: error })
 }
 
 /**

@@ -27,7 +27,7 @@ import {
 import { offAbort, onAbort } from '../time/aborts.ts'
 import { now, setImmediate, soon, Waiters } from '../time/timers.ts'
 import type { Attempt, Unanswered } from './attempt.ts'
-import { brokenOff } from './broken-off.ts'
+import { connectionFailure } from './broken-off.ts'
 import { Credentials } from './credentials.ts'
 import { type Exchanged, type ExchangeRequest, HttpExchange } from './http-exchange.ts'
 import { HttpPool } from './http-pool.ts'
@@ -51,9 +51,9 @@ export interface Connection {
   /** The node's origin: scheme, host and port. */
   readonly url: string
   /** Bit mask of the capabilities that the node has announced. It is 0 before the handshake. */
-  readonly knows: number
+  readonly capabilities: number
   /** Performs the handshake if it has not happened yet. Resolves when it has completed or timed out. */
-  introduce(): Promise<void>
+  handshake(): Promise<void>
   submit(attempt: Attempt): void
   /**
    * Reports that a call has waited since `sinceMs` without a response. Sockets that have received nothing since then
@@ -112,7 +112,7 @@ const replyBytesMax = 16_777_216
  */
 const plainConnectionsMax = 16
 /** How long `handshake()` waits for the node's hello frame. */
-const introductionMs = 500
+const handshakeTimeoutMs = 500
 
 /** Creates a connection to a node. It connects lazily, on first use. */
 export function openConnection(options: ConnectionOptions): Connection {
@@ -121,9 +121,9 @@ export function openConnection(options: ConnectionOptions): Connection {
 
 class NodeConnection implements Connection {
   readonly url: string
-  knows = 0
-  #hasGreeted = false
-  readonly #greeting = new Waiters()
+  capabilities = 0
+  #hasHello = false
+  readonly #helloWaiters = new Waiters()
   readonly #posts: PostTransport
   readonly #streams: StreamTransport
   readonly #plainPool: HttpPool
@@ -135,7 +135,7 @@ class NodeConnection implements Connection {
   #valueBytesMax = defaultLimits.valueBytesMax
   /** Attempts that are waiting for the handshake, or undefined if none is waiting. */
   #held: Attempt[] | undefined
-  #asking: Promise<Unanswered | undefined> | undefined
+  #postHandshake: Promise<Unanswered | undefined> | undefined
   /** The time at which to try a stream again after a declined upgrade. */
   #retryMs = Number.POSITIVE_INFINITY
 
@@ -154,20 +154,20 @@ class NodeConnection implements Connection {
   }
 
   #onHello({ limits, knows }: Hello): void {
-    this.knows = knows
-    this.#posts.knows = knows
-    this.#hasGreeted = true
-    this.#greeting.notify()
+    this.capabilities = knows
+    this.#posts.capabilities = knows
+    this.#hasHello = true
+    this.#helloWaiters.notify()
     this.#valueBytesMax = limits.valueBytesMax
   }
 
-  async introduce(): Promise<void> {
-    if (!this.#hasGreeted) await this.#greet(introductionMs)
+  async handshake(): Promise<void> {
+    if (!this.#hasHello) await this.#handshake(handshakeTimeoutMs)
   }
 
   submit(attempt: Attempt): void {
     if (this.#held !== undefined) this.#held.push(attempt)
-    else if (this.#needsGreeting(attempt)) void this.#hold(attempt)
+    else if (this.#needsHandshake(attempt)) void this.#hold(attempt)
     else this.#send(attempt)
   }
 
@@ -215,13 +215,13 @@ class NodeConnection implements Connection {
    * Returns whether an attempt must wait for the handshake. A stream does that by itself, but a POST request sent too
    * early would carry writes without their idempotency keys.
    */
-  #needsGreeting({ command }: Attempt): boolean {
+  #needsHandshake({ command }: Attempt): boolean {
     if (command.type === 'get') return false
     if (this.#usesStreams || this.#streams.isOpen)
-      return !this.#hasGreeted && command.type === 'set' && command.value.length > this.#valueBytesMax
+      return !this.#hasHello && command.type === 'set' && command.value.length > this.#valueBytesMax
     // Without a persistent connection, the client does not notice that the node was upgraded, so repeat the handshake
     // if a capability is missing.
-    return !this.#hasGreeted || (capabilityOf(command) & ~this.knows) !== 0
+    return !this.#hasHello || (capabilityOf(command) & ~this.capabilities) !== 0
   }
 
   #send(attempt: Attempt): void {
@@ -253,7 +253,7 @@ class NodeConnection implements Connection {
    */
   async #hold(first: Attempt): Promise<void> {
     this.#held = [first]
-    const failure = await this.#greet(this.#connectTimeoutMs)
+    const failure = await this.#handshake(this.#connectTimeoutMs)
     const held = this.#held
     this.#held = undefined
     for (const attempt of held) {
@@ -264,27 +264,27 @@ class NodeConnection implements Connection {
   }
 
   /** Performs the handshake. Returns the failure, or undefined if it succeeded. */
-  async #greet(timeoutMs: number): Promise<Unanswered | undefined> {
+  async #handshake(timeoutMs: number): Promise<Unanswered | undefined> {
     if (this.#usesStreams) {
       this.#streams.connect()
-      await this.#greeting.wait(timeoutMs)
-      if (this.#hasGreeted) return undefined
-      if (this.#usesStreams) return this.#ungreeted()
+      await this.#helloWaiters.wait(timeoutMs)
+      if (this.#hasHello) return undefined
+      if (this.#usesStreams) return this.#handshakeFailure()
     }
-    this.#asking ??= this.#greetByPost(timeoutMs).finally(() => {
-      this.#asking = undefined
+    this.#postHandshake ??= this.#handshakeByPost(timeoutMs).finally(() => {
+      this.#postHandshake = undefined
     })
-    return this.#asking
+    return this.#postHandshake
   }
 
   /** Performs the handshake with an empty POST request, to which the node responds with only its hello frame. */
-  async #greetByPost(timeoutMs: number): Promise<Unanswered | undefined> {
+  async #handshakeByPost(timeoutMs: number): Promise<Unanswered | undefined> {
     // Wait one event-loop iteration, so that the socket that has just delivered the topology can be reused.
     await new Promise((resolve) => setImmediate(resolve))
     const request = { method: 'POST', path: '/v1/commands', headers: { 'content-type': framesContentType } } as const
     const exchanged = await this.exchange(request, AbortSignal.timeout(timeoutMs))
-    if (exchanged.type === 'aborted') return this.#ungreeted()
-    if (exchanged.type === 'lost') return this.#ungreeted(exchanged.error)
+    if (exchanged.type === 'aborted') return this.#handshakeFailure()
+    if (exchanged.type === 'lost') return this.#handshakeFailure(exchanged.error)
     if (exchanged.type !== 'answered') return exchanged
     try {
       this.#onHello(helloOf(exchanged.reply))
@@ -295,13 +295,13 @@ class NodeConnection implements Connection {
     }
   }
 
-  #ungreeted(cause = new Error('the node did not complete the handshake')): Unanswered {
-    return brokenOff(this.url, { isSent: false, cause })
+  #handshakeFailure(cause = new Error('the node did not complete the handshake')): Unanswered {
+    return connectionFailure(this.url, { isSent: false, cause })
   }
 
   #declined(waiting: readonly Attempt[]): void {
     this.#usesStreams = false
-    this.#greeting.notify()
+    this.#helloWaiters.notify()
     this.#planRetry()
     // The attempts that waited for the stream were submitted before the held ones, so they go first.
     if (this.#held !== undefined) this.#held = [...waiting, ...this.#held]

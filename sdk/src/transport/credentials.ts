@@ -20,7 +20,7 @@ export const tokenPattern = /^[A-Za-z0-9\-._~+/]+=*$/
 export class Credentials {
   readonly #token: Token | undefined
   #headers: TokenHeaders
-  #askedMs = Number.NEGATIVE_INFINITY
+  #fetchedMs = Number.NEGATIVE_INFINITY
 
   /** Without an access token, no Authorization header is sent. */
   constructor(token?: Token | undefined) {
@@ -39,7 +39,7 @@ export class Credentials {
       if (typeof token !== 'string' || !tokenPattern.test(token))
         throw new Error('it did not return a valid access token')
       this.#headers = headersOf(token)
-      this.#askedMs = now()
+      this.#fetchedMs = now()
       return this.#headers
     } catch (cause) {
       const detail = `the \`token\` function failed: ${cause instanceof Error ? cause.message : String(cause)}`
@@ -52,7 +52,7 @@ export class Credentials {
    * token can be obtained.
    */
   use(send: (headers: TokenHeaders) => void, fail: (error: RingholdError) => void): void {
-    if (typeof this.#token !== 'function' || now() - this.#askedMs < tokenMs) send(this.#headers)
+    if (typeof this.#token !== 'function' || now() - this.#fetchedMs < tokenMs) send(this.#headers)
     else this.fresh().then(send, fail)
   }
 }

@@ -1,7 +1,7 @@
 import type { Dispatcher } from 'undici'
 import { type HttpReply, RingholdError } from '../protocol/index.ts'
 import type { Unanswered } from './attempt.ts'
-import { brokenOff } from './broken-off.ts'
+import { connectionFailure } from './broken-off.ts'
 import { CollectedReply } from './collected-reply.ts'
 import type { Credentials } from './credentials.ts'
 import type { HttpPool } from './http-pool.ts'
@@ -13,7 +13,7 @@ export interface ExchangeRequest {
 }
 
 /** The node that an HTTP request is sent to, and how to reach it. */
-export interface Wire {
+export interface HttpTarget {
   readonly url: string
   readonly pool: HttpPool
   readonly credentials: Credentials
@@ -26,19 +26,19 @@ export type Exchanged = { readonly type: 'answered'; readonly reply: HttpReply }
 
 /** Sends one HTTP request through a pool, and buffers its response up to a size limit. */
 export class HttpExchange implements Dispatcher.DispatchHandler {
-  readonly #wire: Wire
+  readonly #target: HttpTarget
   readonly #onEnd: (exchanged: Exchanged) => void
   #controller: Dispatcher.DispatchController | undefined
   #isOver = false
   readonly #reply: CollectedReply
 
   /** Sends the request. `onEnd` is called exactly once, unless the exchange is aborted. */
-  constructor(wire: Wire, request: ExchangeRequest, onEnd: (exchanged: Exchanged) => void) {
-    this.#wire = wire
+  constructor(target: HttpTarget, request: ExchangeRequest, onEnd: (exchanged: Exchanged) => void) {
+    this.#target = target
     this.#onEnd = onEnd
-    this.#reply = new CollectedReply(wire.bytesMax)
-    wire.credentials.use(
-      (token) => wire.pool.dispatch({ ...request, headers: { ...request.headers, ...token }, body: null }, this),
+    this.#reply = new CollectedReply(target.bytesMax)
+    target.credentials.use(
+      (token) => target.pool.dispatch({ ...request, headers: { ...request.headers, ...token }, body: null }, this),
       (error) => this.#end({ type: 'reply', error, ring: undefined }),
     )
   }
@@ -65,7 +65,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
     if (this.#reply.add(chunk)) return
-    const detail = `the response is larger than ${this.#wire.bytesMax} bytes`
+    const detail = `the response is larger than ${this.#target.bytesMax} bytes`
     this.#end({ type: 'reply', error: new RingholdError('RINGHOLD_BAD_REPLY', { detail }), ring: undefined })
     controller.abort(aborted)
   }
@@ -75,7 +75,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, cause: Error): void {
-    this.#end(brokenOff(this.#wire.url, { isSent: this.isSent, cause }))
+    this.#end(connectionFailure(this.#target.url, { isSent: this.isSent, cause }))
   }
 
   #end(exchanged: Exchanged): void {

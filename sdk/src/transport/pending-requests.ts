@@ -63,7 +63,7 @@ export class PendingRequests {
   }
 
   /** Removes and returns the attempt with this id, and frees the id. Returns undefined if the id is not in use. */
-  give(id: number): Attempt | undefined {
+  remove(id: number): Attempt | undefined {
     const attempt = this.#attempts[id]
     if (attempt === undefined) return undefined
     this.#attempts[id] = undefined
@@ -90,14 +90,14 @@ export class PendingRequests {
     reader.feed(chunk)
     while (reader.next()) {
       if (!isAnswer(reader.type)) {
-        this.#news(reader)
+        this.#onControlFrame(reader)
         continue
       }
       const { id } = reader
       const answer = receiveAnswer(reader, this.#hit)
-      const attempt = this.give(id)
+      const attempt = this.remove(id)
       if (attempt === undefined) {
-        throw answer instanceof RingholdError ? unread(answer) : reader.bad(`no pending request has id ${id}`)
+        throw answer instanceof RingholdError ? unparsedByNode(answer) : reader.bad(`no pending request has id ${id}`)
       }
       if (attempt.isCancelled) continue
       // The node considers the deadline expired although the client does not, so one of them was stalled. Reconnect, so
@@ -108,7 +108,7 @@ export class PendingRequests {
     }
   }
 
-  #news(reader: FrameReader): void {
+  #onControlFrame(reader: FrameReader): void {
     if (reader.type === frameTypes.hello) {
       const hello = readHello(reader)
       this.#options.onHello?.(hello)
@@ -125,7 +125,7 @@ export class PendingRequests {
  * Returns the error for a connection-level error frame (id 0), which means that the node could not parse a frame and is
  * closing the connection.
  */
-function unread(cause: RingholdError): RingholdError {
+function unparsedByNode(cause: RingholdError): RingholdError {
   const detail = `the node could not parse a frame: ${cause.facts.detail ?? cause.code}`
   return new RingholdError('RINGHOLD_CONNECTION_LOST', { detail, cause })
 }

@@ -25,17 +25,17 @@ import { now, soon } from '../time/timers.ts'
 import {
   type Attempt,
   type Carrier,
-  isRefused,
+  failIfUnsupported,
   sendingOf,
   type Transport,
   type Unanswered,
   writeAttempt,
 } from './attempt.ts'
-import { brokenOff, misunderstood } from './broken-off.ts'
+import { connectionFailure, protocolFailure } from './broken-off.ts'
 import { CollectedReply } from './collected-reply.ts'
 import { Credentials } from './credentials.ts'
 import { HttpPool } from './http-pool.ts'
-import { KeysUnderWay } from './keys-in-flight.ts'
+import { KeysInFlight } from './keys-in-flight.ts'
 import { PendingRequests, type PendingRequestsOptions, pendingMax } from './pending-requests.ts'
 import type { TlsOptions } from './upgrade.ts'
 
@@ -68,10 +68,10 @@ export class PostTransport implements Transport {
   #active = 0
   #keys = this.#newKeys()
   /** The time when the current pool last received a response, or 0 if it has not received any. */
-  #heardMs = 0
+  #receivedMs = 0
   #isScheduled = false
   /** Bit mask of the node's capabilities. Undefined until a handshake on any transport has completed. */
-  knows: number | undefined
+  capabilities: number | undefined
 
   constructor(options: PostTransportOptions) {
     this.#options = options
@@ -85,13 +85,13 @@ export class PostTransport implements Transport {
   }
 
   distrust(sinceMs: number): void {
-    if (this.#heardMs === 0 || this.#heardMs >= sinceMs) return
+    if (this.#receivedMs === 0 || this.#receivedMs >= sinceMs) return
     // The old pool's requests still end when the deadlines of their commands pass.
     void this.#pool.close()
     this.#pool = poolOf(this.#options)
     this.#active = 0
     this.#keys = this.#newKeys()
-    this.#heardMs = 0
+    this.#receivedMs = 0
     this.#flushSoon()
   }
 
@@ -103,8 +103,8 @@ export class PostTransport implements Transport {
     await this.#pool.destroy()
   }
 
-  #newKeys(): KeysUnderWay {
-    return new KeysUnderWay(() => {
+  #newKeys(): KeysInFlight {
+    return new KeysInFlight(() => {
       if (this.#queue.length > 0) this.#flushSoon()
     })
   }
@@ -147,11 +147,11 @@ export class PostTransport implements Transport {
       keys,
       valueBytesMax: limits.valueBytesMax,
       onHello: (hello) => {
-        this.knows = hello.knows
+        this.capabilities = hello.knows
         this.#options.onHello?.(hello)
       },
-      onHeard: () => {
-        this.#heardMs = now()
+      onResponse: () => {
+        this.#receivedMs = now()
       },
       onEnd: () => {
         if (pool === this.#pool) this.#active--
@@ -162,7 +162,7 @@ export class PostTransport implements Transport {
     writeHello(writer, { limits, name: '', ring: '', client })
     let taken = 0
     const later: Attempt[] = []
-    const keysLater = new KeysUnderWay()
+    const keysLater = new KeysInFlight()
     for (const attempt of this.#queue) {
       if (pending.size === batchCommandsMax || writer.length > bodyBytesHigh) break
       taken++
@@ -172,11 +172,11 @@ export class PostTransport implements Transport {
         keysLater.add(attempt, later)
         continue
       }
-      if (isRefused(attempt, this.knows ?? allCapabilities, this.#options.url)) continue
+      if (failIfUnsupported(attempt, this.capabilities ?? allCapabilities, this.#options.url)) continue
       pending.take(attempt)
       keys.add(attempt, post)
       attempt.carrier = post
-      writeAttempt(writer, attempt, this.knows ?? 0, sendingOf(attempt, this.knows ?? 0))
+      writeAttempt(writer, attempt, this.capabilities ?? 0, sendingOf(attempt, this.capabilities ?? 0))
     }
     this.#queue = [...later, ...this.#queue.slice(taken)]
     if (pending.size === 0) return false
@@ -202,9 +202,9 @@ const headers = { 'content-type': framesContentType }
 interface PostOptions extends PendingRequestsOptions {
   readonly url: string
   /** The keys in flight across all requests. An attempt is removed when it is answered or cancelled. */
-  readonly keys: KeysUnderWay
+  readonly keys: KeysInFlight
   /** Called when the response headers arrive. */
-  readonly onHeard: () => void
+  readonly onResponse: () => void
   /** Called once, when the request has ended. */
   readonly onEnd: () => void
 }
@@ -220,7 +220,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
 
   constructor(options: PostOptions) {
     this.#options = options
-    this.pending = new PendingOfKeys(options)
+    this.pending = new KeyedPendingRequests(options)
   }
 
   /** Handles a cancelled attempt. If it was the last live one, aborts the request to free its socket. */
@@ -242,7 +242,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
   }
 
   onResponseStart(_controller: Dispatcher.DispatchController, status: number, headers: HttpReply['headers']): void {
-    this.#options.onHeard()
+    this.#options.onResponse()
     this.#problem.begin(status, headers)
   }
 
@@ -253,7 +253,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
       else if (!this.#problem.add(chunk)) throw this.#unknown()
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
-      this.#end(misunderstood(this.#options.url, error))
+      this.#end(protocolFailure(this.#options.url, error))
       controller.abort(aborted)
     }
   }
@@ -261,7 +261,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
   onResponseEnd(): void {
     if (this.#isOfFrames()) {
       this.#end(
-        brokenOff(this.#options.url, {
+        connectionFailure(this.#options.url, {
           isSent: true,
           cause: new Error('the response ended before all commands were answered'),
         }),
@@ -273,7 +273,7 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, cause: Error): void {
-    this.#end(brokenOff(this.#options.url, { isSent: this.#controller !== undefined, cause }))
+    this.#end(connectionFailure(this.#options.url, { isSent: this.#controller !== undefined, cause }))
   }
 
   #isOfFrames(): boolean {
@@ -299,16 +299,16 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
 }
 
 /** Pending requests that also release an attempt's key when its response arrives, before the caller is notified. */
-class PendingOfKeys extends PendingRequests {
-  readonly #keys: KeysUnderWay
+class KeyedPendingRequests extends PendingRequests {
+  readonly #keys: KeysInFlight
 
   constructor(options: PostOptions) {
     super(options)
     this.#keys = options.keys
   }
 
-  override give(id: number): Attempt | undefined {
-    const attempt = super.give(id)
+  override remove(id: number): Attempt | undefined {
+    const attempt = super.remove(id)
     if (attempt?.isCancelled === false) this.#keys.delete(attempt)
     return attempt
   }

@@ -9,7 +9,7 @@ import type { Hello, Limits } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import { now, soon } from '../time/timers.ts'
 import type { Attempt, Transport, Unanswered } from './attempt.ts'
-import { brokenOff } from './broken-off.ts'
+import { connectionFailure } from './broken-off.ts'
 import type { Credentials } from './credentials.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
 import { Stream } from './stream.ts'
@@ -76,7 +76,7 @@ export class StreamTransport implements Transport {
 
   distrust(sinceMs: number): void {
     // Retire silent streams. Each one closes once its outstanding responses have arrived or a ping has timed out.
-    for (const stream of [...this.#streams]) if (stream.owesSince(sinceMs)) void stream.close()
+    for (const stream of [...this.#streams]) if (stream.isSilentSince(sinceMs)) void stream.close()
   }
 
   async close(): Promise<void> {
@@ -162,6 +162,6 @@ export class StreamTransport implements Transport {
   }
 
   #refusal(cause: Error): Unanswered {
-    return brokenOff(this.#options.url, { isSent: false, cause })
+    return connectionFailure(this.#options.url, { isSent: false, cause })
   }
 }

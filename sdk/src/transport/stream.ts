@@ -26,8 +26,8 @@ import {
 } from '../protocol/index.ts'
 import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
-import { type Attempt, isRefused, sendingOf, type Unanswered, writeAttempt } from './attempt.ts'
-import { brokenOff, misunderstood } from './broken-off.ts'
+import { type Attempt, failIfUnsupported, sendingOf, type Unanswered, writeAttempt } from './attempt.ts'
+import { connectionFailure, protocolFailure } from './broken-off.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
 import { InvalidationStream } from './invalidation-stream.ts'
 import { PendingRequests, pendingMax } from './pending-requests.ts'
@@ -44,9 +44,9 @@ export const silentChecksMax = 3
 /**
  * For every this many bytes sent since the last input, a stream waits one more liveness check, to allow for slow links.
  */
-const bytesInCheck = 262_144
+const bytesPerExtraCheck = 262_144
 /** Number of liveness checks after which an idle stream sends a keep-alive ping. */
-const restingChecksMax = 75
+const idleChecksMax = 75
 
 export interface StreamOptions {
   readonly url: string
@@ -78,7 +78,7 @@ export class Stream {
   readonly #feed: InvalidationStream | undefined
   #queue: Attempt[] = []
   /** Bit mask of the node's capabilities. Undefined until the handshake, before which no commands are sent. */
-  #knows: number | undefined
+  #capabilities: number | undefined
   /** Whether the node supports all of this client's capabilities, so that commands need no capability check. */
   #isCurrent = false
   #sweepAt = pendingMax
@@ -88,9 +88,9 @@ export class Stream {
   /** Number of liveness checks since the last input or ping. */
   #silentChecks = 0
   #isPinged = false
-  #heardMs = now()
+  #receivedMs = now()
   /** Number of bytes written since the last input. */
-  #unheardBytes = 0
+  #bytesSinceInput = 0
   readonly #closed: Promise<void>
 
   constructor({ socket, head, listen }: Opened, options: StreamOptions) {
@@ -102,7 +102,7 @@ export class Stream {
       valueBytesMax: options.limits.valueBytesMax,
       onRing: options.onRing,
       onHello: (hello) => {
-        this.#knows = hello.knows
+        this.#capabilities = hello.knows
         this.#isCurrent = (hello.knows & allCapabilities) === allCapabilities
         options.onHello?.(hello)
       },
@@ -140,15 +140,15 @@ export class Stream {
   }
 
   /** Returns whether a response is outstanding and nothing has been received since `sinceMs`. */
-  owesSince(sinceMs: number): boolean {
-    return this.load > 0 && this.#heardMs < sinceMs
+  isSilentSince(sinceMs: number): boolean {
+    return this.load > 0 && this.#receivedMs < sinceMs
   }
 
   submit(attempt: Attempt): void {
-    if (this.#isLone()) {
+    if (this.#canWriteNow()) {
       // Bypass the queue, because clearing an array takes V8 as long as encoding the frame.
-      this.#put(attempt)
-      if (!this.#write()) this.#queue.push(this.#takenBack(attempt))
+      this.#encode(attempt)
+      if (!this.#write()) this.#queue.push(this.#unregister(attempt))
       return
     }
     if (this.#queue.length >= this.#sweepAt) this.#sweep()
@@ -173,38 +173,38 @@ export class Stream {
   }
 
   /** Returns whether a new attempt can be written immediately, because there is nothing to batch it with. */
-  #isLone(): boolean {
+  #canWriteNow(): boolean {
     return (
       this.load === 0 &&
-      this.#knows !== undefined &&
+      this.#capabilities !== undefined &&
       !this.#isScheduled &&
-      this.#underWay() <= 1 &&
+      this.#callsInFlight() <= 1 &&
       this.#socket.writableLength < outputBytesHigh
     )
   }
 
   #isWorthWriting(commands: number): boolean {
     // If the socket still has buffered data, an early write would only wait behind it.
-    return commands >= flushSizeOf(this.#underWay()) && this.#socket.writableLength === 0
+    return commands >= flushSizeOf(this.#callsInFlight()) && this.#socket.writableLength === 0
   }
 
-  #underWay(): number {
+  #callsInFlight(): number {
     return this.#options.underWay?.calls ?? this.load
   }
 
   #flush(): void {
-    if (this.#knows === undefined) return
+    if (this.#capabilities === undefined) return
     const queue = this.#queue
     let sent = 0
     let next = 0
     const pending = this.#pending
     while (next < queue.length && pending.size < pendingMax && this.#socket.writableLength < outputBytesHigh) {
       while (next < queue.length && pending.size < pendingMax && this.#writer.length < writeBytes)
-        this.#put(queue[next++] as Attempt)
+        this.#encode(queue[next++] as Attempt)
       if (!this.#write()) break
       sent = next
     }
-    for (let at = sent; at < next; at++) this.#takenBack(queue[at] as Attempt)
+    for (let at = sent; at < next; at++) this.#unregister(queue[at] as Attempt)
     if (sent === queue.length) queue.length = 0
     else if (sent > 0) this.#queue = queue.slice(sent)
     if (pending.size === pendingMax && !pending.isAwaited)
@@ -220,14 +220,14 @@ export class Stream {
     this.#sweepAt = Math.max(pendingMax, 2 * this.#queue.length)
   }
 
-  #put(attempt: Attempt): void {
-    const knows = this.#knows as number
+  #encode(attempt: Attempt): void {
+    const supported = this.#capabilities as number
     if (attempt.isCancelled) return
-    if (!this.#isCurrent && isRefused(attempt, knows, this.#options.url)) return
+    if (!this.#isCurrent && failIfUnsupported(attempt, supported, this.#options.url)) return
     this.#pending.take(attempt)
     const { command } = attempt
-    const isUsual = this.#isCurrent && (command.type !== 'get' || command.watch === undefined)
-    writeAttempt(this.#writer, attempt, knows, isUsual ? attempt : sendingOf(attempt, knows, this.#feed))
+    const isPlain = this.#isCurrent && (command.type !== 'get' || command.watch === undefined)
+    writeAttempt(this.#writer, attempt, supported, isPlain ? attempt : sendingOf(attempt, supported, this.#feed))
   }
 
   /** Sends a watch ping, to check that no invalidation message was missed. */
@@ -237,8 +237,8 @@ export class Stream {
   }
 
   /** Unregisters and returns an attempt that was encoded but could not be written. */
-  #takenBack(attempt: Attempt): Attempt {
-    this.#pending.give(attempt.id)
+  #unregister(attempt: Attempt): Attempt {
+    this.#pending.remove(attempt.id)
     attempt.id = 0
     return attempt
   }
@@ -253,7 +253,7 @@ export class Stream {
       this.#writer.clear()
       return false
     }
-    this.#unheardBytes += this.#writer.length
+    this.#bytesSinceInput += this.#writer.length
     this.#socket.write(this.#writer.bytes)
     // The buffer can be reused if the kernel accepted all of it. Otherwise the socket still refers to it, and the
     // writer needs a new one.
@@ -265,8 +265,8 @@ export class Stream {
   #receive(chunk: Uint8Array): void {
     this.#silentChecks = 0
     this.#isPinged = false
-    this.#heardMs = now()
-    this.#unheardBytes = 0
+    this.#receivedMs = now()
+    this.#bytesSinceInput = 0
     try {
       this.#pending.receive(chunk)
     } catch (error) {
@@ -281,9 +281,9 @@ export class Stream {
   #check(): void {
     this.#silentChecks++
     if (this.#isPinged) {
-      const allowed = silentChecksMax + this.#unheardBytes / bytesInCheck
+      const allowed = silentChecksMax + this.#bytesSinceInput / bytesPerExtraCheck
       if (this.#silentChecks > allowed) this.#break(new Error('the node did not respond to a ping'))
-    } else if (this.#silentChecks > (this.load > 0 ? 1 : restingChecksMax)) {
+    } else if (this.#silentChecks > (this.load > 0 ? 1 : idleChecksMax)) {
       this.#isPinged = true
       this.#silentChecks = 0
       writeSignal(this.#writer, 'ping')
@@ -322,6 +322,8 @@ export class Stream {
 
   #failureOf(isSent: boolean, cause: Error | undefined): Unanswered {
     const { url } = this.#options
-    return isSent && cause instanceof RingholdError ? misunderstood(url, cause) : brokenOff(url, { isSent, cause })
+    return isSent && cause instanceof RingholdError
+      ? protocolFailure(url, cause)
+      : connectionFailure(url, { isSent, cause })
   }
 }

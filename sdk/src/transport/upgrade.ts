@@ -115,8 +115,8 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
     })
     request.on('error', (error: NodeJS.ErrnoException) => {
       // Some proxies respond to an upgrade request by closing the connection.
-      const isCut = isConnected && (error.code === 'ECONNRESET' || error.code?.startsWith('HPE_') === true)
-      settle({ type: isCut ? 'declined' : 'failed', error })
+      const isClosedByServer = isConnected && (error.code === 'ECONNRESET' || error.code?.startsWith('HPE_') === true)
+      settle({ type: isClosedByServer ? 'declined' : 'failed', error })
     })
     request.end()
   })

@@ -1,23 +1,23 @@
 import { test } from 'tap'
-import { KeyLine, type Lined, type Turn } from '#sdk/call/key-queue.js'
+import { KeyQueue, type QueuedCall, type WaitResult } from '#sdk/call/key-queue.js'
 
 /** A line with calls by their numbers, and what became of them. */
 function lineOf(...types: string[]) {
-  const calls = types.map((type, number): Lined => ({ number, command: { type } }))
+  const calls = types.map((type, number): QueuedCall => ({ number, command: { type } }))
   const seen = { alone: [] as number[], sent: [] as number[], ended: [] as number[], over: 0 }
-  const line = new KeyLine<Lined>(() => seen.over++)
-  const call = (number: number) => calls[number] as Lined
+  const line = new KeyQueue<QueuedCall>(() => seen.over++)
+  const call = (number: number) => calls[number] as QueuedCall
   return {
     seen,
     enter: (number: number) => line.enter(call(number)),
     async wait(...numbers: number[]) {
       for (const number of numbers) {
         line.enter(call(number))
-        void line.wait(call(number)).then((turn: Turn) => turn === 'sent' || seen[turn].push(number))
+        void line.wait(call(number)).then((turn: WaitResult) => turn === 'sent' || seen[turn].push(number))
       }
     },
     async leave(number: number, by?: 'coordinator' | 'replica') {
-      line.leave(call(number), by && { isUsual: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
+      line.leave(call(number), by && { isDefault: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
     },
   }
 }

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { RetryBudget, retryCost, shortMsMax, tokensMax, tokensPerMs } from '#sdk/call/retry-budget.js'
+import { RetryBudget, refillDelayMs, retryCost, tokensMax, tokensPerMs } from '#sdk/call/retry-budget.js'
 import { Breaker, openMs } from '#sdk/fleet/breaker.js'
 
 test('a breaker opens after three failures in a row and not after three with a success between', async (t) => {
@@ -46,9 +46,9 @@ test('a budget that stays short fills by itself, however often it is asked', asy
   const budget = new RetryBudget()
   while (budget.take(0)) t.ok(budget.tokens >= 0)
   let retries = 0
-  for (let now = 0; now <= shortMsMax; now += 0.25) if (budget.take(now)) retries++
+  for (let now = 0; now <= refillDelayMs; now += 0.25) if (budget.take(now)) retries++
   t.equal(retries, 0)
-  for (let now = shortMsMax; now <= shortMsMax + 1_000; now += 0.25) if (budget.take(now)) retries++
+  for (let now = refillDelayMs; now <= refillDelayMs + 1_000; now += 0.25) if (budget.take(now)) retries++
   t.equal(retries, (1_000 * tokensPerMs) / retryCost)
 })
 

@@ -48,21 +48,21 @@ test('a command goes to the coordinator, marked as direct', async (t) => {
 
 test('when the coordinator failed or is shut off, the next owner is asked, as one that may act in its stead', async (t) => {
   const next = { type: 'send', node: replica, isDirect: true }
-  t.strictSame(step({ passed: [owner] }), next)
+  t.strictSame(step({ failedNodes: [owner] }), next)
   t.strictSame(step({}, { allows: (name) => name !== owner }), next)
 })
 
 test('a command that must not run twice is never forwarded', async (t) => {
-  t.strictSame(step({ passed: [owner] }, { isRepeatable: false }), { type: 'send', node: replica, isDirect: true })
+  t.strictSame(step({ failedNodes: [owner] }, { isRepeatable: false }), { type: 'send', node: replica, isDirect: true })
 })
 
 test('a round tries three nodes, then pauses', async (t) => {
   const passed = [owner, replica]
-  const third = step({ passed })
+  const third = step({ failedNodes: passed })
   t.match(third, { type: 'send', isDirect: false })
   t.notOk(passed.includes((third as { node: string }).node))
   t.equal(candidatesMax, 3)
-  t.strictSame(step({ passed: [...passed, 'x'] }), { type: 'pause' })
+  t.strictSame(step({ failedNodes: [...passed, 'x'] }), { type: 'pause' })
 })
 
 test('where all nodes are shut off, and on an empty ring, there is nobody to send to', async (t) => {
@@ -70,7 +70,7 @@ test('where all nodes are shut off, and on an empty ring, there is nobody to sen
   t.strictSame(stepOf(routesOf(topologyOf()), { key, isRepeatable: true, attempts: noAttempts }, all), {
     type: 'pause',
   })
-  t.strictSame(step({ passed: [owner] }, { allows: (name) => name === owner }), { type: 'pause' })
+  t.strictSame(step({ failedNodes: [owner] }, { allows: (name) => name === owner }), { type: 'pause' })
 })
 
 test('whatever failed and whatever is shut off, a node is never asked that should not be', async (t) => {
@@ -81,7 +81,7 @@ test('whatever failed and whatever is shut off, a node is never asked that shoul
     fc.property(fc.string({ minLength: 1 }), names, names, (any, passed, shut) => {
       const next = stepOf(
         routes,
-        { key: any, isRepeatable: true, attempts: { ...noAttempts, passed } },
+        { key: any, isRepeatable: true, attempts: { ...noAttempts, failedNodes: passed } },
         (name) => !shut.includes(name),
       )
       if (next.type === 'pause') return passed.length >= candidatesMax || [...passed, ...shut].length >= 5
@@ -136,7 +136,7 @@ test('a node that refuses or does not serve is passed by; one that lost the conn
   for (const failure of [{ type: 'refused' }, { code: 'RINGHOLD_NOT_READY' }] as const)
     t.match(decision(failure), { attempts: { passed: [owner] }, refresh: true, isFree: true })
   t.match(decision({ type: 'lost' }), { attempts: { passed: [], askedAgain: owner } })
-  t.match(decision({ type: 'lost' }, { attempts: { askedAgain: owner } }), { attempts: { passed: [owner] } })
+  t.match(decision({ type: 'lost' }, { attempts: { retriedNode: owner } }), { attempts: { passed: [owner] } })
 })
 
 test('421 is followed for free: at once where the ring is newer already, else after a fetch, and not for ever', async (t) => {

@@ -24,7 +24,7 @@ export function keptType(contentType: string, staleMs: number): string {
 }
 
 /** A cache hit with the `getOrSet` markers in its content type decoded. */
-export interface Kept {
+export interface UnmarkedHit {
   /** The hit, whose `ttlMs` is the time until it becomes stale. That time is 0 or negative if it already is stale. */
   readonly hit: Hit
   readonly isMissing: boolean
@@ -47,7 +47,7 @@ function markAt(contentType: string): number {
 }
 
 /** Decodes the `stale-ms` and `missing` markers in the content type of a hit. */
-export function keptOf(hit: Hit): Kept {
+export function keptOf(hit: Hit): UnmarkedHit {
   const { contentType, version, ttlMs = Number.POSITIVE_INFINITY, value, tags } = hit
   const staleMs = staleMsOf(contentType)
   if (staleMs === undefined) return { hit, isMissing: contentType === missingType }
