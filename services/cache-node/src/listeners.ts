@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
-import { allowed, everybody, type Pass } from './auth/pass.ts'
+import { allowed, type Principal, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
@@ -122,7 +122,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   app.register(statsRoute, {
     stats: (cache, request) => {
       const stats = statsOf(node, cache)
-      const pass = gate.passOf(request)
+      const pass = gate.principalOf(request)
       return { ...stats, hotKeys: stats.hotKeys.filter(({ cache }) => allowed(pass, { type: 'get', cache })) }
     },
   })
@@ -171,10 +171,10 @@ function handlers(
 ): (request: IncomingMessage) => SessionHandler {
   const { gate } = node
   const free = sessionHandler(node, logger)
-  const bound = new Map<Pass, SessionHandler>()
+  const bound = new Map<Principal, SessionHandler>()
   return (request) => {
-    const pass = gate.passOf(request)
-    if (pass === everybody) return free
+    const pass = gate.principalOf(request)
+    if (pass === unrestricted) return free
     const known = bound.get(pass)
     if (known !== undefined) return known
     let isOver = false

@@ -11,7 +11,7 @@ import type { Member, View } from '@ringhold/sdk/membership'
 import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
-import { Gate } from './auth/gate.ts'
+import { Authorizer } from './auth/gate.ts'
 import { advertisedUrl, isLocal } from './config/addresses.ts'
 import { AdvertisedNames } from './config/advertised-names.ts'
 import { Certificates } from './config/certificates.ts'
@@ -72,7 +72,7 @@ const nobody: View = new Map()
 export class CacheNode {
   readonly config: NodeConfig
   readonly counters: Counters = newCounters()
-  readonly gate: Gate
+  readonly gate: Authorizer
   /** undefined: the node speaks no TLS. */
   readonly certificates: Certificates | undefined
   readonly store: ByteStore
@@ -121,7 +121,7 @@ export class CacheNode {
     })
     this.#observer = new Observer((event) => this.events.add(event))
     this.certificates = config.tls && new Certificates(config.tls)
-    this.gate = new Gate({ tokens: config.tokens, hosts: config.hosts, logger })
+    this.gate = new Authorizer({ tokens: config.tokens, hosts: config.hosts, logger })
     const [secret0 = 0, secret1 = 0] = getRandomValues(new Uint32Array(2))
     this.store = new ByteStore({
       bytesMax: config.memoryBytesMax,

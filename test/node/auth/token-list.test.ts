@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { type Asked, allowed, everybody, type Pass, type Scope } from '#node/auth/pass.js'
+import { type AccessRequest, allowed, type Principal, type Scope, unrestricted } from '#node/auth/principal.js'
 import { lineOf, TokenList } from '#node/auth/token-list.js'
 
 const list = new TokenList(
@@ -13,9 +13,9 @@ const list = new TokenList(
 )
 
 test('a line gives a token its rights, and what it says of a cache holds there', async (t) => {
-  const may = (pass: Pass | undefined, type: Asked['type'], cache: string) =>
+  const may = (pass: Principal | undefined, type: AccessRequest['type'], cache: string) =>
     pass !== undefined && allowed(pass, { type, cache })
-  const rows: [pass: Pass | undefined, cache: string, scope: Scope][] = [
+  const rows: [pass: Principal | undefined, cache: string, scope: Scope][] = [
     [list.passOf('token-of-shop'), 'default', 'write'],
     [list.passOf('token-of-shop'), 'stock', 'read'],
     [list.passOf('token-of-shop'), 'secret', 'none'],
@@ -24,7 +24,7 @@ test('a line gives a token its rights, and what it says of a cache holds there',
     [list.anonymous, 'default', 'read'],
     [list.anonymous, 'stock', 'none'],
     [list.passOf('token-of-nobody'), 'default', 'none'],
-    [everybody, 'default', 'admin'],
+    [unrestricted, 'default', 'admin'],
   ]
   for (const [pass, cache, scope] of rows) {
     const can = { read: may(pass, 'get', cache), write: may(pass, 'set', cache), admin: may(pass, 'clear', cache) }
@@ -38,7 +38,7 @@ test('a pass outlives the reading of the file as long as its line stands there',
   const [shop, reports] = [lineOf('shop', 's', ['write']), lineOf('reports', 'r', ['read'])]
   const before = new TokenList(`${shop}\n${reports}`)
   const after = new TokenList(`${lineOf('reports', 'r', ['admin'])}\n${shop}`, before)
-  const passes = ['s', 'r'].map((token) => before.passOf(token) as Pass)
+  const passes = ['s', 'r'].map((token) => before.passOf(token) as Principal)
   t.strictSame(
     passes.map((pass) => after.has(pass)),
     [true, false],

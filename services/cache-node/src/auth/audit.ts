@@ -15,7 +15,7 @@ export interface AuditOptions {
   readonly now?: () => number
 }
 
-interface Kind {
+interface AuditCounter {
   loggedAt: number
   /** Events since the last log line of this kind. */
   count: number
@@ -24,7 +24,7 @@ interface Kind {
 export class Audit {
   readonly #logger: AuditOptions['logger']
   readonly #now: () => number
-  readonly #kinds = new Map<string, Kind>()
+  readonly #kinds = new Map<string, AuditCounter>()
 
   constructor({ logger, now = () => performance.now() }: AuditOptions) {
     this.#logger = logger

@@ -1,6 +1,6 @@
 /**
  * Authenticates and authorizes every client request and upgrade. It checks the Host, Origin and access token to find
- * the principal (`Pass`), and then checks each command against that principal's permissions.
+ * the principal and then checks each command against that principal's permissions.
  *
  * Without an access token file, all clients share one unrestricted principal, and a check costs one comparison.
  */
@@ -15,13 +15,13 @@ import { quoted } from '../net/validation-errors.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Audit } from './audit.ts'
 import { isForeign, isServed } from './hosts.ts'
-import { type Asked, allowed, everybody, forbidden, type Pass, Quotas } from './pass.ts'
+import { type AccessRequest, allowed, forbidden, type Principal, Quotas, unrestricted } from './principal.ts'
 import { TokenList } from './token-list.ts'
 
 /** Paths that need no access token and accept any Host: health probes, and pages for browsers that contain no data. */
 export const openPaths: ReadonlySet<string> = new Set(['/', '/docs', '/openapi.json', '/livez', '/readyz'])
 
-export interface GateOptions {
+export interface AuthorizerOptions {
   /** The path of the access token file. If undefined, authentication is off. */
   readonly tokens: string | undefined
   /** Host names that the node accepts, in addition to IP addresses and private names. */
@@ -35,7 +35,7 @@ export interface GateOptions {
 interface Known {
   readonly authorization: string | undefined
   readonly list: TokenList
-  readonly pass: Pass
+  readonly principal: Principal
 }
 
 /** How many accepted Host values are cached, so that most requests cost one lookup. */
@@ -43,7 +43,7 @@ const knownHostsMax = 64
 /** Created once, because an overloaded node rejects many requests. */
 const overloaded = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 })
 
-export class Gate {
+export class Authorizer {
   readonly files: WatchedFiles | undefined
   readonly audit: Audit
   readonly #names: Set<string>
@@ -52,11 +52,11 @@ export class Gate {
   readonly #quotas = new Quotas()
   readonly #overload = new Overload({ turns: new TurnClock(), now: () => performance.now() })
   /** The callbacks to run when a principal is revoked. */
-  readonly #ends = new Map<() => void, Pass>()
+  readonly #ends = new Map<() => void, Principal>()
   #list: TokenList | undefined
 
   /** Throws RINGHOLD_BAD_CONFIG if the access token file cannot be read. */
-  constructor({ tokens, hosts, logger }: GateOptions) {
+  constructor({ tokens, hosts, logger }: AuthorizerOptions) {
     this.audit = new Audit({ logger })
     this.#names = new Set(hosts.map((host) => host.toLowerCase()))
     if (tokens === undefined) return
@@ -64,8 +64,8 @@ export class Gate {
       paths: { RINGHOLD_TOKENS: tokens },
       use: ({ RINGHOLD_TOKENS: text = '' }) => {
         this.#list = new TokenList(text, this.#list)
-        for (const [end, pass] of this.#ends) {
-          if (this.#list.has(pass)) continue
+        for (const [end, principal] of this.#ends) {
+          if (this.#list.has(principal)) continue
           this.#ends.delete(end)
           end()
         }
@@ -89,8 +89,8 @@ export class Gate {
    * unsubscribes.
    */
   whenRevoked(request: IncomingMessage, end: () => void): () => void {
-    const pass = this.passOf(request)
-    if (pass !== everybody) this.#ends.set(end, pass)
+    const principal = this.principalOf(request)
+    if (principal !== unrestricted) this.#ends.set(end, principal)
     return () => this.#ends.delete(end)
   }
 
@@ -99,7 +99,7 @@ export class Gate {
     try {
       if (isForEntries(request) && this.#overload.sheds()) throw overloaded
       this.#checkNames(request)
-      this.passOf(request)
+      this.principalOf(request)
       return undefined
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
@@ -110,46 +110,46 @@ export class Gate {
   }
 
   /** Returns the principal that sent a request. Throws RINGHOLD_UNAUTHORIZED. */
-  passOf({ headers: { authorization }, socket }: IncomingMessage): Pass {
+  principalOf({ headers: { authorization }, socket }: IncomingMessage): Principal {
     const list = this.#list
-    if (list === undefined) return everybody
+    if (list === undefined) return unrestricted
     const known = this.#known.get(socket)
-    if (known?.list === list && known.authorization === authorization) return known.pass
-    const pass = passIn(list, authorization)
-    if (pass === undefined) {
+    if (known?.list === list && known.authorization === authorization) return known.principal
+    const principal = passIn(list, authorization)
+    if (principal === undefined) {
       const detail =
         authorization === undefined
           ? 'the request has no access token; send one as "Authorization: Bearer <token>"'
           : 'the Authorization header does not contain an access token that this node accepts'
       throw new RingholdError('RINGHOLD_UNAUTHORIZED', { detail })
     }
-    this.#known.set(socket, { authorization, list, pass })
-    return pass
+    this.#known.set(socket, { authorization, list, principal })
+    return principal
   }
 
   /**
-   * Authorizes a command of an HTTP request, and writes clears and invalidations to the audit log. Throws like `passOf`
+   * Authorizes a command of an HTTP request, and writes clears and invalidations to the audit log. Throws like `principalOf`
    * and `check`.
    */
-  enter(request: IncomingMessage, asked: Asked): void {
-    const pass = this.passOf(request)
-    this.check(pass, asked)
+  enter(request: IncomingMessage, asked: AccessRequest): void {
+    const principal = this.principalOf(request)
+    this.check(principal, asked)
     const { type, cache } = asked
     if (type !== 'clear' && type !== 'invalidate') return
-    this.audit.done(type, cache, pass === everybody ? String(request.socket.remoteAddress) : pass.name)
+    this.audit.done(type, cache, principal === unrestricted ? String(request.socket.remoteAddress) : principal.name)
   }
 
   /**
    * Throws RINGHOLD_FORBIDDEN if the principal may not run the command, or RINGHOLD_QUOTA_EXCEEDED if it is over its
    * rate limit.
    */
-  check(pass: Pass, asked: Asked): void {
-    if (pass === everybody) return
-    if (!allowed(pass, asked)) {
-      this.audit.refused('RINGHOLD_FORBIDDEN', { by: pass.name, command: asked.type })
-      throw forbidden(pass, asked)
+  check(principal: Principal, asked: AccessRequest): void {
+    if (principal === unrestricted) return
+    if (!allowed(principal, asked)) {
+      this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: asked.type })
+      throw forbidden(principal, asked)
     }
-    this.#quotas.take(pass)
+    this.#quotas.take(principal)
   }
 
   #checkNames({ headers: { host, origin } }: IncomingMessage): void {
@@ -172,7 +172,7 @@ function isForEntries({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/v1/caches/')
 }
 
-function passIn(list: TokenList, authorization: string | undefined): Pass | undefined {
+function passIn(list: TokenList, authorization: string | undefined): Principal | undefined {
   if (authorization === undefined) return list.anonymous
   const [, token] = /^Bearer +(\S+) *$/i.exec(authorization) ?? []
   return token === undefined ? undefined : list.passOf(token)

@@ -8,35 +8,35 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
-import { type Pass, type Scope, scopes } from './pass.ts'
+import { type Principal, type Scope, scopes } from './principal.ts'
 
-/** tokensMax bounds the file: every one is compared. */
+/** The maximum number of access tokens in the file. It is limited because authentication compares against every one. */
 export const tokensMax = 1_000
 
-/** The name of those who show no token. */
+/** The name of the principal for clients without an access token. */
 const anonymous = 'anonymous'
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 const hashPattern = /^sha256:([0-9a-f]{64})$/
 const quotaPattern = /^([1-9]\d{0,8})\/s$/
 
-interface Holder {
+interface HashedToken {
   readonly hash: Buffer
-  readonly pass: Pass
+  readonly pass: Principal
 }
 
 export class TokenList {
-  readonly #holders: readonly Holder[]
-  /** By their lines. */
-  readonly #passes = new Map<string, Pass>()
-  /** What those may do who show no token; undefined: nothing. */
-  readonly anonymous: Pass | undefined
+  readonly #holders: readonly HashedToken[]
+  /** The principals, by the text of their line in the file. */
+  readonly #passes = new Map<string, Principal>()
+  /** The principal for clients without an access token. If undefined, they are refused. */
+  readonly anonymous: Principal | undefined
 
   /**
-   * Reads the text of a file. What stands there as in the list `before` keeps its pass. Throws RINGHOLD_BAD_CONFIG, naming the
-   * line that is wrong.
+   * Parses an access token file. Lines that are unchanged from `before` keep their principal object. Throws
+   * RINGHOLD_BAD_CONFIG with the number of an invalid line.
    */
   constructor(text: string, before?: TokenList) {
-    const holders: Holder[] = []
+    const holders: HashedToken[] = []
     const names = new Set<string>()
     for (const [at, line] of text.split('\n').entries()) {
       const words = line.replace(/#.*/, '').split(/\s+/).filter(Boolean)
@@ -63,21 +63,26 @@ export class TokenList {
     this.#holders = holders
   }
 
-  /** has tells whether a pass is still good. */
-  has(pass: Pass): boolean {
+  /** Returns whether a principal is still valid, meaning that its line is unchanged. */
+  has(pass: Principal): boolean {
     return [...this.#passes.values()].includes(pass)
   }
 
-  /** passOf returns what a token is good for; undefined: nobody has it. It takes as long whichever it is. */
-  passOf(token: string): Pass | undefined {
+  /**
+   * Returns the principal of an access token, or undefined if the token is unknown. The comparison takes constant time.
+   */
+  passOf(token: string): Principal | undefined {
     const hash = hashOf(token)
-    let pass: Pass | undefined
+    let pass: Principal | undefined
     for (const holder of this.#holders) if (timingSafeEqual(holder.hash, hash)) pass = holder.pass
     return pass
   }
 }
 
-/** lineOf returns the line for a token. Throws RINGHOLD_BAD_CONFIG where name or rights are not usable. */
+/**
+ * Returns the line to add to the file for an access token. Throws RINGHOLD_BAD_CONFIG if the name or permissions are
+ * invalid.
+ */
 export function lineOf(name: string, token: string, rights: readonly string[]): string {
   const line = [name, `sha256:${hashOf(token).toString('hex')}`, ...rights].join(' ')
   new TokenList(line)
@@ -88,7 +93,7 @@ function hashOf(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }
 
-function passOf(name: string, rights: readonly string[], bad: (what: string) => RingholdError): Pass {
+function passOf(name: string, rights: readonly string[], bad: (what: string) => RingholdError): Principal {
   const caches = new Map<string, Scope>()
   let scope: Scope = 'none'
   let perSecond: number | undefined

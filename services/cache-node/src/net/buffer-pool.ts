@@ -9,19 +9,19 @@
  * The pool cannot deadlock, because a user requests everything that it needs at once.
  */
 
-/** PoolUser is who takes room and waits for it. */
+/** A borrower of buffers, such as a session or an HTTP request. */
 export interface PoolUser {
-  /** Called when it is worth trying again, which is to be done soon: others wait behind it. */
+  /** Called when a waiting user should retry. It must do so promptly, because other users wait behind it. */
   readonly onRoom: () => void
-  /** Called when it has held room without progress while others wait: it must give it back. */
+  /** Called when the user has held a buffer without progress while others wait. It must return the buffer. */
   readonly evicted: () => void
 }
 
 export interface BufferPoolOptions {
   readonly bytes: number
-  /** How much is left to who comes new before anybody who waits gets room. Default: 0. */
+  /** Capacity reserved for new arrivals, which waiting users do not get. Default: 0. */
   readonly spareBytes?: number
-  /** After how many looks without progress room may be taken away, where few wait. */
+  /** How many ticks a borrower may go without progress before it is evicted, when few users are waiting. */
   readonly looksMax: number
 }
 
@@ -32,32 +32,32 @@ interface Range {
 
 interface Lent extends Range {
   readonly user: PoolUser
-  /** How many looks there were since there was progress. */
+  /** Ticks since the borrower last made progress. */
   idleLooks: number
 }
 
-interface Waiting {
+interface PoolWaiter {
   readonly user: PoolUser
   bytes: number
 }
 
-/** Within fewer looks than these nobody can show progress. */
+/** A borrower always gets at least this many ticks to show progress. */
 const looksMin = 2
 
-/** Pieces begin at multiples of it. */
+/** Buffers are aligned to this many bytes. */
 const granuleBytes = 4_096
 
 export class BufferPool {
   readonly #looksMax: number
   readonly #spareBytes: number
   readonly #memory: ArrayBuffer
-  /** In their order; neighbours are merged. */
+  /** The free ranges, sorted by offset. Adjacent ranges are merged. */
   readonly #free: Range[]
-  /** By where they begin. */
+  /** The borrowed buffers, by offset. */
   readonly #lent = new Map<number, Lent>()
   #lentBytes = 0
-  /** The newest is the last. */
-  readonly #waiting: Waiting[] = []
+  /** The wait queue, with the newest user last. */
+  readonly #waiting: PoolWaiter[] = []
 
   constructor({ bytes, spareBytes = 0, looksMax }: BufferPoolOptions) {
     this.#looksMax = looksMax
@@ -66,22 +66,25 @@ export class BufferPool {
     this.#free = [{ at: 0, bytes: this.bytes }]
   }
 
-  /** bytes is the size of all room. */
+  /** The capacity of the pool in bytes. */
   get bytes(): number {
     return this.#memory.byteLength
   }
 
-  /** lentBytes is how much of it is lent. */
+  /** The number of bytes currently borrowed. */
   get lentBytes(): number {
     return this.#lentBytes
   }
 
-  /** waiting is how many users wait. */
+  /** The number of users waiting for a buffer. */
   get waiting(): number {
     return this.#waiting.length
   }
 
-  /** take lends `bytes`, at least one; undefined: the user waits from now on, and is told when to try again. */
+  /**
+   * Borrows a buffer of `bytes` (at least 1). If none is free, returns undefined and queues the user, who is notified
+   * when to retry.
+   */
   take(bytes: number, user: PoolUser): Uint8Array | undefined {
     this.#check(bytes)
     const range = this.#rangeOf(bytes)
@@ -96,18 +99,18 @@ export class BufferPool {
     return piece
   }
 
-  /** takeNow is take for who does not wait, and therefore goes without while others do. */
+  /** Borrows a buffer without queueing. Returns undefined if none is free or other users are waiting. */
   takeNow(bytes: number, user: PoolUser): Uint8Array | undefined {
     const range = this.#waiting.length === 0 ? this.#rangeOf(bytes) : undefined
     return range && this.#lend(range, bytes, user)
   }
 
-  /** owns tells whether bytes are a piece of this room. */
+  /** Returns whether a buffer belongs to this pool. */
   owns(bytes: Uint8Array): boolean {
     return bytes.buffer === this.#memory
   }
 
-  /** give takes back what was lent. */
+  /** Returns a borrowed buffer to the pool. */
   give(bytes: Uint8Array): void {
     const lent = this.owns(bytes) ? this.#lent.get(bytes.byteOffset) : undefined
     if (lent === undefined) throw new TypeError('the buffer is not currently borrowed from this pool')
@@ -117,13 +120,13 @@ export class BufferPool {
     this.#tellNewest()
   }
 
-  /** progress says that whoever was lent these bytes gets on with them. */
+  /** Records that the borrower of a buffer has made progress, which postpones its eviction. */
   progress(bytes: Uint8Array): void {
     const lent = this.owns(bytes) ? this.#lent.get(bytes.byteOffset) : undefined
     if (lent !== undefined) lent.idleLooks = 0
   }
 
-  /** leave takes a user off the queue. */
+  /** Removes a user from the wait queue. */
   leave(user: PoolUser): void {
     const at = this.#waiting.findLastIndex((each) => each.user === user)
     if (at < 0) return
@@ -131,7 +134,7 @@ export class BufferPool {
     this.#tellNewest()
   }
 
-  /** look is to be called now and then: it evicts who holds up others. The more wait for each that holds room, the sooner. */
+  /** Runs one periodic tick, which evicts stalled borrowers. The more users wait per borrower, the sooner it evicts. */
   look(): void {
     const lent = [...this.#lent.values()]
     const looksMax = Math.max(looksMin, (this.#looksMax * lent.length) / (lent.length + this.waiting))
@@ -160,7 +163,7 @@ export class BufferPool {
     return new Uint8Array(this.#memory, at, bytes)
   }
 
-  /** Puts a range among the free ones, as one with those that it touches. */
+  /** Adds a range to the free list and merges it with adjacent ranges. */
   #insert({ at, bytes }: Range): void {
     const free = this.#free
     const next = free.findIndex((range) => range.at > at)

@@ -112,7 +112,7 @@ export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app,
   app.post('/v1/caches/:cache/batch', { schema }, async (request, reply) => {
     const { cache } = request.params
     checkCacheName(cache)
-    const batch = new Batch({
+    const batch = new BatchExecution({
       cache,
       ack: ackOf(request.query.ack),
       minCopies: minCopiesIn(request.headers, request.query),
@@ -152,7 +152,7 @@ type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
  * Batch executes the commands of one request, and keeps the values that it returns within `batchBytesMax`. A take or
  * get-and-touch is told its limit beforehand, so that it either returns the value or leaves the entry unchanged.
  */
-class Batch {
+class BatchExecution {
   readonly #options: BatchOptions
   #bytesLeft = batchBytesMax
 

@@ -29,10 +29,10 @@ export interface BodyOptions {
 
 /** readBody rejects with RINGHOLD_VALUE_TOO_LARGE for a body that is too long, and otherwise where it does not come to its end. */
 export function readBody(options: BodyOptions): Promise<Body> {
-  return new Promise((resolve, reject) => new Reading(options, resolve, reject))
+  return new Promise((resolve, reject) => new BodyReader(options, resolve, reject))
 }
 
-class Reading implements PoolUser {
+class BodyReader implements PoolUser {
   readonly #request: IncomingMessage
   readonly #room: BufferPool
   readonly #bytesMax: number

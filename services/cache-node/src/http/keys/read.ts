@@ -61,7 +61,7 @@ export interface OwnCopy {
 }
 
 /** Found is a hit; where its value is not wanted, only the length of that is told. */
-interface Found extends Omit<Hit, 'type'> {
+interface HitWithLength extends Omit<Hit, 'type'> {
   readonly length: number
 }
 
@@ -209,7 +209,7 @@ export class KeyReads implements Shortcut {
 
   #sendHit(
     { response, answerTo }: Pick<Read, 'response' | 'answerTo'>,
-    hit: Found,
+    hit: HitWithLength,
     headers: Record<string, string>,
   ): void {
     const answer = answerTo?.(hit.version)

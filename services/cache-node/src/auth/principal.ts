@@ -1,8 +1,8 @@
 /**
- * A pass is what somebody may do at a node: the rights of a token, or of those who show none. Each command needs one of three
- * scopes, of which the later ones include those before:
+ * A principal is an identity with permissions: that of an access token, or of anonymous clients. Each command needs one
+ * of three scopes, and each scope includes the ones before it:
  *
- *      read       what is there, and how much
+ *      read       get, list and count keys
  *      write      change, delete, lease, invalidate by tag
  *      admin      clear a cache, or all keys with a prefix
  */
@@ -12,26 +12,26 @@ import { quoted } from '../net/validation-errors.ts'
 export const scopes = ['none', 'read', 'write', 'admin'] as const
 export type Scope = (typeof scopes)[number]
 
-export interface Pass {
-  /** As the file of tokens names it. */
+export interface Principal {
+  /** The principal's name in the access token file. */
   readonly name: string
-  /** In all caches but those that are named. */
+  /** The scope for all caches that are not listed in `caches`. */
   readonly scope: Scope
   readonly caches: ReadonlyMap<string, Scope>
-  /** How many commands a second; undefined: any number. */
+  /** The rate limit in commands per second, or undefined for no limit. */
   readonly perSecond: number | undefined
 }
 
-/** everybody is the pass of all where there is no file of tokens. */
-export const everybody: Pass = { name: 'everybody', scope: 'admin', caches: new Map(), perSecond: undefined }
+/** The principal of all clients when authentication is off. */
+export const unrestricted: Principal = { name: 'everybody', scope: 'admin', caches: new Map(), perSecond: undefined }
 
-/** Asked is what a client wants done: a command on a key, or something with a whole cache. */
-export interface Asked {
+/** An operation to authorize: a command on one key, or on a whole cache. */
+export interface AccessRequest {
   readonly type: ByteCommand['type'] | 'keys' | 'count' | 'clear' | 'invalidate'
   readonly cache: string
 }
 
-const needed: Readonly<Record<Asked['type'], Scope>> = {
+const needed: Readonly<Record<AccessRequest['type'], Scope>> = {
   get: 'read',
   keys: 'read',
   count: 'read',
@@ -46,38 +46,38 @@ const needed: Readonly<Record<Asked['type'], Scope>> = {
   clear: 'admin',
 }
 
-/** allowed decides whether a pass is good for a command. */
-export function allowed(pass: Pass, asked: Asked): boolean {
-  if (pass === everybody) return true
-  // A command of a stream reads the name of its cache when it is asked for: mostly nobody needs it.
+/** Returns whether a principal has the scope that a command needs. */
+export function allowed(pass: Principal, asked: AccessRequest): boolean {
+  if (pass === unrestricted) return true
+  // A stream command decodes its cache name lazily, so the name is read only if there are per-cache scopes.
   const scope = pass.caches.size === 0 ? undefined : pass.caches.get(asked.cache)
   return scopes.indexOf(scope ?? pass.scope) >= scopes.indexOf(needed[asked.type])
 }
 
-/** forbidden is the error of who has a pass that is not good for a command. */
-export function forbidden({ name }: Pass, { type, cache }: Asked): RingholdError {
+/** Returns the error for a principal that lacks the scope for a command. */
+export function forbidden({ name }: Principal, { type, cache }: AccessRequest): RingholdError {
   const detail = `"${name}" does not have ${needed[type]} permission for the cache ${quoted(cache)}`
   return new RingholdError('RINGHOLD_FORBIDDEN', { detail })
 }
 
 /** Rate limits per access token, implemented as a token bucket that holds one second's worth of commands. */
-interface Left {
+interface TokenBucket {
   commands: number
   at: number
 }
 
 export class Quotas {
   readonly #now: () => number
-  /** By name: a file that is read again gives nobody a new quota. */
-  readonly #left = new Map<string, Left>()
+  /** The remaining allowance by principal name, so that reloading the access token file does not reset it. */
+  readonly #left = new Map<string, TokenBucket>()
 
   /** `now` is in milliseconds on the monotonic clock. Default: performance.now. */
   constructor(now = () => performance.now()) {
     this.#now = now
   }
 
-  /** take counts a command. Throws RINGHOLD_QUOTA_EXCEEDED where there have been too many. */
-  take({ name, perSecond }: Pass): void {
+  /** Counts a command. Throws RINGHOLD_QUOTA_EXCEEDED if the principal is over its rate limit. */
+  take({ name, perSecond }: Principal): void {
     if (perSecond === undefined) return
     const now = this.#now()
     const left = this.#left.get(name) ?? { commands: perSecond, at: now }
