@@ -1,14 +1,14 @@
 /**
- * ByteStore: the store off the JavaScript heap. No object and no string lives as long as an entry does; what grows with
- * the number of entries are typed arrays, which the garbage collector does not look into.
+ * ByteStore implements the store outside the JavaScript heap. It keeps no object or string per entry. Only typed arrays
+ * grow with the number of entries, and the garbage collector does not scan those.
  *
- *      key bytes ─► secret hash ─► index ─► address ─► segment: | header | key | value |
+ *       key bytes ─► keyed hash ─► index ─► address ─► segment: | header | key | value |
  *
- *      write (writer.ts)   same shape: in place ─► or make room, by expiry, then eviction ─► append
- *      read (reader.ts)    find ─► two bits of use ─► copy the value out
+ *       write (writer.ts)   overwrite in place if the size is equal; otherwise expire, evict and append
+ *       read (reader.ts)    look up ─► raise the two-bit access counter ─► copy the value out
  *
- * All that can take long is done in slices: tables of the index grow one by one, compaction keeps pace with writes,
- * expiry goes second by second. Values are copied once in, once out.
+ * All long-running work is incremental: index tables grow one at a time, compaction keeps pace with writes, and expiry
+ * proceeds one second at a time. A value is copied once on the way in and once on the way out.
  */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
@@ -45,54 +45,54 @@ import type {
 import type { VersionFloors } from './version-floors.ts'
 import { Writer } from './writer.ts'
 
-/** bytesMaxMin is the smallest memory that a ByteStore works with. */
+/** The smallest memory limit that a ByteStore accepts. */
 export const bytesMaxMin = 16 * 1024 * 1024
-/** The same with `segmentBytes`: twice the size of an index in which every table has one page. */
+/** The smallest memory limit when a test sets `segmentBytes`: twice the size of an index with one page per table. */
 const testBytesMaxMin = 128 * 1024
 
-/** Memory in segments over memory in use, from which on they count as fragmented. */
+/** The ratio of allocated segment memory to used memory above which the store counts as fragmented. */
 const fragmentedShare = 1.05
-/** What compact does in one slice: about two milliseconds with small entries, less with large ones. */
+/** The bytes that one call of `compact` moves. This takes about 2 ms with small entries, and less with large ones. */
 const compactSliceBytes = 1_500_000
-/** Steps over the wheel that sweep may take for each entry that it may free, and at least. */
+/** The number of timing-wheel steps that `sweep` may take per entry that it may free, and the minimum per call. */
 const stepsPerFree = 4
 const stepsMin = 1_024
-/** What stats sweeps first, so that it does not count what has expired. */
+/** The number of expired entries that `stats` frees first, so that they do not appear in the statistics. */
 const sweepOfStats = 1_000
 
 export interface ByteStoreOptions {
-  /** Bytes for values, keys, headers, index and tombstones; at least 16 MiB. */
+  /** The memory limit in bytes for values, keys, headers, the index and tombstones. It must be at least 16 MiB. */
   readonly bytesMax: number
-  /** Two random 32-bit numbers of this process, known to nobody. */
+  /** Two random 32-bit numbers that key the index's hash function. They must never leave the process. */
   readonly secret: readonly [number, number]
-  /** The monotonic clock at the start. */
+  /** The initial reading of the monotonic clock, in milliseconds. */
   readonly now: number
-  /** Shares of `bytesMax` that other caches cannot take from some, by their names. Default: none. */
+  /** The fraction of `bytesMax` that is reserved for each named cache. Default: no reservations. */
   readonly shares?: ReadonlyMap<string, number> | undefined
   /**
    * For tests: the size of a segment, a power of two from 4,096. With it, `bytesMax` may be as small as 128 KiB, so
    * that a short run reaches the limits of the store. Default: 256 KiB, or 1 MiB from a `bytesMax` of 1 GiB.
    */
   readonly segmentBytes?: number | undefined
-  /** For tests: other budgets for deletion records than those that follow from `bytesMax`. */
+  /** For tests: overrides the budgets for deletion records, which are otherwise derived from `bytesMax`. */
   readonly budgets?: Partial<DeletionBudgets> | undefined
 }
 
-/** ByteStoreStats is what a ByteStore tells beyond the common. */
+/** The statistics that a ByteStore reports in addition to those of every store. */
 export interface ByteStoreStats extends StoreStats {
   readonly tombstones: number
   readonly bytesByKind: BytesByKind
   readonly hits: number
   readonly misses: MissCounts
-  /** How long ago the oldest entry expired that may still take memory, in milliseconds. */
+  /** How far expiry lags behind: the milliseconds since the oldest entry that may still occupy memory expired. */
   readonly expiryLagMs: number
-  /** Share of the slots of the index that are taken. */
+  /** The fraction of index slots that are occupied. */
   readonly indexLoad: number
-  /** Share of the memory in segments that is neither entries nor index. */
+  /** The fraction of allocated segment memory that holds neither entries nor the index. */
   readonly fragmentation: number
   /** Bytes that compaction has moved. */
   readonly compactedBytes: number
-  /** The share of the memory that eviction gives to new entries now. */
+  /** The fraction of memory that eviction currently allots to the probation queue, where new entries start. */
   readonly probationShare: number
 }
 
@@ -295,7 +295,7 @@ export class ByteStore implements ReplicatedStore {
       dropped += this.#engine.holdings.dropToken(token)
       this.floors.reset(token)
     }
-    // A few are gone at once, with their memory.
+    // One cleanup slice is enough to free a small number of dropped entries right away.
     settle(this.#engine)
     return dropped
   }
@@ -308,7 +308,7 @@ export class ByteStore implements ReplicatedStore {
     slice.frees -= this.#engine.trimTombstones(0, slice.frees)
     this.#engine.invalidations.expire(this.#engine.now)
     this.floors.expire(this.#engine.now)
-    // Eviction never visits the log of tombstones, so its empty segments are given back here.
+    // Eviction never visits the tombstone log, so its empty segments are freed here.
     logs[tombstones]?.oldest()
     names.prune()
     return budget - slice.frees
@@ -318,7 +318,7 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.holdings.compaction.step(compactSliceBytes)
   }
 
-  /** Whether entries and index leave so much of the segments unused that compaction is worth its time. */
+  /** Whether enough segment memory is unused to make compaction worthwhile. */
   get isFragmented(): boolean {
     const { segments, bytes } = this.#engine.holdings
     return (
@@ -327,18 +327,18 @@ export class ByteStore implements ReplicatedStore {
     )
   }
 
-  /** The most bytes that segments have taken at any time: what entries and index add to the resident set size. */
+  /** The peak memory of all segments in bytes, which is what entries and the index add to the resident set size. */
   get peakSegmentBytes(): number {
     const { segments } = this.#engine.holdings
     return segments.peak * segments.bytes
   }
 
-  /** The most slots of the index that any look-up reads now; goes through the whole index. */
+  /** Returns the highest number of index slots that any lookup would currently read. It scans the whole index. */
   longestProbe(): number {
     return this.#engine.holdings.index.longestProbe()
   }
 
-  /** How many entries made room for others. */
+  /** The number of entries evicted since the process started. */
   get evictions(): number {
     return this.#engine.holdings.ledger.evictions
   }

@@ -1,27 +1,27 @@
-/** CacheNames gives every cache that holds something a number of 16 bits, and keeps its tally. */
+/** Assigns a 16-bit id to every non-empty cache, and keeps the cache's counters and invalidation versions. */
 import { cachesMax, type Version } from '@ringhold/sdk/protocol'
 import { cacheMarkOf } from './digests.ts'
 
-/** noCut is below every version. */
+/** The version that stands for "never invalidated". It is lower than every real version. */
 export const noCut = -1
 
 export interface CacheTally {
   readonly id: number
   readonly name: string
-  /** Where the marks of its keys start, see digests.ts. */
+  /** The checksum of the cache's name, which seeds the checksums of its keys (see digests.ts). */
   readonly mark: number
-  /** Bytes that other caches cannot take from it. */
+  /** The bytes reserved for this cache, which other caches cannot take through eviction. */
   readonly reservedBytes: number
   entries: number
-  /** How many of the entries lie in the log of replicas. */
+  /** The number of the cache's entries that are in the replica log. */
   replicas: number
   bytes: number
   tombstones: number
   /** Entries and tombstones up to this version count as deleted. */
   cut: Version
-  /** How many of its tags have a record in the tag log. */
+  /** The number of the cache's tags that have a record in the tag log. */
   tagRecords: number
-  /** No cut of the cache or of a tag is higher. */
+  /** An upper bound on the versions of all invalidations of this cache and its tags. */
   lastCut: Version
 }
 
@@ -30,10 +30,10 @@ export class CacheNames {
   readonly #byId: (CacheTally | undefined)[] = [undefined]
   readonly #free: number[] = []
   readonly #reserves: ReadonlyMap<string, number>
-  /** The one found last: most commands in a row are for the same cache. */
+  /** The result of the last lookup. Consecutive commands are usually for the same cache. */
   #last: CacheTally | undefined
 
-  /** `reserves` are the bytes that are reserved for some caches. */
+  /** `reserves` holds the reserved bytes by cache name. */
   constructor(reserves: ReadonlyMap<string, number> = new Map()) {
     this.#reserves = reserves
   }
@@ -47,7 +47,7 @@ export class CacheNames {
     return this.#byId[id] as CacheTally
   }
 
-  /** claim finds or adds a cache; undefined when there are as many that hold something as may be. */
+  /** Returns a cache's state, and creates it if necessary. Returns undefined if the cache limit has been reached. */
   claim(name: string): CacheTally | undefined {
     const present = this.find(name)
     if (present !== undefined) return present
@@ -63,7 +63,10 @@ export class CacheNames {
     return tally
   }
 
-  /** prune forgets the caches that hold nothing and have no cut. Not in the middle of a write: its cache may still be empty. */
+  /**
+   * Forgets caches that are empty and have no invalidations. It must not run during a write, because the cache being
+   * written to may still be empty.
+   */
   prune(): void {
     this.#last = undefined
     for (const { id, name, entries, tombstones, lastCut } of this.#byName.values()) {

@@ -1,32 +1,34 @@
 /**
- * ContentTypes: the content types that are met first are kept once and referred to by number; any further ones are
- * written in front of each value, so that whatever clients send, the table stays small.
+ * Interns content types. The first 1,024 distinct types are stored once and referred to by id. Any further type is
+ * stored inline before each value, so the table stays small whatever clients send.
+ *
+ * This file also encodes the tags that precede a value, and interprets the content types that mark stale values.
  */
 import { missingType, staleMsOf } from '@ringhold/sdk/protocol'
 
 const knownMax = 1_024
 
-/** The number that says: the type stands before the value, its length in the first byte. */
+/** The content type id which means that the type is stored before the value, with its length in the first byte. */
 export const inlineType = 0x3fff
 
-/** The bit of the number that says: its parameters tell for how long others see the value than those who load it anew. */
+/** The id flag for content types that `getOrSet` uses to mark a value with a stale period, or a cached miss. */
 export const marked = 0x4000
 
-/** The bit of the number that says: tags stand before all that, and how long they are in the first two bytes. */
+/** The id flag which means that the stored value begins with tags, preceded by their length in two bytes. */
 export const tagged = 0x8000
 
-/** tagsHeadBytes is what says how long they are. */
+/** The size of the length field that precedes an entry's tags. */
 export const tagsHeadBytes = 2
 
-/** The longest content type that can stand before a value. */
+/** The maximum length of a content type that is stored inline before a value. */
 export const inlineTypeCharsMax = 255
 
 export class ContentTypes {
   readonly #numbers = new Map<string, number>()
   readonly #types: string[] = []
-  /** Whether there was any that is marked. */
+  /** Whether any content type seen so far marks a value with a stale period, or a cached miss. */
   areMarked = false
-  /** The one asked for last: most writes in a row are of the same. */
+  /** The result of the last lookup. Consecutive writes usually have the same content type. */
   #last = { type: '', number: inlineType }
 
   numberOf(type: string): number {
@@ -48,7 +50,7 @@ export class ContentTypes {
   }
 }
 
-/** withInlineType puts a type, one byte a character as in HTTP headers, before a value. */
+/** Returns a value prefixed with its content type, encoded with one byte per character as in HTTP headers. */
 export function withInlineType(type: string, value: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(1 + type.length + value.length)
   bytes[0] = type.length
@@ -57,7 +59,7 @@ export function withInlineType(type: string, value: Uint8Array): Uint8Array {
   return bytes
 }
 
-/** withTags puts tags before a value. */
+/** Returns a value prefixed with its packed tags and their length. */
 export function withTags(tags: Uint8Array, value: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(tagsHeadBytes + tags.length + value.length)
   bytes[0] = tags.length

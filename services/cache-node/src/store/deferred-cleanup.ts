@@ -1,20 +1,26 @@
 /**
- * Settling is what is left to do, in slices, after tokens were dropped (dropped-tokens.ts), caches were cleared (invalidations.ts)
- * and roles have changed (roles.ts).
+ * Does, in short slices, the work that is deferred when ring tokens are dropped (dropped-tokens.ts), caches or tags are
+ * invalidated (invalidations.ts), or the node's roles change (roles.ts).
  */
 import type { Engine } from './engine.ts'
 import { main, replicas } from './memory/entry.ts'
 
-/** What one slice does: half a millisecond, or two where the memory moved to is touched for the first time. */
+/**
+ * The work limits of one cleanup slice. A slice takes about 0.5 ms, or 2 ms if it moves entries into memory that is
+ * touched for the first time.
+ */
 const slice = { bytes: 250_000, steps: 64, handoff: 1_500, releaseSteps: 128 }
-/** Entries that one slice checks against the invalidations. It ends with the table that reaches this number. */
+/** The number of entries that one slice checks against invalidations. The slice always finishes its index table. */
 const sweptEntriesPerSlice = 3_000
-/** The same where memory is short: compaction wins the room for it, which moves a dozen times as much. */
+/**
+ * The bytes that one slice moves when memory is short. Compaction must then free the space first, which moves about
+ * twelve times as many bytes.
+ */
 const shortBytes = 40_000
-/** What finding and moving one entry costs beside its bytes, in bytes that could be moved in that time. */
+/** The fixed cost of finding and moving one entry, expressed as the bytes that could be copied in the same time. */
 const moveCostBytes = 512
 
-/** settle does one slice; false when nothing is left. */
+/** Does one slice of deferred cleanup. Returns false when no work is left. */
 export function settle(engine: Engine): boolean {
   const { holdings, roles } = engine
   if (holdings.leaving.count > 0) {
@@ -26,7 +32,7 @@ export function settle(engine: Engine): boolean {
     return true
   }
   const bytes = holdings.hasRoomFor(slice.bytes) ? slice.bytes : shortBytes
-  // Before the addresses are known: compaction moves entries.
+  // Compaction moves entries, so it must run before their addresses are collected.
   holdings.ensureSegments(bytes)
   for (let step = 0, left = bytes; step < slice.steps && left > 0; step++) {
     const addresses = roles.next(holdings.index)
@@ -41,7 +47,10 @@ function sweepInvalidated({ invalidations, now }: Engine): void {
     entries += invalidations.step(now)
 }
 
-/** Moves entries to the log of their role as far as there is room for it, about `bytes` of them; returns what that cost, in bytes. */
+/**
+ * Moves about `bytes` of the given entries to the log that matches their role, as far as free segments allow. Returns
+ * the cost of the work in bytes.
+ */
 function relogAll({ holdings, roles }: Engine, addresses: readonly number[], bytes: number): number {
   const { fields } = holdings
   let cost = 0
@@ -51,7 +60,7 @@ function relogAll({ holdings, roles }: Engine, addresses: readonly number[], byt
       continue
     const size = fields.size(address)
     const hasRoom = holdings.canRelog
-    // The rest follows in the next step; when compaction cannot win room for an entry it stays where it is.
+    // The next step handles the remaining entries. An entry stays in its log if compaction cannot free space for it.
     if (cost > 0 && (!hasRoom || cost > bytes)) return cost
     if (!hasRoom) continue
     holdings.relog(address, isReplica ? replicas : main)

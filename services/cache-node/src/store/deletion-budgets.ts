@@ -1,14 +1,14 @@
-/** The memory that a store spends on each kind of deletion record. Beyond it, see version-floors.ts. */
 import { tagRecordBytes } from './tag-log.ts'
 
-/** The share of the memory that tombstones may take. They count against the memory like entries. */
+/** The fraction of the store's memory that tombstones may take. They count against the memory limit like entries. */
 export const tombstonesShareMax = 1 / 16
-/** The same while a node without version floors is in the fleet, which relies on tombstones alone. */
+/** The tombstone budget while the fleet includes a node without version floors, which relies on tombstones alone. */
 export const legacyTombstonesShareMax = 1 / 2
-/** The share for tag invalidations, and for the versions of expired entries. Both come on top of the memory. */
+/** The budgets for tag invalidations and for expired versions, as fractions of the memory limit and on top of it. */
 export const tagLogShareMax = 1 / 64
 export const expiredVersionsShareMax = 1 / 64
 
+/** The memory that a store spends on each kind of deletion record before version floors replace the oldest ones. */
 export interface DeletionBudgets {
   readonly tombstoneBytesMax: number
   readonly tagRecordsMax: number
@@ -17,7 +17,7 @@ export interface DeletionBudgets {
   readonly graceMs: number
 }
 
-/** Returns the budgets of a store with this much memory. */
+/** Returns the budgets for deletion records in a store with the given memory limit. */
 export function deletionBudgetsOf(bytesMax: number): DeletionBudgets {
   return {
     tombstoneBytesMax: bytesMax * tombstonesShareMax,

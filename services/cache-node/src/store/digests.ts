@@ -1,29 +1,28 @@
 /**
- * Digests: for each token, 64 bits and a count that stand for the set of (cache, key, version) the store holds of it.
- * Two nodes with equal digests hold the same entries of that token, tombstones included.
+ * Maintains a digest for each ring token: a 64-bit checksum and a count of the (cache, key, version) triples in the
+ * store. Anti-entropy repair assumes that two nodes with equal digests hold the same entries and tombstones.
  *
- *      digest(token) = Σ mark(cache, key, version)     two sums modulo 2³², so that adding and removing take O(1)
+ *       digest(token) = Σ hash(cache, key, version)     two sums modulo 2³², so adding and removing take O(1)
  *
- * The mark is the same on every node and under every ring seed; it is not a secret. It guards against loss and delay,
- * not against somebody who builds colliding keys and whose own entries would then not be repaired.
+ * The hash is the same on every node and under every ring seed, and is not secret. It detects lost and delayed writes.
+ * A client that deliberately builds colliding keys can only prevent the repair of its own entries.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 
 const c1 = 0xcc9e2d51
 const c2 = 0x1b873593
 
-/** Digest is what a store holds of one token. Absent entries: all 0. */
 export interface Digest {
   readonly entries: number
   readonly low: number
   readonly high: number
 }
 
-/** Most tokens of a small store are empty. */
+/** The shared digest of an empty token. Most tokens of a small store are empty. */
 const nothing: Digest = { entries: 0, low: 0, high: 0 }
 
 export class Digests {
-  /** Of each token the two sums and the count, side by side: a write waits for the memory once. */
+  /** The two sums and the count of each token, stored side by side so that a write causes only one CPU cache miss. */
   readonly #records = new Uint32Array(3 * tokenCount)
 
   of(token: number): Digest {
@@ -33,7 +32,7 @@ export class Digests {
     return { entries, low: this.#records[at] as number, high: this.#records[at + 1] as number }
   }
 
-  /** touch reads something of each of the first tokens: a hint to the processor that they are about to change. */
+  /** Loads the digests of the first `count` tokens into the CPU cache, because they are about to change. */
   touch(tokens: Uint32Array, count: number): number {
     const records = this.#records
     let seen = 0
@@ -41,7 +40,7 @@ export class Digests {
     return seen
   }
 
-  /** add takes an entry in: `key` is what keyMark says of it. */
+  /** Adds an entry to its token's digest. `key` is the result of `keyChecksum`. */
   add(token: number, key: number, version: number): void {
     this.#change(token, key, version, 1)
   }
@@ -50,7 +49,7 @@ export class Digests {
     this.#change(token, key, version, -1)
   }
 
-  /** forget starts a token from nothing. */
+  /** Resets a token's digest to that of an empty token. */
   forget(token: number): void {
     this.#records.fill(0, 3 * token, 3 * token + 3)
   }
@@ -70,7 +69,7 @@ export class Digests {
   }
 }
 
-/** keyMark hashes the bytes of a key, starting from the mark of its cache. */
+/** Returns the checksum of a key's bytes, seeded with the checksum of its cache's name. */
 export function keyMark(cacheMark: number, bytes: Uint8Array, from: number, length: number): number {
   let mark = cacheMark ^ length
   const whole = from + (length & ~3)
@@ -87,7 +86,7 @@ export function keyMark(cacheMark: number, bytes: Uint8Array, from: number, leng
   return mix(mark)
 }
 
-/** cacheMarkOf hashes the name of a cache, which is ASCII. */
+/** Returns the checksum of a cache name, which must be ASCII. */
 export function cacheMarkOf(name: string): number {
   let mark = 0x811c9dc5
   for (let index = 0; index < name.length; index++) mark = Math.imul(mark ^ name.charCodeAt(index), 0x01000193)

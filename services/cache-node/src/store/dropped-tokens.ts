@@ -1,34 +1,38 @@
 /**
- * DroppedTokens: entries whose tokens were dropped. Dropping a token touches none of them, it raises the token's generation:
+ * Tracks the entries of dropped ring tokens until their memory is freed. Dropping a token does not touch its entries.
+ * It only increments the token's generation:
  *
- *      token 4711   generation 6 ─► 7        entry | token 4711 · generation 6 | … ─► not current: as if it were not there
+ *       token 4711   generation 6 ─► 7        entry | token 4711 · generation 6 | … ─► outdated, treated as absent
  *
- * Whoever finds an entry by its key, its token or its age asks whether it is current. From then on nobody gets to see
- * it and its token counts from zero; its memory follows in slices, or earlier, where a write needs it. The same key can
- * be written anew meanwhile.
+ * Every lookup, scan and eviction checks that an entry has the current generation. The entries of a dropped token are
+ * therefore invisible at once, and their keys can be written again. Their memory is freed in background slices, or
+ * earlier if a write needs it.
  *
- * A generation has 8 bits. Before one could come round to entries that are still there, their token is cleared at once.
+ * A generation has 8 bits. Before it could wrap around to match old entries, those entries are freed synchronously.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type HashIndex, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
 import type { Entries } from './memory/entry.ts'
 
-/** Buckets of the index that one step looks at: at most 512 entries. */
+/** The number of index buckets that one step scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 const generationsMax = 255
 
 export class DroppedTokens {
-  /** The generation of each token: what its entries must have to be current. */
+  /** The current generation of each ring token. Entries with another generation have been dropped. */
   readonly generations = new Uint8Array(tokenCount)
-  /** How many entries and tombstones are still to be released. */
+  /** The number of dropped entries and tombstones whose memory has not been freed yet. */
   count = 0
   readonly #counts = new Uint32Array(tokenCount)
-  /** How often a token was raised since nothing of it was left. */
+  /** How often each token's generation was incremented since the token last had no dropped entries to free. */
   readonly #raised = new Uint8Array(tokenCount)
   #table = 0
   #bucket = 0
 
-  /** raise makes all `entries` of a token leave. False: what left before must be released first. */
+  /**
+   * Drops a token's entries by incrementing its generation. Returns false if the generation would wrap around, in which
+   * case the caller must first free the entries dropped earlier.
+   */
   raise(token: number, entries: number): boolean {
     if (this.#raised[token] === generationsMax) return false
     this.generations[token] = (this.generations[token] as number) + 1
@@ -38,7 +42,7 @@ export class DroppedTokens {
     return true
   }
 
-  /** released takes one off the count, of a token. */
+  /** Records that one dropped entry of a token has been freed. */
   released(token: number): void {
     const left = (this.#counts[token] as number) - 1
     this.#counts[token] = left
@@ -52,7 +56,7 @@ export class DroppedTokens {
     this.count = 0
   }
 
-  /** next returns some addresses of entries that are to be released; it goes round and round the index while there are any. */
+  /** Returns the addresses of the next dropped entries to free. Successive calls cycle through the whole index. */
   next(index: HashIndex, fields: Entries): readonly number[] {
     const found: number[] = []
     for (let skipped = 0; skipped < tableCount && !this.#hasAny(this.#table); skipped++) this.#goOn()
@@ -66,7 +70,7 @@ export class DroppedTokens {
     return found
   }
 
-  /** of returns the addresses of all entries of one token that are to be released. */
+  /** Returns the addresses of all dropped entries of one token that have not been freed yet. */
   of(token: number, index: HashIndex, fields: Entries): readonly number[] {
     const table = Math.floor(token / tokensPerTable)
     const found: number[] = []

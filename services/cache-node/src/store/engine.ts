@@ -1,6 +1,6 @@
 /**
- * Engine: the parts of a byte store that reading, writing and upkeep share, and the two things that all of them do:
- * find what is alive, and let go of what is not to stay.
+ * StoreEngine holds the state that a ByteStore's reads, writes and maintenance share. It also has the two operations
+ * that all of them need: finding a live entry, and removing an entry while recording why.
  */
 
 import { missingType } from '@ringhold/sdk/protocol'
@@ -24,12 +24,12 @@ import { Roles } from './roles.ts'
 import type { Place } from './store.ts'
 import { VersionFloors } from './version-floors.ts'
 
-/** Memory for the fingerprints of entries that left, as a share of the budget; it is beside the budget. */
+/** The memory for the eviction history, as a fraction of the store's memory limit and on top of it. */
 const departuresShare = 1 / 50
-/** The same for the versions of evicted entries. */
+/** The memory for eviction floors, as a fraction of the store's memory limit and on top of it. */
 const evictedVersionsShare = 1 / 128
 
-/** Front is what some entries have before their value: tags, and a content type that has no number. */
+/** The data that some entries store before their value: tags, and a content type that has no id. */
 interface Front {
   readonly tags: Uint8Array | undefined
   readonly contentType: string
@@ -47,7 +47,7 @@ export class Engine {
   readonly types = new ContentTypes()
   readonly evictionHistory: EvictionHistory
   readonly expiredVersions: ExpiredVersions
-  /** Of what was evicted, the lowest version of each key that may come back. */
+  /** The eviction floor of each evicted key: the lowest version that replication may bring back. */
   readonly welcomeFrom: ExpiredVersions
   readonly tuner = new Tuner()
   readonly roles = new Roles()
@@ -57,7 +57,7 @@ export class Engine {
   tombstoneBytesMax: number
   readonly staleSweep = new IndexSweep()
   readonly evicted = new EvictionList()
-  /** The latest time that it was told: time does not go back. */
+  /** The highest clock reading that the store has been given, so that its time never goes backwards. */
   now: number
 
   constructor(options: EngineOptions) {
@@ -83,7 +83,7 @@ export class Engine {
     this.welcomeFrom = new ExpiredVersions(bytesMax * evictedVersionsShare)
   }
 
-  /** What entries that this node coordinates may take, with the index: what replicas leave them. */
+  /** The bytes available to the index and the entries that this node coordinates: the limit minus replica entries. */
   get ownBytesMax(): number {
     return this.bytesMax - (this.holdings.logs[replicas]?.bytes ?? 0)
   }
@@ -93,8 +93,8 @@ export class Engine {
   }
 
   /**
-   * live returns the address of an entry or tombstone, and puts its header into `head`; 0: there is none, and `head` has but the
-   * hash of the key. One that has expired or is cut it lets go.
+   * Returns the address of a key's entry or tombstone, and reads its header into `head`. Returns 0 if there is none, in
+   * which case only `head.hash` is valid. An expired or invalidated entry is removed and reported as absent.
    */
   live(token: number, key: KeyRange, cache: CacheTally, head: EntryHead): number {
     const { ahead, holdings } = this
@@ -111,21 +111,21 @@ export class Engine {
     return 0
   }
 
-  /** drop lets an entry or a tombstone go by itself, and remembers why. */
+  /** Removes an entry or tombstone on the store's own initiative, and records the reason. */
   drop(address: number, departure: 'evicted' | 'retired' | 'expired' | 'deleted'): void {
     const { fields, ledger } = this.holdings
     const hash = this.holdings.hashAt(address)
     if (!fields.isTombstone(address) && fields.isCurrent(address)) {
       if (departure === 'expired') this.#countExpiry(address, hash)
       else if (departure !== 'deleted') this.#countEviction(address, hash)
-      // Older versions need not have had the tag that was cut.
+      // Record the version, because older versions of the key may lack the invalidated tag and must not return.
       else if (fields.contentType(address) >= tagged) this.#noteVersion(address, hash)
       this.evictionHistory.note(hash, departure, ledger.entries)
     }
     this.holdings.release(address, hash)
   }
 
-  /** Records an entry for which there is no room as if it had been stored and then evicted. */
+  /** Records an entry that does not fit into memory as if it had been stored and then evicted. */
   evictUnstored({ token, cache: id, key, hash, version }: Draft): void {
     const { ledger, names } = this.holdings
     const cache = names.of(id)
@@ -138,7 +138,7 @@ export class Engine {
     else this.evicted.add({ place, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
   }
 
-  /** Evicts the stale values that the next step of their sweep finds. */
+  /** Runs one step of the sweep for stale values, and evicts those that it finds. */
   evictStale(): void {
     const addresses = this.staleSweep.next(this.holdings.index, this.now, (address) => this.isLeftover(address))
     for (const address of addresses) this.drop(address, 'evicted')
@@ -160,7 +160,7 @@ export class Engine {
     return dropped
   }
 
-  /** isCut tells whether an entry or tombstone counts as deleted, since its cache was cleared or a tag that it has. */
+  /** Returns whether an entry or tombstone counts as deleted because its cache or one of its tags was invalidated. */
   isCut(address: number): boolean {
     const { fields, names } = this.holdings
     const cache = names.of(fields.cache(address))
@@ -170,7 +170,7 @@ export class Engine {
     return fields.contentType(address) >= tagged && this.invalidations.coversTags(cache, this.#tagsAt(address), version)
   }
 
-  /** isStale tells whether an entry is kept for those alone who load it anew. */
+  /** Returns whether an entry is a stale value or a cached miss, which only `getOrSet` can read. */
   isStale(address: number): boolean {
     const { fields } = this.holdings
     if ((fields.contentType(address) & marked) === 0) return false
@@ -178,14 +178,17 @@ export class Engine {
     return freshOf({ contentType: this.frontAt(address).contentType, expiresAt }, this.now) === undefined
   }
 
-  /** isLeftover tells whether an entry has had its time, and this node decides whether its memory is worth more. */
+  /**
+   * Returns whether an entry is a stale value that may be evicted first: this node coordinates it, and its cache's
+   * memory share does not protect it.
+   */
   isLeftover(address: number): boolean {
     const { fields, names } = this.holdings
     const mayGo = this.roles.coordinates(fields.token(address)) && !isWithinShare(names.of(fields.cache(address)))
     return mayGo && this.isStale(address) && this.frontAt(address).contentType !== missingType
   }
 
-  /** frontAt reads what stands before the value of an entry. */
+  /** Reads an entry's tags and content type, and the number of bytes that they take before its value. */
   frontAt(address: number): Front {
     const { fields } = this.holdings
     const number = fields.contentType(address)
@@ -207,14 +210,14 @@ export class Engine {
     return { tags, contentType: String.fromCharCode(...read(length + 1, chars)), length: length + 1 + chars }
   }
 
-  /** placeAt copies the place of an entry. */
+  /** Returns the ring token, the cache name and a copy of the key of the entry at an address. */
   placeAt(address: number): Place {
     const { fields, names } = this.holdings
     const cache = names.of(fields.cache(address)).name
     return { token: fields.token(address), cache, key: this.holdings.key(address) }
   }
 
-  /** signOf stands for a key among the bygones. */
+  /** Returns the key's 64-bit fingerprint. */
   signOf(cache: CacheTally, key: KeyRange, hash: number): KeySign {
     return { hash, mark: markOf(cache, key) }
   }

@@ -1,12 +1,12 @@
 /**
- * Holdings: the entries of a store with all the books about them. Whoever puts, moves or releases an entry here can
- * be sure that memory, index, wheel, digests, tallies and ledger agree afterwards; nobody else changes any of them.
+ * EntryTable owns a store's entries and every structure that refers to them. Entries are added, moved and released only
+ * through this class, which keeps all of these structures consistent:
  *
- *                      ┌─ logs ──── segments         where the bytes lie, in order of age
- *      put ─► entry ───┼─ index                      how a key finds them
- *             release ─┼─ wheel                      when they expire
- *                move ─┼─ digests                    what the other owners compare
- *                      └─ names, ledger              what people are told
+ *                       ┌─ logs ──── segments         the entries' bytes, in order of age
+ *       put ─► entry ───┼─ index                      lookup by key
+ *              release ─┼─ timing wheel               expiry
+ *                 move ─┼─ digests                    anti-entropy repair
+ *                       └─ cache names, counters      statistics
  */
 import type { ByteRange } from '@ringhold/sdk/ring'
 import { CacheNames, type CacheTally } from './cache-names.ts'
@@ -24,20 +24,20 @@ import { Piecewise } from './memory/piecewise.ts'
 import { Segments } from './memory/segments.ts'
 import { Wheel } from './memory/wheel.ts'
 
-/** Segments that a write leaves for compaction and the index to work with. */
+/** The number of segments that a write leaves free for compaction and index growth. */
 const spareSegments = 4
-/** Compaction keeps pace with writes below this many free segments: it works this many times what is written. */
+/** When fewer than `paceSegments` segments are free, each write also compacts `paceFactor` times its own size. */
 const paceSegments = 8
 const paceFactor = 12
 const paceBytesMin = 16_384
-/** The most that compaction moves before it checks again whether enough segments are free. */
+/** The maximum number of bytes that compaction moves before it checks again whether enough segments are free. */
 const compactionSliceBytes = 262_144
 
 export interface HoldingsOptions {
   readonly bytesMax: number
   readonly secret: readonly [number, number]
   readonly now: number
-  /** Bytes that other caches cannot take from some. Default: none. */
+  /** The reserved bytes by cache name, which other caches cannot take through eviction. Default: none. */
   readonly reserves?: ReadonlyMap<string, number> | undefined
   /** The size of a segment. Default: chosen by `bytesMax`. */
   readonly segmentBytes?: number | undefined
@@ -76,14 +76,14 @@ export class Holdings {
     this.#hash = new KeyHash(secret)
   }
 
-  /** Bytes that count against the budget. */
+  /** The bytes that count against the store's memory limit. */
   get bytes(): number {
     let bytes = this.index.bytes
     for (const log of this.logs) bytes += log.bytes
     return bytes
   }
 
-  /** Mean size of an entry. */
+  /** The mean size in bytes of the entries that this node coordinates. */
   get meanBytes(): number {
     const [young, old] = [this.logs[probation] as Log, this.logs[main] as Log]
     return (young.bytes + old.bytes) / (young.entries + old.entries)
@@ -93,14 +93,14 @@ export class Holdings {
     return this.#hash.of(cache.id, bytes, from, to - from)
   }
 
-  /** hashAt is the same of an entry that is here. */
+  /** Returns the keyed hash of the key of the entry at an address. */
   hashAt(address: number): number {
     const { fields, segments } = this
     const from = segments.byteIn(address) + fields.headerLength(address)
     return this.#hash.of(fields.cache(address), segments.bytesOf(address), from, fields.keyLength(address))
   }
 
-  /** markAt is what digests know the key of an entry by. */
+  /** Returns the checksum that identifies the key of the entry at an address in digests. */
   markAt(address: number): number {
     const { fields, segments } = this
     const from = segments.byteIn(address) + fields.headerLength(address)
@@ -117,12 +117,12 @@ export class Holdings {
     return this.segments.aligned(header + keyLength + valueLength)
   }
 
-  /** hasRoomFor tells whether these bytes can be written without compaction. */
+  /** Returns whether this many bytes can be written without compaction. */
   hasRoomFor(bytes: number): boolean {
     return this.segments.room >= this.#segmentsFor(bytes) + paceSegments
   }
 
-  /** ensureSegments has compaction free what a write of these bytes needs, a little of it at every write. */
+  /** Runs compaction to free the segments for a write of this size. The work is spread over many writes. */
   ensureSegments(bytes: number): void {
     let paceBytes = Math.max(paceBytesMin, bytes * paceFactor)
     while (!this.hasRoomFor(bytes)) {
@@ -133,7 +133,7 @@ export class Holdings {
     }
   }
 
-  /** Whether `relog` may be called. If not, `ensureSegments` frees segments, which changes the addresses of entries. */
+  /** Whether `moveToLog` may be called. If not, call `ensureSegments` first, which changes the addresses of entries. */
   get canRelog(): boolean {
     return this.segments.room > 0
   }
@@ -142,7 +142,7 @@ export class Holdings {
     return Math.ceil(bytes / this.segments.bytes) + spareSegments
   }
 
-  /** put adds an entry whose key is not here. There must be room. */
+  /** Adds an entry and returns its address. The key must be absent, and enough segments must be free. */
   put(draft: Draft): number {
     const { fields } = this
     const { bytes: key, from, to } = draft.key
@@ -165,7 +165,10 @@ export class Holdings {
     return address
   }
 
-  /** overwrite puts another value of the same shape in the place of the one with this header and the same key; false when the shapes differ. */
+  /**
+   * Overwrites an entry in place with a new version of the same key. Returns false, and changes nothing, if the value's
+   * length or the log differs, or if only one of the two versions expires.
+   */
   overwrite(address: number, head: EntryHead, draft: Draft): boolean {
     const { fields } = this
     const isAlike = (head.deadline === undefined) === (draft.expiresAt === undefined) && head.log === draft.log
@@ -183,7 +186,7 @@ export class Holdings {
     return true
   }
 
-  /** release removes an entry; its memory comes back with its segment. */
+  /** Removes an entry. Its memory becomes reusable when its segment is freed. */
   release(address: number, hash: number): void {
     const { fields } = this
     const token = fields.token(address)
@@ -199,12 +202,12 @@ export class Holdings {
     this.#logOf(address).bury(address)
   }
 
-  /** tombstones is how many of the entries of a token are deleted ones. */
+  /** Returns the number of tombstones of a ring token. */
   tombstones(token: number): number {
     return this.tombstoneDigests.of(token).entries
   }
 
-  /** dropToken makes everything of a token leave; returns how much that is. The memory comes back by releaseLeaving. */
+  /** Drops all entries and tombstones of a token, and returns their number. `releaseDropped` frees them later. */
   dropToken(token: number): number {
     const { entries } = this.digests.of(token)
     if (entries === 0) return 0
@@ -216,7 +219,7 @@ export class Holdings {
     return entries
   }
 
-  /** releaseLeaving frees some of what leaves; `steps` bounds the work, one being at most 512 entries looked at. Returns how many it freed. */
+  /** Frees some entries of dropped tokens, and returns their number. Each step scans at most 512 entries. */
   releaseLeaving(steps: number, freesMax: number): number {
     let freed = 0
     for (let step = 0; step < steps && freed < freesMax && this.leaving.count > 0; step++) {
@@ -231,14 +234,17 @@ export class Holdings {
     for (const address of addresses) this.release(address, this.hashAt(address))
   }
 
-  /** What leaves was taken off the count when its token was dropped, and is taken off again when it is released. */
+  /**
+   * Corrects the counters for an entry of a dropped token. The entry was subtracted when its token was dropped, and
+   * releasing it subtracts it a second time.
+   */
   #countAgain(address: number, token: number): void {
     const isTombstone = this.fields.isTombstone(address)
     this.ledger.leave(isTombstone ? { entries: 0, tombstones: -1 } : { entries: -1, tombstones: 0 })
     this.leaving.released(token)
   }
 
-  /** clear drops everything at once; returns how much that was. */
+  /** Drops all entries and tombstones at once, and returns their number. */
   clear(): number {
     const dropped = this.index.entries - this.leaving.count
     for (const log of this.logs) log.clear()
@@ -247,7 +253,7 @@ export class Holdings {
     return dropped
   }
 
-  /** relog appends an entry to another log, or to its own anew, with its value and all. */
+  /** Moves an entry, including its value, to the head of another log or of its own log. */
   relog(address: number, number: number): void {
     const log = this.logs[number] as Log
     const cache = this.names.of(this.fields.cache(address))
@@ -255,14 +261,14 @@ export class Holdings {
     this.#moveTo(address, log, log.head, number)
   }
 
-  /** key copies the key of an entry. */
+  /** Returns a copy of an entry's key. */
   key(address: number): Uint8Array {
     const key = new Uint8Array(this.fields.keyLength(address))
     this.#pieces.read(address, this.fields.headerLength(address), key.length, key, 0)
     return key
   }
 
-  /** readValue copies the value of an entry with this header into an array, from `at` on. */
+  /** Copies the value of an entry into the array `to`, starting at offset `at`. */
   readValue(
     address: number,
     { valueAt, valueLength }: Pick<EntryHead, 'valueAt' | 'valueLength'>,
@@ -309,7 +315,7 @@ export class Holdings {
   }
 }
 
-/** markOf is what digests know a key by. */
+/** Returns the checksum that identifies a key in digests. */
 export function markOf(cache: CacheTally, { bytes, from, to }: ByteRange): number {
   return keyMark(cache.mark, bytes, from, to - from)
 }

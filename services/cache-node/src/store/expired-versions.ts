@@ -1,9 +1,9 @@
 /**
  * A fixed-size table of the last versions of keys that have left the store without a tombstone, for example by expiry.
- * An older version of such a key may still exist on another node, and must not return now that nothing replaces it.
+ * An older version of such a key may still exist on another node, and must not be replicated back.
  *
  * The table is set-associative with eight slots per set, and identifies a key by a 64-bit fingerprint. When a set is
- * full, its oldest record makes way, and the owner of the table is told so that it can raise a version floor.
+ * full, its oldest record is displaced, and a callback lets the store raise a version floor in its place.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 
@@ -12,22 +12,22 @@ const bytesPerWay = 22
 const per32Bits = 2 ** -32
 const secondMs = 1_000
 
-/** KeySign is the fingerprint of a key: two independent 32-bit hashes. */
+/** The 64-bit fingerprint of a key, made of two independent 32-bit hashes. */
 export interface KeySign {
   readonly hash: number
   readonly mark: number
 }
 
-/** Called with a record that makes way: its ring token, its version, and about when it was noted. */
+/** Called when a record is displaced from a full set, with its ring token, its version and its approximate time. */
 export type OnDisplaced = (token: number, version: Version, notedAt: number) => void
 
 export class ExpiredVersions {
   readonly #sets: number
-  /** Two numbers per slot: hash and mark. */
+  /** The key fingerprints, as two numbers per slot: the hash and the checksum. */
   readonly #signs: Uint32Array
   readonly #versions: Float64Array
   readonly #tokens: Uint16Array
-  /** When each was noted, in whole seconds on the monotonic clock. */
+  /** The time at which each version was recorded, in whole seconds on the monotonic clock. */
   readonly #seconds: Int32Array
   readonly #onDisplaced: OnDisplaced | undefined
   #isEmpty = true
@@ -41,7 +41,7 @@ export class ExpiredVersions {
     this.#onDisplaced = onDisplaced
   }
 
-  /** Whether nothing has ever been noted. */
+  /** Whether no version has ever been recorded. */
   get isEmpty(): boolean {
     return this.#isEmpty
   }
@@ -57,7 +57,7 @@ export class ExpiredVersions {
     this.#seconds[slot] = Math.floor(now / secondMs)
   }
 
-  /** Returns the highest version noted for a key; undefined if there is none, or it has made way. */
+  /** Returns the highest version recorded for a key, or undefined if there is none or it has been displaced. */
   versionOf(sign: KeySign): Version | undefined {
     const slot = this.#find(sign)
     return slot < 0 ? undefined : this.#versions[slot]

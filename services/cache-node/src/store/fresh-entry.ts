@@ -1,8 +1,10 @@
-/** Values that are kept beyond their time, for getOrSet alone: to all others they are expired, and one that stands for nothing was never there. */
 import { missingType, staleMsOf, unmarkedType } from '@ringhold/sdk/protocol'
 import type { Entry } from './store.ts'
 
-/** freshOf is an entry as others see it; undefined: they see none. */
+/**
+ * Returns an entry as ordinary reads see it, or undefined if they miss. Only `getOrSet` sees stale values, which are
+ * kept past their TTL, and cached misses. For other reads, a stale value has expired and a cached miss does not exist.
+ */
 export function freshOf<E extends Pick<Entry, 'contentType' | 'expiresAt'>>(entry: E, now: number): E | undefined {
   const { contentType, expiresAt = Number.POSITIVE_INFINITY } = entry
   if (contentType === missingType) return undefined

@@ -1,90 +1,94 @@
 /**
- * HashIndex finds entries: 1,024 tables, one for each 16 tokens, that grow each on its own.
+ * HashIndex maps keys to entry addresses. It consists of 1,024 hash tables, one for every 16 ring tokens, which grow
+ * independently. Each table uses bucketed two-choice hashing, with one step of cuckoo displacement.
  *
- *      token 14 bits                 secret hash of the key, 28 bits
- *      | table 10 | low 4 |          picks two buckets of the table
+ *       token, 14 bits                keyed hash of the key, 28 bits
+ *       | table 10 | low 4 |          selects two buckets of the table
  *
- *      bucket, 64 bytes: | tag | tag | … 8 | address | address | … 8 |      tag = low 4 bits of the token, 28 of the hash
+ *       bucket, 64 bytes: | tag | tag | … 8 | address | address | … 8 |      tag = low 4 token bits + 28 hash bits
  *
- *      table: buckets 0 … n-1, in pages taken from segments; a key lies in one of its two buckets, nowhere else
+ *       table: buckets 0 … n-1, in pages allocated from segments; a key is always in one of its two buckets
  *
- * A table that is 7/8 full grows by a quarter, in place: both bucket numbers are the hash scaled to the number of
- * buckets, so every entry moves up or stays, and going through the buckets from the last to the first never meets an
- * entry twice. Nothing is allocated twice, no other table waits, and the keys themselves are not read.
+ * A table that is 7/8 full grows in place by a quarter. Both bucket numbers are hashes scaled to the number of buckets,
+ * so every entry either stays or moves to a higher bucket, and a pass from the last bucket to the first visits each
+ * entry once. Growing needs no second copy of the table, involves no other table, and reads no keys.
  *
- * Guarantees: a look-up reads at most two buckets (16 slots), whatever the keys: a flood of keys that share a token
- * fills one table, in which the secret hash spreads them like any others. Because tables follow tokens, all keys of a
- * token are found by going through one table.
+ * A lookup reads at most two buckets (16 slots), whatever the keys are. Keys that were built to share a ring token all
+ * land in one table, but the keyed hash still spreads them evenly there. All keys of a token can be found by scanning
+ * one table.
  */
 import { type ByteRange, tokenCount } from '@ringhold/sdk/ring'
 import { IndexPages } from './memory/index-pages.ts'
 import type { Segments } from './memory/segments.ts'
 
-/** tableCount is how many tables an index has. */
+/** The number of hash tables in the index. */
 export const tableCount = 1_024
 const tableShift = Math.log2(tokenCount / tableCount)
 const hashBits = 32 - tableShift
 const slots = 8
 const bucketShift = 4
-/** Pages are as small as 1,024 tables of a page each are a small part of the memory: 1, 8 or 64 buckets. */
+/**
+ * The page size by memory limit: 1, 8 or 64 buckets. Smaller stores use smaller pages, so that 1,024 tables of one page
+ * each remain a small part of their memory.
+ */
 const pageShifts = [
   { belowBytes: 128 * 2 ** 20, shift: 0 },
   { belowBytes: 2 ** 30, shift: 3 },
   { belowBytes: Number.POSITIVE_INFINITY, shift: 6 },
 ] as const
-/** A table grows when more of its slots are taken. */
+/** The load factor above which a table grows. */
 const loadMax = 0.875
-/** A table shrinks when fewer are. */
+/** The load factor below which a table shrinks. */
 const loadMin = 0.4
 const growth = 0.25
 const per32Bits = 2 ** -32
 
-/** tokensPerTable is how many tokens share a table. */
+/** The number of ring tokens that share one table of the index. */
 export const tokensPerTable = tokenCount / tableCount
 
-/** Probe tells whether the entry at an address is the one looked for. */
+/** Checks whether the entry at an address has the key that is being looked up. */
 export interface Probe {
   hasKey(address: number, cache: number, key: ByteRange): boolean
 }
 
-/** BucketRange is a part of a table. */
+/** A range of consecutive buckets in one table of the index. */
 export interface BucketRange {
   readonly from: number
   readonly count: number
 }
 
-/** tagOf makes the tag of a key from its token and secret hash, signed. */
+/** Returns a key's index tag, a signed 32-bit number made from its ring token and its keyed hash. */
 export function tagOf(token: number, hash: number): number {
   return ((token & (tokensPerTable - 1)) << hashBits) | (hash >>> tableShift)
 }
 
-/** tableOf is the table that holds the keys of a token. */
+/** Returns the number of the index table that holds the keys of a ring token. */
 export function tableOf(token: number): number {
   return token >>> tableShift
 }
 
-/** tokenOfTag is the token of a tag in a table. */
+/** Returns the ring token of the entry with this index tag in this table. */
 export function tokenOfTag(table: number, tag: number): number {
   return (table << tableShift) | (tag >>> hashBits)
 }
 
-/** hashOfTag is the part of a tag that orders the entries of a table. */
+/** Returns the hash bits of an index tag, which define the order of a table's entries for paging. */
 export function hashOfTag(tag: number): number {
   return tag & (2 ** hashBits - 1)
 }
 
-/** hashCount is how many different values hashOfTag has. */
+/** The number of distinct values that `hashOfTag` can return. */
 export const hashCount = 2 ** hashBits
 
 export class HashIndex {
-  /** How many entries it holds. */
+  /** The number of entries and tombstones in the index. */
   entries = 0
   readonly #segments: Segments
   readonly #probe: Probe
   readonly #pageShift: number
   readonly #pageBytes: number
   readonly #pages: number[][] = Array.from({ length: tableCount }, () => [])
-  /** Of each table the number of its pages, then the first of them: most look-ups need not ask for its list. */
+  /** The page count and the first page of each table. Most lookups need only these, and skip the table's page list. */
   readonly #heads = new Uint32Array(2 * tableCount)
   readonly #counts = new Uint32Array(tableCount)
   readonly #allocator: IndexPages
@@ -102,17 +106,17 @@ export class HashIndex {
     })
   }
 
-  /** Bytes of its pages. */
+  /** The memory that the index's pages take, in bytes. */
   get bytes(): number {
     return this.#allocator.count * this.#pageBytes
   }
 
-  /** How many of its slots are taken, from 0 to 1. */
+  /** The load factor: the fraction of slots that are occupied. */
   get load(): number {
     return this.#allocator.count === 0 ? 0 : this.entries / (this.#allocator.count << (this.#pageShift + 3))
   }
 
-  /** find returns the address of a key's entry, 0 when there is none. */
+  /** Returns the address of a key's entry, or 0 if there is none. */
   find(token: number, tag: number, cache: number, key: ByteRange): number {
     const table = token >>> tableShift
     const buckets = (this.#heads[2 * table] as number) << this.#pageShift
@@ -132,7 +136,7 @@ export class HashIndex {
     return 0
   }
 
-  /** placeOf returns the address of the first bucket of a tag; 0 when the table of the token has none. */
+  /** Returns the address of the first of a tag's two buckets, or 0 if the token's table has no buckets yet. */
   placeOf(token: number, tag: number): number {
     const table = token >>> tableShift
     const buckets = (this.#heads[2 * table] as number) << this.#pageShift
@@ -142,7 +146,10 @@ export class HashIndex {
     return this.#pageOf(table, first) + this.#segments.unitsOf(inPage << (bucketShift + 2))
   }
 
-  /** guess returns the address of an entry that has the tag, nearly always the right one; 0 when there is none. */
+  /**
+   * Returns the address of an entry with this index tag, or 0 if there is none. The key is not compared, so in rare
+   * cases the entry belongs to another key.
+   */
   guess(token: number, tag: number): number {
     const table = token >>> tableShift
     const buckets = (this.#heads[2 * table] as number) << this.#pageShift
@@ -160,7 +167,7 @@ export class HashIndex {
     return 0
   }
 
-  /** add puts in an entry whose key is not there yet. */
+  /** Adds an entry. Its key must not be in the index yet. */
   add(token: number, tag: number, address: number): void {
     const table = token >>> tableShift
     const pages = this.#pages[table] as number[]
@@ -171,7 +178,7 @@ export class HashIndex {
     this.entries++
   }
 
-  /** replace points a key at another address. */
+  /** Updates the address of an entry that has moved. */
   replace(token: number, tag: number, from: number, to: number): void {
     const pages = this.#pages[token >>> tableShift] as number[]
     const slot = this.#slotOf(pages, tag, from)
@@ -191,7 +198,7 @@ export class HashIndex {
     if (pages.length > 1 && count < (pages.length << (this.#pageShift + 3)) * loadMin) this.#shrink(table)
   }
 
-  /** each visits the tag and address of every entry in a table. Entries may be removed by the visitor afterwards only. */
+  /** Calls `visit` with the tag and address of every entry in a table. The callback must not remove entries. */
   each(table: number, visit: (tag: number, address: number) => void): void {
     for (const page of this.#pages[table] as number[]) {
       const words = this.#segments.wordsOf(page)
@@ -205,7 +212,7 @@ export class HashIndex {
     }
   }
 
-  /** scan visits some buckets of a table, from one on; it returns where to go on, undefined at the end of the table. */
+  /** Visits the entries in a range of buckets. Returns the next bucket, or undefined at the end of the table. */
   scan(table: number, range: BucketRange, visit: (tag: number, address: number) => void): number | undefined {
     const pages = this.#pages[table] as number[]
     const buckets = pages.length << this.#pageShift
@@ -230,12 +237,12 @@ export class HashIndex {
     this.entries = 0
   }
 
-  /** How many entries a table has. */
+  /** Returns the number of entries in one table. */
   countOf(table: number): number {
     return this.#counts[table] as number
   }
 
-  /** The most slots that any look-up reads now. */
+  /** Returns the highest number of slots that any lookup would currently read. */
   longestProbe(): number {
     let longest = 0
     for (let table = 0; table < tableCount; table++) {
@@ -263,7 +270,7 @@ export class HashIndex {
     return this.#segments.wordIn(page) + ((bucket & ((1 << this.#pageShift) - 1)) << bucketShift)
   }
 
-  /** The page of the slot that #slotOf found last. */
+  /** The page that contains the slot most recently found by `#slotOf`. */
   #found = 0
 
   #slotOf(pages: number[], tag: number, address: number): number {
@@ -280,7 +287,7 @@ export class HashIndex {
       }
       bucket = secondBucket(tag, buckets)
     }
-    throw new Error('the index has lost an entry: a defect')
+    throw new Error(`Internal error: the store's index has no entry for address ${address}`)
   }
 
   #put(pages: number[], tag: number, address: number): boolean {
@@ -305,7 +312,7 @@ export class HashIndex {
     return false
   }
 
-  /** displace sends one entry of a full bucket to its other bucket and takes its slot. */
+  /** Moves one entry of a full bucket to its alternative bucket, and puts the new entry into the freed slot. */
   #displace(pages: number[], bucket: number, tag: number, address: number): boolean {
     const buckets = pages.length << this.#pageShift
     const page = pages[bucket >>> this.#pageShift] as number
@@ -358,7 +365,10 @@ export class HashIndex {
     }
   }
 
-  /** rescale moves every entry up to its bucket among more buckets; returns tag and address of those without room. */
+  /**
+   * Moves every entry to its bucket in a table that has grown. Returns the tags and addresses of the entries whose new
+   * bucket was full.
+   */
   #rescale(pages: number[], before: number, after: number): number[] {
     const homeless: number[] = []
     for (let bucket = before - 1; bucket >= 0; bucket--) {
@@ -393,7 +403,7 @@ export class HashIndex {
   }
 }
 
-/** A hash scaled to the number of buckets: order is kept, so growing only ever moves entries up. */
+/** Scales a tag's hash to the number of buckets. Scaling preserves order, so growth only moves entries up. */
 function firstBucket(tag: number, buckets: number): number {
   return (((tag << tableShift) >>> 0) * buckets * per32Bits) | 0
 }

@@ -1,24 +1,24 @@
 /**
- * The hybrid logical clock that stamps versions: the wall clock where it moves on, a counter where it does not.
+ * The hybrid logical clock that issues versions. It follows the wall clock while that advances, and counts otherwise.
  *
- *      version = (milliseconds since 2020-01-01) × 2,048 + counter × 64 + mark      one safe integer, good until 2159
+ *       version = (milliseconds since 2020-01-01) × 2,048 + counter × 64 + node id      a safe integer until 2159
  *
- * It guarantees: every version it issues is higher than all that it issued or accepted before, also when the wall clock
- * jumps back or stands still. More than 32 versions in a millisecond run into the next one, so the clock can be far
- * ahead of the wall clock. That is harmless, because every node follows any version that it receives.
+ * Every issued version is higher than all versions that the clock has issued or accepted before, even if the wall clock
+ * stalls or jumps back. More than 32 versions in one millisecond overflow into the next, so the clock can run far ahead
+ * of the wall clock. That is harmless, because every node follows any version that it receives.
  *
- * The mark is one of 64 that follow from the name of the node. Without it the two sides of a split would give one version
- * to different values: while a clock that is ahead holds all of them at counting, each counts through the same numbers. Two
- * names have the same mark once in 64 times; names that differ in their last character only, never.
+ * The node id is a hash of the node's name, from 0 to 63. Without it, the two sides of a network partition could give
+ * the same version to different values: while their clocks are ahead of the wall clock, both count through the same
+ * numbers. Two names share an id with a probability of 1/64, but never if they differ only in their last character.
  *
  * Source: Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical Physical Clocks" (2014).
  */
 import type { Version } from '@ringhold/sdk/protocol'
 
-/** versionEpochMs is 2020-01-01T00:00:00Z on the wall clock. */
+/** The epoch of versions, 2020-01-01T00:00:00Z, as a Unix time in milliseconds. */
 export const versionEpochMs = 1_577_836_800_000
 
-/** versionsPerMs is how many versions a millisecond has, of all marks together. */
+/** The number of distinct versions per millisecond, across all node ids. */
 export const versionsPerMs = 2_048
 
 /**
@@ -31,37 +31,37 @@ const acceptedMax = 2 ** 53 - 2 ** 47
 /** A clock that is ahead of the wall clock advances at this share of real time, so that the wall clock catches up. */
 const aheadRate = 0.9
 
-/** marksMax is how many marks there are. */
+/** The number of distinct node ids that the lowest bits of a version can hold. */
 export const marksMax = 64
 
 export class HybridClock {
   readonly #mark: number
   #last: Version = 0
-  /** When `advance` last ran, and where the clock stood then. */
+  /** The time of the last call of `advance`, and the clock's version at that time. */
   readonly #advanced = { at: 0, last: 0 }
 
-  /** `node` is the name of the node whose clock this is. */
+  /** `node` is the name of the node that owns this clock. */
   constructor(node = '') {
     this.#mark = markOf(node)
   }
 
-  /** last is the highest version that it issued or accepted. */
+  /** The highest version that this clock has issued or accepted. */
   get last(): Version {
     return this.#last
   }
 
-  /** agoMs is how long ago a clock of the fleet stood at a version, as far as this one knows. */
+  /** Estimates how many milliseconds ago a version was issued, by comparing it with this clock. */
   agoMs(version: Version, wallMs: number): number {
     return Math.max(0, (Math.max(this.#last, versionAt(wallMs)) - version) / versionsPerMs)
   }
 
-  /** next issues a version. `wallMs` is the wall clock, in milliseconds since 1970. */
+  /** Issues a new version. `wallMs` is the wall clock, in milliseconds since 1970. */
   next(wallMs: number): Version {
     this.#last = this.after(Math.max(this.#last, versionAt(wallMs) - 1))
     return this.#last
   }
 
-  /** after returns the lowest version with the mark of this node above another; it does not issue it. */
+  /** Returns the lowest version above `version` that carries this node's id, without issuing it. */
   after(version: Version): Version {
     return Math.ceil((version + 1 - this.#mark) / marksMax) * marksMax + this.#mark
   }
@@ -85,7 +85,7 @@ export class HybridClock {
   }
 }
 
-/** versionAt is the lowest version of a wall clock time; 0 for times before 2020. */
+/** Returns the lowest version for a wall-clock time, or 0 for times before 2020. */
 function versionAt(wallMs: number): Version {
   return Math.min(versionMax, Math.max(0, Math.floor(wallMs) - versionEpochMs) * versionsPerMs)
 }

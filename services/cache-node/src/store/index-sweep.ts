@@ -1,13 +1,13 @@
 /**
- * IndexSweep finds stale values that only getOrSet still serves, so that they are evicted first. It works in slices and
- * repeats until a round finds nothing, because entries move when a table of the index is resized. Values go stale all
- * the time, so it rests between rounds.
+ * StaleSweep finds stale values, which only `getOrSet` still serves, so that they are evicted before fresh ones. It
+ * scans the index in short steps. It repeats the scan until a round finds nothing, because entries move when an index
+ * table is resized. Values become stale continuously, so it then pauses before it starts again.
  */
 import { type HashIndex, tableCount } from './hash-index.ts'
 
-/** Buckets of the index that one step looks at: at most 512 entries. */
+/** The number of index buckets that one step scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
-/** How long it rests before it goes round for something new: as a multiple of what it took, within these bounds. */
+/** The pause between two sweeps is this multiple of the last sweep's duration, clamped to the bounds below. */
 const restsPerSweep = 20
 const restMs = { min: 1_000, max: 60_000 }
 
@@ -19,13 +19,13 @@ export class IndexSweep {
   #begunAt = 0
   #restsUntil = Number.NEGATIVE_INFINITY
 
-  /** hasWork tells whether there is anything to do now. */
+  /** Returns whether a sweep is in progress, after starting one if it is due. */
   hasWork(now: number): boolean {
     if (this.#isPutOff && this.#isOver && now >= this.#restsUntil) this.#begin(now)
     return !this.#isOver
   }
 
-  /** begin has it go round once more. */
+  /** Starts another sweep of the index. */
   #begin(now: number): void {
     this.#hasFound = true
     this.#isPutOff = false
@@ -33,12 +33,12 @@ export class IndexSweep {
     if (this.#isOver) this.#table = 0
   }
 
-  /** beginLater has it go round once more when it has rested. */
+  /** Requests another sweep, which starts when the pause after the previous one is over. */
   beginLater(): void {
     this.#isPutOff = true
   }
 
-  /** next returns the addresses of some entries that are to go, perhaps none. */
+  /** Scans the next buckets, and returns the addresses of the entries to evict. The list may be empty. */
   next(index: HashIndex, now: number, isToGo: (address: number) => boolean): readonly number[] {
     const found: number[] = []
     const range = { from: this.#bucket, count: bucketsPerStep }

@@ -16,10 +16,12 @@ import { someTagHash } from './tag-hash.ts'
 import { TagLog, type TagRecord } from './tag-log.ts'
 import type { VersionFloors } from './version-floors.ts'
 
-/** The pause between two rounds for tags: a multiple of the last round's duration, within these bounds. */
+/**
+ * The pause between two sweep rounds for tags is this multiple of the last round's duration, within the bounds below.
+ */
 const restsPerRound = 20
 const restMs = { min: 1_000, max: 60_000 }
-/** Expired records that one call of `expire` drops. */
+/** The maximum number of expired tag invalidations that one call of `expire` drops. */
 const expiriesPerCall = 4_096
 
 export interface InvalidationsOptions {
@@ -32,7 +34,7 @@ export interface InvalidationsOptions {
   readonly sweepTable: (table: number) => number
 }
 
-/** Round is one pass of the sweep. It covers the tag log up to `position`, and the clears before `begunAt`. */
+/** One pass of the sweep. It covers the tag log up to `position`, and cache clears applied before `begunAt`. */
 interface Round {
   readonly position: number
   readonly begunAt: number
@@ -44,10 +46,10 @@ export class Invalidations {
   #round: Round | undefined
   #completed: Round = { position: 0, begunAt: Number.NEGATIVE_INFINITY }
   #table = 0
-  /** When the next round begins; undefined if none is needed. */
+  /** The time at which the next sweep round starts, or undefined if none is needed. */
   #dueAt: number | undefined
   #restsUntil = Number.NEGATIVE_INFINITY
-  /** Tables that the invalidations so far still have to sweep themselves. */
+  /** The number of index tables that incoming invalidations must sweep inline, because the background sweep lags. */
   #owedTables = 0
 
   constructor(options: InvalidationsOptions) {
@@ -60,7 +62,7 @@ export class Invalidations {
     return this.#log.missedEnd > this.#log.start ? this.#log.missedEnd : 0
   }
 
-  /** Applies an invalidation, and returns whether it covers more than those known already. */
+  /** Applies an invalidation, and returns whether it covers more than the invalidations that are already known. */
   add(cut: StoreCut, now: number): boolean {
     const { holdings, floors } = this.#options
     const { cache, tag, version, keptUntil = Number.POSITIVE_INFINITY, isMissed = false } = cut
@@ -68,7 +70,7 @@ export class Invalidations {
     if (tally !== undefined && version <= tally.cut) return false
     if (tally !== undefined && tag !== undefined) return this.#addTag(tally, { ...cut, tag }, now)
     if (tally === undefined) {
-      // The store has no room for another cache, so it holds none of its entries and needs only the floor.
+      // The cache limit has been reached, so the store holds no entries of this cache and needs only a version floor.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
@@ -79,7 +81,7 @@ export class Invalidations {
     return true
   }
 
-  /** Returns whether a tag among these was invalidated at or after a version. */
+  /** Returns whether any of the packed tags was invalidated at or after the given version. */
   coversTags({ id, tagRecords, lastCut }: CacheTally, tags: Uint8Array, version: Version): boolean {
     return tagRecords > 0 && version <= lastCut && someTagHash(tags, (tag) => version <= this.#log.versionOf(id, tag))
   }
@@ -90,7 +92,10 @@ export class Invalidations {
     return tally && this.#log.get(tally.id, tag)
   }
 
-  /** Returns up to `max` tag invalidations that some member has missed, or of all, from a position of the log on. */
+  /**
+   * Returns up to `max` tag invalidations that some member has missed, starting at log position `from`. With
+   * `isWholeLog`, it also returns those that no member missed.
+   */
   missed(from: number, max: number, isWholeLog: boolean): MissedInvalidations {
     const { names } = this.#options.holdings
     const log = this.#log
@@ -105,7 +110,7 @@ export class Invalidations {
     return { cuts, position }
   }
 
-  /** Ends the clear of a cache that was applied at `since`. Returns false if the sweep has yet to free its entries. */
+  /** Forgets a cache clear that was applied at time `since`. Returns false if its entries have not been swept yet. */
   forgetClear(cache: string, since: number): boolean {
     const tally = this.#options.holdings.names.find(cache)
     if (tally === undefined) return true
@@ -130,7 +135,7 @@ export class Invalidations {
     return this.#round !== undefined || (this.#dueAt !== undefined && now >= this.#dueAt)
   }
 
-  /** Sweeps the next table, and returns how many entries it had. */
+  /** Sweeps the next table of the index, and returns how many entries the table had. */
   step(now: number): number {
     if (this.#round === undefined) {
       this.#round = { position: this.#log.end, begunAt: now }
@@ -154,7 +159,7 @@ export class Invalidations {
     const before = log.get(tally.id, tag)
     const isHigher = before === undefined || version > before.version
     if (!isHigher && (before.isMissed || !isMissed)) return false
-    // Counted first, so that dropping the cache's last other record does not reset `lastCut`.
+    // Count the record first, so that dropping the cache's last other record does not reset `invalidatedUpTo`.
     tally.tagRecords++
     tally.lastCut = Math.max(tally.lastCut, version)
     this.#makeRoom(now)
@@ -173,7 +178,10 @@ export class Invalidations {
     return isHigher
   }
 
-  /** From half of the log on, a round is paced to take a quarter of it, so two rounds end before the log is full. */
+  /**
+   * Makes space for one record in the tag log. Once half of the log is unswept, each invalidation sweeps enough tables
+   * that a round takes a quarter of the log. Two rounds therefore finish before the log is full.
+   */
   #makeRoom(now: number): void {
     const log = this.#log
     if (log.end - this.#completed.position >= log.capacity / 2) this.#owedTables += (4 * tableCount) / log.capacity

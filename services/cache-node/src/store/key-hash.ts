@@ -1,9 +1,9 @@
 /**
- * KeyHash: HalfSipHash-1-3 of a key's bytes under a secret of the process.
+ * Computes the keyed hash of a key for the index: HalfSipHash-1-3 with a per-process secret.
  *
- * The ring hash is public, so anybody can build a million keys that share it. Which slot of the index a key takes must
- * not follow from what clients know; MurmurHash and its like do not help even when seeded, since for them collisions
- * that hold under every seed can be built. HalfSipHash is 32-bit arithmetic throughout.
+ * This prevents hash flooding. The ring hash is public, so a client can build a million keys that share it, and a key's
+ * slot in the index must not be predictable from it. Seeded MurmurHash and similar functions are not enough, because
+ * collisions that hold under every seed can be built for them. HalfSipHash needs only 32-bit arithmetic.
  *
  * Source: Jean-Philippe Aumasson, Daniel J. Bernstein, SipHash: a fast short-input PRF, 2012, and its 32-bit variant.
  */
@@ -16,16 +16,16 @@ export class KeyHash {
     this.#key1 = secret[1] | 0
   }
 
-  /** of returns the 32-bit hash of `length` bytes from `from`, signed: so it is never boxed. Each cache has hashes of its own. */
+  /** Returns the hash of `length` bytes starting at `from`. It is a signed 32-bit integer, so V8 does not box it. */
   of(cache: number, bytes: Uint8Array, from: number, length: number): number {
-    // Each cache has a key of its own.
+    // Mixing the cache id into the secret gives each cache its own hash function.
     let v0 = this.#key0 ^ cache
     let v1 = this.#key1
     let v2 = 0x6c796765 ^ v0
     let v3 = 0x74656462 ^ v1
     const whole = from + (length & ~3)
-    // The key's bytes come four at a time, then the tail with the length, then the finalisation's three empty rounds:
-    // one loop, so that the round is written once and stays inlined.
+    // One loop handles the key's 4-byte words, then the tail with the length, then the three finalization rounds. That
+    // way the round is written only once and stays inlined.
     let word = 0
     let at = from
     let left = 3

@@ -1,14 +1,16 @@
-/** Keys as parts of what was received: for whoever reads, a key needs no view of its own. */
 import type { ByteRange } from '@ringhold/sdk/ring'
 
-/** KeyRange is the key of a cache in UTF-8, from `from` to `to` in `bytes`. */
+/**
+ * A UTF-8 key given as the range from `from` to `to` of a larger buffer, such as a received frame. This saves
+ * allocating a view for each key.
+ */
 export interface KeyRange extends ByteRange {
   readonly cache: string
-  /** What the store knows it by that looked ahead for it; -1: none did. The store sets it. */
+  /** The key's position in a prefetch batch, set by `Store.queuePrefetch`, or -1 if it was not prefetched. */
   ticket: number
 }
 
-/** rangeOf is the range of a key that has its bytes for itself. */
+/** Returns a key range that spans the whole of a key's own byte array. */
 export function rangeOf({ cache, key }: { readonly cache: string; readonly key: Uint8Array }): KeyRange {
   return { cache, bytes: key, from: 0, to: key.length, ticket: -1 }
 }

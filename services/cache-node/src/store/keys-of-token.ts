@@ -1,18 +1,17 @@
-/**
- * The keys of one token in the order of their bytes: a place in it is a key, which means the same on every node and
- * outlives whatever is written, moved or evicted.
- *
- * A token has one in 16,384 of all keys, so all of them are looked at for every page. Where somebody builds keys that
- * share a token, that takes as long as there are many of them; the memory it takes stays bounded.
- */
 import type { Engine } from './engine.ts'
 import { tableOf, tokenOfTag } from './hash-index.ts'
 import type { KeysRequest } from './store.ts'
 
-/** Keys that are kept before those beyond the page are let go, as a multiple of it. */
+/** The number of pages' worth of keys that are collected before they are sorted and trimmed to one page. */
 const keptPages = 4
 
-/** keysOfToken is ReplicatedStore.keys. */
+/**
+ * Implements `ReplicatedStore.keys`: returns a page of one ring token's keys in byte order. The cursor is a key, so it
+ * has the same meaning on every node and stays valid across writes, compaction and evictions.
+ *
+ * A token holds 1/16,384 of all keys, so every page scans all of the token's keys. If a client builds many keys that
+ * share a token, the scan takes proportionally longer, but its memory stays bounded.
+ */
 export function keysOfToken(engine: Engine, { token, cache, prefix, after, max }: KeysRequest): Uint8Array[] {
   const { holdings, now } = engine
   const { index, fields, names } = holdings

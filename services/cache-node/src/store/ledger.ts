@@ -1,20 +1,19 @@
-/** Ledger: what the store holds, by kind, and what happened to it. Plain figures, kept as things happen. */
-
 import type { Absence } from './store.ts'
 
-/** BytesByKind is where the bytes of the budget are. */
+/** The store's memory use in bytes, broken down by kind of data. */
 export interface BytesByKind {
   values: number
   keys: number
-  /** Headers, and what rounding to whole units adds. */
+  /** Entry headers and alignment padding. */
   headers: number
   tombstones: number
   index: number
 }
 
-/** MissCounts counts reads without an entry by why there was none. */
+/** The number of misses for each reason. */
 export type MissCounts = Record<Absence, number>
 
+/** Running totals of what the store holds, and of its hits, misses, evictions and expirations. */
 export class Ledger {
   readonly bytes: BytesByKind = { values: 0, keys: 0, headers: 0, tombstones: 0, index: 0 }
   readonly misses: MissCounts = { evicted: 0, expired: 0, deleted: 0, never: 0 }
@@ -24,7 +23,7 @@ export class Ledger {
   evictions = 0
   expirations = 0
 
-  /** entry counts one that comes (1) or goes (-1). */
+  /** Counts an entry that is added (`sign` is 1) or removed (`sign` is -1). */
   entry(sign: 1 | -1, size: number, lengths: { readonly key: number; readonly value: number }): void {
     this.entries += sign
     this.bytes.keys += sign * lengths.key
@@ -32,7 +31,7 @@ export class Ledger {
     this.bytes.headers += sign * (size - lengths.key - lengths.value)
   }
 
-  /** clear forgets what is held, not what happened. */
+  /** Resets the counts of stored data. Event counts, such as hits and evictions, are kept. */
   clear(): void {
     this.entries = 0
     this.tombstones = 0
@@ -44,7 +43,10 @@ export class Ledger {
     this.bytes.tombstones += sign * size
   }
 
-  /** leave takes entries off the count whose bytes follow later, one by one: `entry` and `tombstone` are told of each of these. */
+  /**
+   * Subtracts the entries and tombstones of a dropped token from the counts. Their bytes are subtracted later, as each
+   * one is freed.
+   */
   leave({ entries, tombstones }: { readonly entries: number; readonly tombstones: number }): void {
     this.entries -= entries
     this.tombstones -= tombstones

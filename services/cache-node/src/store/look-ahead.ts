@@ -1,17 +1,19 @@
 /**
- * LookAhead finds the entries of a batch of commands before they are executed. A read is two waits for memory, one after
- * the other: the bucket, then the entry. The commands of a batch do not depend on each other, so their waits can overlap, if
- * they are begun close enough together: a processor looks ahead by a few hundred instructions, which is less than one
- * command takes.
+ * Prefetcher loads the entries for a batch of commands into the CPU cache before the commands run.
  *
- *      expect     key ─► hash, and a ticket for it     for every key of the batch: arithmetic only
- *      prefetch   bucket, bucket, bucket, …            one short loop each, so that many are under way at a time
- *                 digest, digest, …                    of what is to be written
- *                 entry, entry, entry, …
- *      claim      whoever has a ticket finds its entry known and near
+ * A read causes two dependent cache misses: the index bucket, then the entry. The misses of different commands are
+ * independent and can overlap, but only if they are issued close together. A CPU executes a few hundred instructions
+ * ahead, which is less than one command takes.
  *
- * It is a hint. Whatever happened since, claim returns the entry of exactly that key or none: it compares the
- * key, a gone entry is marked, and when a segment was given back all is forgotten, since other bytes may lie there now.
+ *       add        key ─► hash and ticket        for every key of the batch; arithmetic only
+ *       prefetch   bucket, bucket, bucket, …     one short loop each, so that many loads are in flight
+ *                  digest, digest, …             only for keys that will be written
+ *                  entry, entry, entry, …
+ *       find       ticket ─► address of the entry, which is now in the CPU cache
+ *
+ * Prefetching is only a hint. Whatever happened in between, `find` returns the entry of exactly that key or nothing. It
+ * compares the key and checks the entry's freed flag. It ignores the whole batch once any segment has been freed,
+ * because that memory may have been reused.
  */
 import type { CacheTally } from './cache-names.ts'
 import type { Holdings } from './entry-table.ts'
@@ -19,14 +21,14 @@ import { tagOf } from './hash-index.ts'
 import type { KeyRange } from './key-range.ts'
 import { entryLines } from './memory/entry.ts'
 
-/** The most keys of one batch: what they bring in fits into the first cache of a processor. */
+/** The maximum number of keys in a prefetch batch, chosen so that the loaded memory fits into the CPU's L1 cache. */
 export const keysAheadMax = 32
-/** A ticket is the number of the batch, in so many bits, and that of the key in it. */
+/** A ticket consists of the batch number, in this many bits, and the key's position in the batch. */
 const batchBits = 25
 const keyBits = Math.log2(keysAheadMax)
 
 export class LookAhead {
-  /** What was read ahead. Kept only so that the reading is not optimised away. */
+  /** The XOR of the prefetched words. It is stored only so that V8 does not optimize the reads away. */
   seen = 0
   readonly #holdings: Holdings
   readonly #caches = new Int32Array(keysAheadMax)
@@ -34,7 +36,7 @@ export class LookAhead {
   readonly #hashes = new Int32Array(keysAheadMax)
   readonly #tags = new Int32Array(keysAheadMax)
   readonly #addresses = new Uint32Array(keysAheadMax)
-  /** Tokens of the keys that are to be written. */
+  /** The ring tokens of the keys in the batch that will be written. */
   readonly #written = new Uint32Array(keysAheadMax)
   #batch = 0
   #count = 0
@@ -46,7 +48,7 @@ export class LookAhead {
     this.#holdings = holdings
   }
 
-  /** expect adds a key, and gives it a ticket; more than the most are left out. */
+  /** Adds a key to the batch and gives it a ticket. The key is ignored if the batch is full or its cache is unknown. */
   expect(token: number, key: KeyRange, isWrite: boolean): void {
     if (this.#isFetched) this.#begin()
     const cache = this.#holdings.names.find(key.cache)
@@ -61,7 +63,7 @@ export class LookAhead {
     key.ticket = (this.#batch << keyBits) | at
   }
 
-  /** prefetch brings in what the expected keys need. */
+  /** Loads the index buckets, digests and entries of the batch's keys into the CPU cache. */
   prefetch(): void {
     const { index, segments, digests } = this.#holdings
     const addresses = this.#addresses
@@ -79,7 +81,10 @@ export class LookAhead {
     this.#isFetched = true
   }
 
-  /** isOf tells whether a ticket is of the last batch, and of this cache: then the two below are about its key. */
+  /**
+   * Returns whether a ticket belongs to the last prefetched batch and to this cache. Only then may it be passed to
+   * `hashOf` and `find`.
+   */
   isOf(ticket: number, cache: CacheTally): boolean {
     return ticket >> keyBits === this.#batch && this.#isFetched && this.#caches[ticket % keysAheadMax] === cache.id
   }
@@ -88,7 +93,7 @@ export class LookAhead {
     return this.#hashes[ticket % keysAheadMax] as number
   }
 
-  /** claim returns the address of the entry of a key, where it was fetched and is still there; else 0. */
+  /** Returns the prefetched address of a key's entry if the entry is still there, and 0 otherwise. */
   claim(key: KeyRange, cache: CacheTally): number {
     const { fields, segments } = this.#holdings
     const address = this.#addresses[key.ticket % keysAheadMax] as number

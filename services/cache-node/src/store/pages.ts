@@ -1,25 +1,27 @@
 /**
- * Pages go through the tables of the index in order, and in a table through the hashes in order, in steps as wide as
- * a page is expected to be:
+ * Pages through the store's contents, for replication and for listing keys.
  *
- *      cursor = table · 2²⁸ + hash: everything below was returned
+ * Replication pages visit the index tables in order, and each table in order of key hash, in steps that are expected to
+ * fill one page:
  *
- *      table 17    ├──── returned ────┤ this page ├ ─ ─ ─ ─ ─ ─ ┤      hash 0 … 2²⁸ − 1
+ *       cursor = table · 2²⁸ + hash: all entries below the cursor have been returned
  *
- * A key's table and hash never change while the process lives, whatever is written, moved or evicted, so the cursor
- * stays good and needs nothing kept for it.
+ *       table 17    ├──── returned ────┤ this page ├ ─ ─ ─ ─ ─ ─ ┤      hash 0 … 2²⁸ − 1
+ *
+ * A key's table and hash never change during the life of the process. A cursor therefore stays valid across writes,
+ * compaction and evictions, and the store keeps no state for it.
  */
 import type { Engine } from './engine.ts'
 import { type HashIndex, hashCount, hashOfTag, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
 import type { PageRequest } from './store.ts'
 
-/** Kind is what a page consists of: how to make an item of an address, and the bytes that it counts for. */
+/** Defines a page's items: how to build one from an entry's address, and how many bytes it counts for. */
 export interface Kind<Item> {
   readonly itemAt: (address: number) => Item
   readonly bytesAt: (address: number) => number
 }
 
-/** pageOf is ReplicatedStore.page and list. */
+/** Returns one page of items and the next cursor. It implements `ReplicatedStore.page` and `ReplicatedStore.list`. */
 export function pageOf<Item>(
   engine: Engine,
   { tokens, cursor = 0, changesMax, bytesMax, aliveAt = engine.now, omitsTombstones }: PageRequest,
@@ -35,7 +37,7 @@ export function pageOf<Item>(
     for (const { hash, address } of step.found) {
       if (fields.isTombstone(address) && omitsTombstones?.(fields.token(address))) continue
       if (!fields.isCurrent(address) || engine.isCut(address)) continue
-      // Entries of one hash stay together: the cursor cannot point between them.
+      // Entries with the same hash must be on the same page, because the cursor cannot point between them.
       const isFull = items.length >= changesMax || bytes + bytesAt(address) > bytesMax
       if (isFull && items.length > 0 && hash !== last) return { items, cursor: step.cursorBefore(hash) }
       last = hash
@@ -48,7 +50,7 @@ export function pageOf<Item>(
   return { items, cursor: from }
 }
 
-/** Found is an entry of a page by its address. */
+/** An entry that may go on a page, given by its key hash and its address. */
 interface Found {
   readonly hash: number
   readonly address: number
@@ -60,16 +62,16 @@ interface Selection {
   readonly changesMax: number
 }
 
-/** Step is what lies between two cursors, in the order of hashes. */
+/** The entries between two cursors, sorted by key hash. */
 interface Step {
   readonly found: readonly Found[]
-  /** The cursor right before an entry of the step. */
+  /** Returns the cursor that points just before the entry with this hash. */
   readonly cursorBefore: (hash: number) => number
-  /** The cursor at the end of the step; undefined: there is nothing more. */
+  /** The cursor at the end of the step, or undefined if the step reached the end of the index. */
   readonly end: number | undefined
 }
 
-/** stepFrom looks at one table at most. */
+/** Collects the next entries after a cursor, from one index table at most. */
 function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: Selection): Step {
   const table = Math.floor(cursor / hashCount)
   const from = cursor % hashCount

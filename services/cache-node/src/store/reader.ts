@@ -1,4 +1,4 @@
-/** Reader finds entries and copies them out: entries move, so nobody gets to see the memory of the store itself. */
+/** Reader looks up entries and copies them out. Entries can move, so callers never get a view of the store's memory. */
 import { type MissReason, missingType, type Version } from '@ringhold/sdk/protocol'
 import { inlineType } from './content-types.ts'
 import type { Engine } from './engine.ts'
@@ -9,7 +9,7 @@ import { frequencyMax, tombstones } from './memory/entry.ts'
 import { EntryHead } from './memory/entry-head.ts'
 import type { Absence, Change, Entry, Place, Reading } from './store.ts'
 
-/** Values up to this many bytes are handed out as pieces of one larger array: an array of its own costs more. */
+/** Values up to this size are returned as views of a shared buffer, which is cheaper than a buffer for each. */
 const sharedValueBytesMax = 2_048
 const sharedBytes = 65_536
 
@@ -18,7 +18,7 @@ export class Reader {
   #shared = new ArrayBuffer(sharedBytes)
   #sharedUsed = 0
   readonly #head = new EntryHead()
-  /** Why the last #use found nothing. */
+  /** The reason why the last call of `#access` missed. */
   #absence: Absence = 'never'
 
   constructor(engine: Engine) {
@@ -75,7 +75,7 @@ export class Reader {
     return address === 0 ? undefined : this.changeAt(address).change
   }
 
-  /** changeAt is an entry or a tombstone as one node tells another of it. */
+  /** Returns the entry or tombstone at an address, in the form in which it is replicated. */
   changeAt(address: number): { place: Place; change: Change } {
     const { fields } = this.#engine.holdings
     const place = this.#engine.placeAt(address)
@@ -93,7 +93,7 @@ export class Reader {
     return expiredVersions.versionOf(engine.signOf(cache, key, engine.holdings.hashOf(cache, key)))
   }
 
-  /** The address of an entry or tombstone, which does not count as used by that; 0 where there is none. */
+  /** Returns the address of a key's entry or tombstone, or 0 if there is none. This does not count as an access. */
   #find(place: Place): number {
     const { holdings } = this.#engine
     const cache = holdings.names.find(place.cache)
@@ -102,7 +102,10 @@ export class Reader {
     return this.#engine.live(place.token, key, cache, this.#head)
   }
 
-  /** The address of an entry, which counts as used now and has its header in #head; 0 where there is none, for the reason of #absence. */
+  /**
+   * Returns the address of a key's entry, counts the access, and reads its header into `#head`. On a miss, it returns 0
+   * and stores the reason in `#absence`.
+   */
   #use(token: number, key: KeyRange): number {
     const engine = this.#engine
     const { holdings, tuner } = engine
@@ -141,7 +144,9 @@ export class Reader {
     return { value, contentType: front.contentType, version, expiresAt, tags: front.tags }
   }
 
-  /** Of an entry with more before its value, or with marks that not everybody is to see. */
+  /**
+   * The slow path of `readInto`, for entries with tags, an inline content type or a stale period, and cached misses.
+   */
   #readWhole(address: number, reading: Reading): 'hit' | Absence {
     const { holdings, now } = this.#engine
     const { tags, contentType, length } = this.#engine.frontAt(address)
@@ -171,13 +176,13 @@ export class Reader {
       this.#sharedUsed = 0
     }
     const bytes = new Uint8Array(this.#shared, this.#sharedUsed, length)
-    // Eight bytes at a time, so that whoever looks at the bytes as numbers finds them aligned.
+    // Values start at multiples of 8 bytes, so that callers can view them as typed arrays of numbers.
     this.#sharedUsed += (length + 7) & ~7
     return bytes
   }
 }
 
-/** Where a value lies behind so many bytes that belong to it. */
+/** Returns the offset and length of an entry's value after skipping a prefix of `length` bytes. */
 function behind({ valueAt, valueLength }: EntryHead, length = 0): { valueAt: number; valueLength: number } {
   return { valueAt: valueAt + length, valueLength: valueLength - length }
 }

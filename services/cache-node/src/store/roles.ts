@@ -1,25 +1,25 @@
 /**
- * Roles: which tokens the node coordinates, and bringing entries into the log of their role after that has changed.
+ * Tracks which ring tokens the node coordinates, and finds the entries that are in the wrong log after that changes.
  *
- *      coordinated ──► probation, main     evicted by use
- *      not         ──► replicas            evicted only when nothing else is left
+ *       coordinated ──► probation, main     evicted according to access frequency
+ *       replicated  ──► replicas            evicted only when nothing else is left
  *
- * A change of roles touches no entry. What is written goes to the right log from then on, what the hand of eviction
- * meets it puts right, and settle goes once through the tables of the tokens concerned, in slices. An entry that all
- * of these miss (its table grew meanwhile) is evicted a little early or late, no more.
+ * Changing roles touches no entry. New writes go to the right log, eviction moves the misplaced entries that it
+ * encounters, and deferred cleanup scans the index tables of the affected tokens once. If all three miss an entry,
+ * because its table grew during the scan, the entry is merely evicted a little early or late.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type HashIndex, tableCount, tableOf, tokenOfTag } from './hash-index.ts'
 
-/** Buckets of the index that one step looks at: at most 512 entries. */
+/** The number of index buckets that one step scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 
 export class Roles {
-  /** Whether anybody wants to know what is evicted. */
+  /** Whether the node's roles have been set. Until then, evictions are not recorded for replication. */
   areKnown = false
-  /** One bit a token: a bitmap that stays in the processor's caches, since every write asks. */
+  /** One bit per ring token. Every write checks this bitmap, so it is kept small enough to stay in the CPU cache. */
   readonly #coordinated = new Uint8Array(tokenCount / 8).fill(0xff)
-  /** Tokens whose entries may lie in the wrong log, and the tables that have any. */
+  /** Flags for the tokens whose entries may be in the wrong log, and for the index tables that have such tokens. */
   readonly #changed = new Uint8Array(tokenCount)
   readonly #pending = new Uint8Array(tableCount)
   #table = tableCount
@@ -42,7 +42,10 @@ export class Roles {
     }
   }
 
-  /** next returns some addresses that may be in the wrong log, the same ones until pass is called; undefined when there are no more. */
+  /**
+   * Returns the addresses of the next entries that may be in the wrong log, or undefined if there are no more. It scans
+   * the same buckets until `advance` is called.
+   */
   next(index: HashIndex): readonly number[] | undefined {
     while (this.#table < tableCount && this.#pending[this.#table] === 0) this.#table++
     if (this.#table === tableCount) return undefined
@@ -55,7 +58,7 @@ export class Roles {
     return found
   }
 
-  /** pass says that the addresses which next returned are dealt with. */
+  /** Moves the scan forward after the caller has handled the addresses that `next` returned. */
   pass(): void {
     this.#bucket = this.#following ?? 0
     if (this.#following !== undefined) return

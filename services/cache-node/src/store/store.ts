@@ -1,173 +1,203 @@
 /**
- * The store: where a node keeps its entries. Bytes in, bytes out; `now` is passed in, on the monotonic clock of the
- * process, so that wall clocks never matter to expiry.
+ * The interface of the store, which holds a node's entries. Keys and values are bytes. Callers pass `now`, a reading of
+ * the process's monotonic clock, so changes to the wall clock never affect expiry.
  *
- *      face ─► core ─────────────────► Store ◄── ByteStore
- *      sync, anti-entropy ─► ReplicatedStore ◄──┘
+ *       client reads ─────────────────────────────► Store ◄── ByteStore
+ *       writes, rebalancing, repair ────► ReplicatedStore ◄──┘
  *
- * It guarantees: an entry that has expired is never read; the bytes it accounts for never exceed its bound, the least
- * useful entries go first and are counted; what drop and retain drop is gone when they return. It decides nothing about
- * ownership or conditions: that is the core's business, which reads, decides and writes in one turn. What it must know
- * of ownership it is told: the tokens that its node coordinates, for eviction is the coordinator's.
+ * The store guarantees that an expired entry is never read, and that dropped entries are invisible as soon as `drop`
+ * returns. It keeps the bytes that it accounts for within its limit by evicting the least useful entries, and counts
+ * each eviction.
+ *
+ * The store makes no decisions about ownership or conditional writes. The replication engine does that, by reading,
+ * deciding and writing within one event-loop iteration. The store is only told which ring tokens its node coordinates,
+ * because the coordinator decides what to evict.
  */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
 import type { KeyRange } from './key-range.ts'
 import type { VersionFloors } from './version-floors.ts'
 
-/** Place is where an entry lies. */
+/** Identifies an entry by its ring token, cache and key. */
 export interface Place {
-  /** Of the key, by the ring seed of the fleet: what retain, digest and page select by. */
+  /** The key's ring token under the fleet's ring seed. `drop`, `digest` and `page` select entries by token. */
   readonly token: number
   readonly cache: string
   /** The key in UTF-8. */
   readonly key: Uint8Array
 }
 
-/** Entry is what lies there. */
+/** A stored value with its metadata. */
 export interface Entry {
   readonly value: Uint8Array
   readonly contentType: string
   readonly version: Version
-  /** On the monotonic clock, in milliseconds; undefined: never. */
+  /** The expiry time in milliseconds on the monotonic clock, or undefined if the entry never expires. */
   readonly expiresAt: number | undefined
-  /** As packTags puts them together; undefined: it has none. */
+  /** The entry's tags as encoded by `packTags`, or undefined if it has none. */
   readonly tags?: Uint8Array | undefined
 }
 
-/** Tombstone is a deleted entry that is kept until the grace is over, so that no older copy of it comes back. */
+/** The record of a deleted key. It is kept for a grace period, so that an older copy cannot bring the key back. */
 export interface Tombstone {
   readonly version: Version
-  /** On the monotonic clock, in milliseconds. If it has to be dropped earlier, a version floor replaces it. */
+  /**
+   * The end of the grace period, in milliseconds on the monotonic clock. If the tombstone has to be dropped earlier, a
+   * version floor replaces it.
+   */
   readonly keptUntil: number
 }
 
-/** Change is what one node tells another of a key. */
+/** The state of a key as it is replicated between nodes: an entry or a tombstone. */
 export type Change = ({ readonly type: 'entry' } & Entry) | ({ readonly type: 'tombstone' } & Tombstone)
 
-/** Refused is why nothing changed. 'too-large': it can never fit. 'full': tombstones leave no room now. 'caches': there are too many to begin another. */
+/**
+ * The reason why the store refused a write.
+ *
+ * - 'too-large': the entry can never fit.
+ * - 'full': tombstones currently leave too little memory for it.
+ * - 'caches': it would create a new cache, and the maximum number of caches has been reached.
+ */
 export type Refused = 'too-large' | 'full' | 'caches'
 
-/** Written is what became of a write. */
+/** The result of writing an entry. */
 export type Written = 'created' | 'replaced' | Refused
 
-/** Applied is what became of a change. 'stale': the store has the same version or a higher one. */
+/** The result of applying a replicated change. 'stale' means that the store has the same or a higher version. */
 export type Applied = 'applied' | 'stale' | Refused
 
-/** Digest stands for the set of (cache, key, version) held of a token, tombstones included. Equal sets, equal digests. */
+/**
+ * A checksum of all (cache, key, version) triples that a store holds for one ring token, including tombstones. Equal
+ * sets have equal digests. All fields are 0 for an empty token.
+ */
 export interface Digest {
   readonly entries: number
   readonly low: number
   readonly high: number
 }
 
-/** Role is what a node is to a token: eviction is up to its coordinator. */
+/** A node's role for a ring token. The token's coordinator decides which of its entries are evicted. */
 export type Role = 'coordinator' | 'replica'
 
-/** Evicted is an entry that the store let go by itself, for want of room. What evict removed is not among these. */
+/** An entry that the store evicted on its own to free memory, as opposed to one removed by calling `evict`. */
 export interface Evicted {
   readonly place: Place
   readonly version: Version
-  /** What the node was to it. 'replica': nothing that it coordinates was left to evict. */
+  /** The node's role for the entry. A replica is evicted only if the node has no coordinated entry left to evict. */
   readonly role: Role
 }
 
-/** Evictions is what was evicted since the list was taken before, in that order. */
+/** The entries evicted since the previous call of `takeEvicted`, in order of eviction. */
 export interface Evictions {
   readonly evicted: readonly Evicted[]
-  /** How many more were evicted that the list had no room for: digests will differ by these until they are repaired. */
+  /**
+   * The number of further evictions that did not fit into the list. The owners' digests differ by these entries until
+   * anti-entropy repair runs.
+   */
   readonly unlisted: number
 }
 
-/** PageRequest selects what to page over. */
+/** Selects the entries that `page` and `list` return. */
 export interface PageRequest {
   readonly tokens: (token: number) => boolean
-  /** Where the page before ended; undefined: from the beginning. */
+  /** The cursor returned with the previous page, or undefined for the first page. */
   readonly cursor?: number | undefined
-  /** About how many changes a page has at most, and bytes of keys and values; one is returned however large it is. */
+  /**
+   * The approximate limits of a page: the number of changes, and the bytes of their keys and values. A single change is
+   * returned even if it exceeds the byte limit.
+   */
   readonly changesMax: number
   readonly bytesMax: number
   /** Selects the tokens whose tombstones are left out. Default: none. */
   readonly omitsTombstones?: ((token: number) => boolean) | undefined
-  /** What will have expired by then is left out. Default: now. */
+  /** Entries that will have expired by this time are omitted. Default: the current time. */
   readonly aliveAt?: number | undefined
 }
 
-/** Page is part of what a store holds. Pages have no order, and may be empty. */
+/** One page of a store's entries and tombstones. Pages are unordered and may be empty. */
 export interface Page {
   readonly changes: readonly { readonly place: Place; readonly change: Change }[]
-  /** Where to go on; undefined: that was the last page. */
+  /** The cursor for the next page, or undefined if this is the last page. */
   readonly cursor: number | undefined
 }
 
-/** List is a page of keys and their versions, of entries and tombstones alike. */
+/** One page of keys and versions, without values. It includes both entries and tombstones. */
 export interface List {
   readonly keyVersions: readonly { readonly place: Place; readonly version: Version; readonly isTombstone: boolean }[]
-  /** Where to go on; undefined: that was the last one. */
+  /** The cursor for the next page, or undefined if this is the last page. */
   readonly cursor: number | undefined
 }
 
-/** KeysRequest selects keys of one token in one cache. */
+/** Selects the keys of one ring token in one cache. */
 export interface KeysRequest {
   readonly token: number
   readonly cache: string
-  /** What they begin with; empty: anything. */
+  /** The prefix that the keys must have. An empty prefix matches all keys. */
   readonly prefix: Uint8Array
-  /** Where the page before ended; undefined: from the beginning. */
+  /** The last key of the previous page, or undefined for the first page. */
   readonly after: Uint8Array | undefined
-  /** How many at most. */
+  /** The maximum number of keys to return. */
   readonly max: number
 }
 
-/** StoreCut says that what a cache has up to a version is deleted, or what has a tag there. */
+/** An invalidation: all entries of a cache, or all that have a given tag, count as deleted up to a version. */
 export interface StoreCut {
   readonly cache: string
-  /** See tag-hash.ts; undefined: everything. */
+  /** The hash of the tag (see `tagHash`), or undefined to invalidate the whole cache. */
   readonly tag?: number | undefined
   readonly version: Version
-  /** Of a tag: the end of the grace period, on the monotonic clock. Default: never. */
+  /** For a tag invalidation, the end of its grace period on the monotonic clock. Default: it is kept forever. */
   readonly keptUntil?: number
-  /** Whether it is the first phase of an invalidation, so that a higher version is to follow. Default: false. */
+  /** Whether this is the first phase of a two-phase invalidation, so a higher version will follow. Default: false. */
   readonly isComing?: boolean
-  /** Of a tag: whether some member may not have received it. Default: false. */
+  /** For a tag invalidation, whether some member may not have received it. Default: false. */
   readonly isMissed?: boolean
 }
 
-/** MissedInvalidations is a page of the tag invalidations that some member has missed. */
+/** One page of the tag invalidations that some member has missed. */
 export interface MissedInvalidations {
   readonly cuts: readonly Required<StoreCut>[]
   /** The position in the store's log at which the next page begins. */
   readonly position: number
 }
 
-/** CacheStats is the size of one cache. `bytes` includes headers, and replicas like all else. */
+/** The size of one cache on this node. `bytes` includes entry headers and the entries held as a replica. */
 export interface CacheStats {
   readonly entries: number
-  /** How many of the entries it does not coordinate; for a moment after coordinate() some are counted by their old role. */
+  /**
+   * The number of entries that this node holds as a replica. For a moment after `setCoordinatedTokens`, some entries
+   * are still counted under their old role.
+   */
   readonly replicas: number
   readonly bytes: number
 }
 
-/** Reading is where readInto puts what it finds: the caller keeps one and uses it again and again. */
+/** The object that `readInto` fills with its result. The caller reuses it for every read to avoid allocations. */
 export interface Reading {
-  /** Where the value goes, from `at` on. */
+  /** The buffer that receives the value, starting at offset `at`. */
   target: Uint8Array
   at: number
-  /** Length of the value; it was copied if there was room for it. */
+  /** The length of the value in bytes. The value is copied only if it fits into the target buffer. */
   length: number
   contentType: string
   version: Version
   expiresAt: number | undefined
-  /** Whether whoever reads wants the tags, which are there only while onFound is called, and values that are kept beyond their time. */
+  /**
+   * Whether the caller also wants stale values, which are kept past their TTL, and the entry's tags. The tags are
+   * available only during the call of `onFound`.
+   */
   isWhole?: boolean
   tags?: Uint8Array | undefined
-  /** Called when all of the above is known but for where the value goes: it may set `target` and `at` only then. */
+  /**
+   * Called after the entry's metadata is filled in and before its value is copied. The callback may still set `target`
+   * and `at`.
+   */
   onFound?(): void
 }
 
-/** Absence is why there is no entry. 'never': it never was there or is forgotten. */
+/** The reason for a miss. 'never' means that the key was never stored, or that the store has forgotten it. */
 export type Absence = MissReason | 'never'
 
-/** StoreStats counts what it holds, and what happened since the start. */
+/** The current size of a store, and its event counts since the process started. */
 export interface StoreStats {
   readonly entries: number
   readonly bytes: number
@@ -178,16 +208,19 @@ export interface StoreStats {
 }
 
 export interface Store {
-  /** The entry, which counts as used now; undefined where there is none. The bytes are a copy, the caller's own. */
+  /** Returns a copy of an entry, or undefined on a miss. The read counts as an access for eviction. */
   read(place: Place, now: number): Entry | undefined
-  /** The same without any garbage, for faces that write values straight into a reply: 'hit', or why there is none. */
+  /**
+   * Reads an entry without allocating, for callers that copy the value straight into a reply. Returns 'hit' or the
+   * reason for the miss.
+   */
   readInto(token: number, key: KeyRange, now: number, reading: Reading): 'hit' | Absence
-  /** Why a read finds nothing; undefined when it never was there or is forgotten. */
+  /** Returns why a key is missing, or undefined if it is present, was never stored, or has been forgotten. */
   missReason(place: Place, now: number): MissReason | undefined
   /**
-   * expect says which key is about to be read, or also written, up to 32 of them, and gives it a ticket by which readInto and
-   * supersede know it again; prefetch then has brought in from memory what they need, all at a time. They change nothing
-   * but how long the commands take.
+   * Adds a key that is about to be read or written to the next prefetch batch, which holds up to 32 keys. The key gets
+   * a ticket that lets `readInto` and `writeIfNewer` reuse the lookup. `prefetch` then loads the memory for the whole
+   * batch into the CPU cache. Both calls affect only speed, never results.
    */
   expect(token: number, key: KeyRange, isWrite: boolean): void
   prefetch(): void
@@ -196,73 +229,86 @@ export interface Store {
   /** Whether there was an entry to remove. It leaves no tombstone. */
   remove(place: Place, now: number): boolean
   /**
-   * drop drops every entry and tombstone of these tokens, and returns how many. Nobody gets to see any of them from then
-   * on, nor are they counted as evicted, expired or deleted; the memory of many, and the figures of single caches, follow in slices by settle.
+   * Drops all entries and tombstones of the given ring tokens, and returns their number. They become invisible at once,
+   * and are not counted as evicted, expired or deleted. If there are many, `cleanUp` frees their memory and updates the
+   * per-cache statistics incrementally.
    */
   drop(tokens: Iterable<number>): number
-  /** clear drops everything, at once, and returns how much that was. */
+  /** Drops all entries and tombstones at once, and returns their number. */
   clear(): number
-  /** Frees at most `budget` expired entries and returns how many it freed: fewer than the budget means none is left. */
+  /** Frees up to `budget` expired entries and returns their number. A lower number means that none are left. */
   sweep(now: number, budget: number): number
   stats(now: number): StoreStats
 }
 
-/** ReplicatedStore is a store whose entries have copies on other nodes. */
+/** A store whose entries are replicated on other nodes. */
 export interface ReplicatedStore extends Store {
-  /** What replaces the deletion records that the store has dropped early. */
+  /** The version floors, which replace deletion records that the store had to drop early. */
   readonly floors: VersionFloors
-  /** The version that a key has, of its entry or its tombstone. It does not count as use. */
+  /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
   version(place: Place, now: number): Version | undefined
   /**
-   * The highest version of a key that has expired here, as far as that is remembered: what is older was overwritten, wherever
-   * it turns up.
+   * Returns the highest version of a key that has expired on this node, if the store still remembers it. Any lower
+   * version that arrives from another node has been overwritten and must be ignored.
    */
   expiredVersion(place: Place): Version | undefined
   /**
-   * Of a key that was evicted here, the lowest version that may come back, as far as that is remembered: those above what
-   * had to go for want of room, those from what `evict` was told to let go.
+   * Returns the eviction floor of an evicted key: the lowest version that replication may bring back, if the store
+   * still remembers it. After an eviction under memory pressure, only a higher version may return. After a call of
+   * `evict`, the same version may return.
+   *
+   * An eviction floor applies to one key. It is unrelated to the version floors of ring tokens in version-floors.ts.
    */
   welcomeFrom(place: Place): Version | undefined
-  /** What one node tells another of a key: its entry or its tombstone. It does not count as use. */
+  /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
   change(place: Place, now: number): Change | undefined
-  /** supersede is write, if the version is higher than what is there: 'stale' where it is not. */
+  /** Stores a copy of an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
   supersede(token: number, key: KeyRange, entry: Entry, now: number): Written | 'stale'
-  /** Takes over a change if its version is higher than what is there: order and duplicates do not matter. */
+  /**
+   * Applies an entry or tombstone if its version is higher than the stored one (last-write-wins), so reordered and
+   * duplicate changes are harmless.
+   */
   apply(place: Place, change: Change, now: number): Applied
   digest(token: number): Digest
   /** Returns the digest of a token without its tombstones. */
   entriesDigest(token: number): Digest
-  /** How many of the entries that the digest counts are tombstones. */
+  /** Returns how many of the records counted in a token's digest are tombstones. */
   tombstones(token: number): number
   /**
-   * coordinate says which tokens this node coordinates from now on; of the others it holds replicas. Entries of replicas
-   * are evicted only when there is nothing else to evict, the longest held first. Until it is called the node coordinates
-   * everything, and nothing is listed for takeEvicted. Entries that are here already take on their new role in slices, by settle.
+   * Sets the ring tokens that this node coordinates. It holds all other tokens as a replica. Replica entries are
+   * evicted oldest first, and only when there is nothing else to evict. `cleanUp` moves existing entries to their new
+   * role incrementally.
+   *
+   * Before the first call, the node counts as the coordinator of every token, and `takeEvicted` reports nothing.
    */
   coordinate(tokens: (token: number) => boolean): void
   /**
-   * takeEvicted hands over what was evicted since it was called last, at most `max` (default: all), the earliest first.
-   * The list holds 16,384: take it often, and tell the replicas, who evict exactly these; report to the coordinator what
-   * had to be evicted as a replica.
+   * Returns up to `max` (default: all) of the entries evicted since the previous call, oldest first. Call it often,
+   * because the list holds only 16,384 entries. The caller forwards a coordinator's evictions to the replicas, which
+   * evict the same entries, and reports a replica's evictions to the coordinator.
    */
   takeEvicted(max?: number): Evictions
   /**
-   * evict follows the decision of the coordinator: the entry goes if it has exactly this version, counts as evicted
-   * and is not listed for takeEvicted. False where there is no such entry: a tombstone or another version stays.
+   * Evicts an entry because its coordinator did, provided that it has exactly this version. This counts as an eviction,
+   * but `takeEvicted` does not report it. Returns false if the key is absent, is a tombstone or has another version.
    */
   evict(place: Place, version: Version, now: number): boolean
-  /** settle goes on, for about two milliseconds at most, with what drop and coordinate left to do; false when nothing is left. */
+  /**
+   * Does up to about 2 ms of the work deferred by `drop`, `invalidate` and `setCoordinatedTokens`. Returns false when
+   * no work is left.
+   */
   settle(): boolean
   /**
-   * page returns a part of what the store holds of some tokens. An entry that is there from the first page to the last
-   * is returned at least once, whatever is written, evicted or compacted in between.
+   * Returns one page of the entries and tombstones of the selected ring tokens. An entry that exists from the first
+   * page to the last is returned at least once, regardless of writes, evictions and compaction in between.
    */
   page(request: PageRequest, now: number): Page
-  /** list is the same without values; `bytesMax` is about keys and headers alone. */
+  /** Works like `page`, but omits the values. `bytesMax` counts only keys and headers. */
   list(request: PageRequest, now: number): List
   /**
-   * cut makes every entry and tombstone of a cache up to a version count as deleted, or every entry with a tag, at once and also
-   * when one of them comes again. Their memory, and the figures of the cache, follow in slices by settle. Returns false if it was known.
+   * Makes all entries and tombstones of a cache, or all entries with a tag, count as deleted up to a version. This
+   * takes effect at once, and also covers copies that arrive later. `cleanUp` frees their memory and updates the
+   * cache's statistics incrementally. Returns false if the invalidation was already known.
    */
   cut(cut: StoreCut, now: number): boolean
   /** Returns the last invalidation of a tag, if the store still has its record. */
@@ -271,20 +317,29 @@ export interface ReplicatedStore extends Store {
   isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
   /** The position in the store's log after the last tag invalidation that some member has missed; 0 if there is none. */
   readonly missedInvalidationsEnd: number
-  /** Returns up to `max` of those invalidations, or of all with `isWholeLog`, from a position on. */
+  /**
+   * Returns up to `max` tag invalidations that some member has missed, starting at log position `from`. With
+   * `isWholeLog`, it also returns those that no member missed.
+   */
   missedInvalidations(from: number, max: number, isWholeLog?: boolean): MissedInvalidations
   /** Raises the budget for tombstones while a peer does not support version floors, or lowers it again. */
   keepMoreTombstones(isNeeded: boolean): void
-  /** cutOf is the version of the last cut of a whole cache; below every version where there is none. */
+  /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */
   cutOf(cache: string): Version
-  /** lastCutOf is that of the last cut of the cache or of any tag in it. */
+  /** Returns the highest version up to which a cache or any of its tags was invalidated, or -1 if there is none. */
   lastCutOf(cache: string): Version
-  /** Ends the clear of a cache that was applied at `since`. Returns false if its entries may still take memory. */
+  /**
+   * Forgets a cache clear that was applied at time `since`. Returns false, and keeps the record, if the cleared entries
+   * may not have been freed yet.
+   */
   forgetClear(cache: string, since: number): boolean
-  /** keys returns the keys of entries, without tombstones, in the order of their bytes. */
+  /** Returns the keys of the selected entries in byte order. Tombstones are omitted. */
   keys(request: KeysRequest, now: number): Uint8Array[]
-  /** Drops the entry or tombstone of a key if it has exactly this version. It counts as nothing: others hold it. */
+  /**
+   * Removes a key's entry or tombstone if it has exactly this version. The removal appears in no statistics, because
+   * other nodes still hold the key.
+   */
   discard(place: Place, version: Version, now: number): boolean
-  /** Moves entries together for about two milliseconds at most; false when there is nothing to win. */
+  /** Compacts memory for up to about 2 ms. Returns false if there is nothing to reclaim. */
   compact(): boolean
 }

@@ -1,15 +1,15 @@
-/**
- * Nodes identify an invalidated tag by a 32-bit hash. Two tags of one cache that share a hash invalidate each other's
- * entries, which costs a miss.
- */
 import { tagsIn } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 
-/** Any seed but that of the ring; all nodes have the same. */
+/** The seed for tag hashes. It must be the same on all nodes, and must differ from the ring's seed. */
 const seed = 0x7a65
 /** Each packed tag begins with its length. */
 const lengthBytes = 2
 
+/**
+ * Returns the 32-bit hash by which nodes identify a tag. Two tags of one cache that share a hash invalidate each
+ * other's entries, which only causes extra misses.
+ */
 export function tagHash(tag: Uint8Array): number {
   return hash32Bytes(tag, seed) >>> 0
 }

@@ -6,31 +6,31 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 
-/** The memory that one record takes, with its part of the index. */
+/** The bytes that one tag invalidation takes in the log, including its part of the log's index. */
 export const tagRecordBytes = 31
 
-/** TagRecord says that the entries of a cache with a tag count as deleted up to a version. */
+/** A tag invalidation: the entries of a cache that have this tag count as deleted up to a version. */
 export interface TagRecord {
-  /** The number of the cache in this store. */
+  /** The id of the cache in this store. */
   readonly cache: number
-  /** The hash of the tag, see tag-hash.ts. */
+  /** The hash of the tag, as returned by `tagHash`. */
   readonly tag: number
   readonly version: Version
-  /** The end of its grace period, on the monotonic clock. */
+  /** The end of the invalidation's grace period, on the monotonic clock. */
   readonly keptUntil: number
-  /** Whether it is from the first phase of an invalidation, so that a higher version is to follow. */
+  /** Whether this is the first phase of a two-phase invalidation, so a higher version will follow. */
   readonly isComing: boolean
-  /** Whether some member may not have received it. */
+  /** Whether some member may not have received this invalidation. */
   readonly isMissed: boolean
 }
 
 const flags = { current: 1, coming: 2, missed: 4 } as const
-/** Links in the index are a slot plus one, so that 0 ends a chain. */
+/** A link in a hash chain is the slot number plus one, so that 0 can mark the end of the chain. */
 const endOfChain = 0
 
 export class TagLog {
   readonly capacity: number
-  /** The position of the oldest record, and the position that the next one gets. */
+  /** The log position of the oldest record, and the position that the next record will get. */
   start = 0
   end = 0
   /** The position after the last record that some member has missed. */
@@ -44,7 +44,7 @@ export class TagLog {
   readonly #keptUntil: Float64Array
   readonly #flags: Uint8Array
 
-  /** `secret` is a random number that keeps clients from choosing tags that share a chain of the index. */
+  /** `secret` is a random number that prevents clients from choosing tags that collide in the log's hash index. */
   constructor(capacity: number, secret: number) {
     this.capacity = capacity
     this.#multiplier = Math.imul(secret | 1, 0x9e3779b1)
@@ -73,7 +73,10 @@ export class TagLog {
     return slot < 0 ? undefined : this.#recordIn(slot)
   }
 
-  /** Returns the record at a position from `start` to before `end`; undefined if a later one has replaced it. */
+  /**
+   * Returns the record at a log position, or undefined if a later record has replaced it. The position must be at least
+   * `start` and below `end`.
+   */
   at(position: number): TagRecord | undefined {
     const slot = position % this.capacity
     return this.#flags[slot] === 0 ? undefined : this.#recordIn(slot)
@@ -96,7 +99,7 @@ export class TagLog {
     return replaced >= 0
   }
 
-  /** Removes the oldest position, and returns its record unless that had been replaced. */
+  /** Removes the oldest position from the log, and returns its record unless a later record had replaced it. */
   shift(): TagRecord | undefined {
     const record = this.at(this.start)
     if (record !== undefined) this.#unlink(this.start % this.capacity)

@@ -3,25 +3,27 @@
  *
  * Tombstones, tag invalidations and the versions of expired entries are deletion records: they stop an old copy on
  * another node from coming back. Each kind has a fixed budget. When the store drops a record before its grace period
- * ends, it raises a floor, which stands for all dropped records at once:
+ * ends, it raises a floor, which replaces all dropped records with one rule:
  *
- *     an entry with a version below the floor, which this store does not hold, has been deleted
+ *      an entry with a version below the floor, which this store does not hold, has been deleted
  *
- * That is only true of a copy that has missed no write. So each ring token also has a ceiling, the version up to which
+ * That is only true for a copy that has missed no write. So each ring token also has a ceiling, the version up to which
  * its copy is known to be complete, and the floor never exceeds it:
  *
- *     floor = min(highest dropped record, ceiling)
+ *      floor = min(highest dropped record, ceiling)
  *
- *     no copy, or a replica that is still being filled     ceiling 0, so there is no floor
- *     a coordinator that has all entries                   no ceiling
- *     a confirmed replica, or a former coordinator         the last deletion that it knew of when it was complete
+ *      no copy, or a replica that is still being filled     ceiling 0, so there is no floor
+ *      a coordinator that has all entries                   no ceiling
+ *      a confirmed replica, or a former coordinator         the last deletion that it knew of when it was complete
  *
  * The replication engine sets the ceilings. Floors end when the last dropped record would have expired.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 
-/** Caches that have a floor of their own. The invalidations of any further cache raise the floor of all caches. */
+/**
+ * The maximum number of caches with their own version floor. Invalidations in further caches raise the floor of all.
+ */
 export const cacheFloorsMax = 1_024
 
 const unlimited = Number.POSITIVE_INFINITY
@@ -30,11 +32,11 @@ export class VersionFloors {
   /** When the last dropped record would have expired, on the monotonic clock. Records of peers count too. */
   #expiresAt = Number.NEGATIVE_INFINITY
   #droppedUntil = Number.NEGATIVE_INFINITY
-  /** By token: the highest dropped record, the highest tombstone, and the ceiling. */
+  /** For each ring token: the highest dropped deletion record, the highest tombstone version, and the ceiling. */
   readonly #dropped = new Float64Array(tokenCount)
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
-  /** By token: invalidations up to this version raise no floor. See `startEmpty`. */
+  /** For each ring token, the version up to which invalidations raise no floor. See `startEmpty`. */
   readonly #exemptUpTo = new Float64Array(tokenCount)
   /** The highest dropped tag invalidation that some member missed, and the highest of all dropped ones. */
   readonly #missedInvalidations = new VersionsByCache()
@@ -42,17 +44,19 @@ export class VersionFloors {
   #lastMissedInvalidation: Version = 0
   #lastMergedInvalidation: Version = 0
 
-  /** Whether any record has been dropped early within the grace period. If not, there are no floors. */
+  /**
+   * Whether any deletion record was dropped early and is still within its grace period. If not, there are no floors.
+   */
   get isActive(): boolean {
     return this.#expiresAt !== Number.NEGATIVE_INFINITY
   }
 
-  /** When all floors end, on the monotonic clock. */
+  /** The time at which all version floors end, on the monotonic clock. */
   get expiresAt(): number {
     return this.#expiresAt
   }
 
-  /** The end of the grace period of the youngest record that this store has dropped itself. */
+  /** The end of the grace period of the newest deletion record that this store itself has dropped. */
   get droppedUntil(): number {
     return this.#droppedUntil
   }
@@ -62,7 +66,10 @@ export class VersionFloors {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
-  /** Returns the version below which deletion records of a token may be missing here, even if it is incomplete. */
+  /**
+   * Returns the version below which this store may lack deletion records of a token. Unlike `floor`, this also applies
+   * if the token's copy is incomplete.
+   */
   dropped(token: number, cache?: string): Version {
     if (!this.isActive) return 0
     const invalidated = this.#missedInvalidations.get(cache)
@@ -70,7 +77,7 @@ export class VersionFloors {
     return Math.max(this.#dropped[token] as number, Math.min(counted, this.#ceilings[token] as number))
   }
 
-  /** Returns the version of the highest tombstone that a token has had here. */
+  /** Returns the highest tombstone version that this store has seen for a token. */
   lastDelete(token: number): Version {
     return this.#lastDelete[token] as number
   }
@@ -105,7 +112,10 @@ export class VersionFloors {
     this.#droppedUntil = Math.max(this.#droppedUntil, keptUntil)
   }
 
-  /** The same for a tag invalidation. It raises a floor only if a member missed it; the others have applied it. */
+  /**
+   * Records that a tag invalidation was dropped early. This raises a floor only if some member missed the invalidation,
+   * because all other members have already applied it.
+   */
   dropInvalidation(cache: string, version: Version, record: { isMissed: boolean; keptUntil: number }): void {
     this.#allInvalidations.raise(cache, version + 1)
     if (record.isMissed) this.#missedInvalidations.raise(cache, version + 1)
@@ -113,7 +123,7 @@ export class VersionFloors {
     this.#droppedUntil = Math.max(this.#droppedUntil, record.keptUntil)
   }
 
-  /** Takes over from a peer that deletion records of a token below a version are missing. */
+  /** Adopts a peer's report that a token's deletion records below a version have been dropped. */
   adopt(token: number, version: Version, keptUntil: number): void {
     if (version <= (this.#dropped[token] as number)) return
     this.#dropped[token] = version
@@ -126,14 +136,15 @@ export class VersionFloors {
   }
 
   /**
-   * Records that this node begins to coordinate a token of which it found no copy, as the minority of a partition does.
-   * Invalidations from before the partition must not delete what the token's owners on the other side still hold.
+   * Records that this node starts to coordinate a token without having found a copy of it, as happens on the minority
+   * side of a network partition. Invalidations from before the partition must not delete entries that the token's
+   * owners on the other side still hold.
    */
   startEmpty(token: number): void {
     this.#exemptUpTo[token] = this.#lastMergedInvalidation
   }
 
-  /** Sets the ceiling of a token: its copy is complete now, but may miss later writes. */
+  /** Fixes a token's ceiling at the last known deletion: the local copy is complete now, but may miss later writes. */
   seal(token: number): void {
     const deleted = Math.max(this.#dropped[token] as number, this.#lastDelete[token] as number)
     const isExempt = this.#lastMissedInvalidation <= (this.#exemptUpTo[token] as number)

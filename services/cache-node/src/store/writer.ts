@@ -1,8 +1,8 @@
 /**
- * Writer puts entries and tombstones in, and frees the room that they need.
+ * Writer stores entries and tombstones, and frees the memory that they need.
  *
- *      too large? ─► same shape: in place
- *            └──► make room (what nobody sees any more, then eviction) ─► a free segment (compaction) ─► append
+ *       check the size ─► same size as the old entry: overwrite in place
+ *             └──► free memory (dead entries first, then eviction) ─► free a segment (compaction) ─► append
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { CacheTally } from './cache-names.ts'
@@ -15,18 +15,20 @@ import { type Draft, entryValueBytesMax, main, probation, replicas, tombstones }
 import { EntryHead } from './memory/entry-head.ts'
 import type { Entry, Place, Tombstone, Written } from './store.ts'
 
-/** The longest key that the layout of entries can hold. */
+/** The maximum key length in bytes that an entry's header can represent. */
 const keyBytesMax = 1_023
-/** Expired entries that a write may free before it evicts, and that it may look at for that. */
+/** The number of expired entries that a write may free before it evicts, and the number that it may examine. */
 const expiryOfWrite = { frees: 16, steps: 64 }
-/** Looks of a write for what else nobody sees any more, of 512 entries each. */
+/** The number of scan steps, of 512 entries each, that a write may spend on finding invalidated or stale entries. */
 const looksOfWrite = 8
 const entriesPerLook = 512
-/** The same for entries of dropped tokens. */
+/** The number of entries of dropped tokens that a write may free before it evicts, and the scan steps it may take. */
 const releasesOfWrite = { frees: 16, steps: 4 }
-/** Old tombstones that a delete may drop: enough of the smallest to make room for the largest. */
+/** The number of old tombstones that one delete may drop. This many of the smallest make space for the largest. */
 const tombstonesDroppedPerDelete = 32
-/** The tuner is woken when so much of the budget is used: its sample is complete enough by the time that it is full. */
+/**
+ * The eviction tuner starts sampling at this fraction of the memory limit, so its sample is ready when memory is full.
+ */
 const wakeShare = 0.25
 const nothing = new Uint8Array(0)
 const nowhere = { bytes: nothing, from: 0, to: 0 }
@@ -34,7 +36,7 @@ const nowhere = { bytes: nothing, from: 0, to: 0 }
 /** When to write: in any case, or if the version is higher than what is there. */
 type When = 'always' | 'above'
 
-/** How a write got its memory. 'reserved' means that it got none, because other caches' shares take too much. */
+/** How a write obtained its memory. 'reserved' means that it got none, because other caches' shares take too much. */
 type Room = 'free' | 'evicted' | 'reserved'
 
 export class Writer {
@@ -53,9 +55,9 @@ export class Writer {
     expiresAt: undefined,
   }
 
-  /** Of what lies at the place that is written to. */
+  /** The header of the existing entry for the key that is being written. */
   readonly #head = new EntryHead()
-  /** Whether it has had to evict and not much has been freed since, see shares.ts. */
+  /** Whether the store has had to evict, and has not freed much memory since (see `fullUntilShare`). */
   #isFull = false
 
   constructor(engine: Engine) {
@@ -68,7 +70,7 @@ export class Writer {
     return this.#write(place.token, rangeOf(place), entry, 'always') as Written
   }
 
-  /** supersede is write, if the version is higher than what is there. */
+  /** Stores an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
   supersede(token: number, key: KeyRange, entry: Entry): Written | 'stale' {
     return this.#write(token, key, entry, 'above')
   }
@@ -85,12 +87,12 @@ export class Writer {
     draft.value = tags === undefined ? typed : withTags(tags, typed)
     draft.contentType = tags === undefined ? contentType : contentType | tagged
     draft.version = entry.version
-    // What was invalidated on its way takes the place of what it has overwritten, and is gone.
+    // An entry whose tag was invalidated while it was in transit still replaces the older version, but expires at once.
     draft.expiresAt = tags !== undefined && this.#isCut(key.cache, tags, entry.version) ? 0 : entry.expiresAt
     return this.#put(key, draft, when)
   }
 
-  /** Writes a tombstone if its version is higher than what is there. It is never refused for lack of room. */
+  /** Writes a tombstone if its version is higher than the stored one. It is never refused for lack of memory. */
   bury(place: Place, { version, keptUntil }: Tombstone): Written | 'stale' {
     const { holdings, evictionHistory, floors } = this.#engine
     floors.noteDelete(place.token, version)
@@ -104,7 +106,7 @@ export class Writer {
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft, 'above')
     if (written === 'caches' || written === 'full') {
-      // The floor takes the place of a tombstone that cannot be stored.
+      // A version floor replaces a tombstone that cannot be stored.
       this.remove(place)
       floors.dropRecord(place.token, version, keptUntil)
       return 'created'
@@ -141,7 +143,7 @@ export class Writer {
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     holdings.release(address, hash)
     evictionHistory.note(hash, 'evicted', ledger.entries)
-    // There is room for it: should whoever wanted it gone have it again, it may come back.
+    // This node was not short of memory, so the same version may return if the node that evicted it gets it back.
     welcomeFrom.note(this.#engine.signOf(cache, key, hash), version, place.token, this.#engine.now)
     ledger.evictions++
     return true
@@ -212,7 +214,7 @@ export class Writer {
     return present !== 0 && this.#head.version >= version
   }
 
-  /** What replaces an entry has its place in the order of eviction. */
+  /** Gives a new version the eviction queue and the access count of the entry that it replaces. */
   #inherit(draft: Draft): void {
     const { log, frequency } = this.#head
     draft.log = log === replicas ? main : log
@@ -226,7 +228,7 @@ export class Writer {
     const cache = holdings.names.of(draft.cache)
     const room = this.#makeRoom(size, draft.log === tombstones ? undefined : cache)
     if (room === 'reserved') return false
-    // Probation decides which entries to evict first, and an entry within its cache's share is not evicted at all.
+    // An entry within its cache's memory share is never evicted, so it skips the probation queue.
     if (isNew) draft.log = this.#logFor(isWanted || cache.bytes + size <= cache.reservedBytes, room === 'free')
     holdings.ensureSegments(size)
     holdings.put(draft)
@@ -244,13 +246,13 @@ export class Writer {
     return undefined
   }
 
-  /** Whether it fits beside what cannot be evicted. */
+  /** Returns whether an entry of this size fits beside the index and the tombstones, which cannot be evicted. */
   #mayFit(size: number): boolean {
     const { bytesMax, holdings } = this.#engine
     return size + holdings.index.bytes + (holdings.logs[tombstones]?.bytes ?? 0) <= bytesMax
   }
 
-  /** Where a new entry goes: see shares.ts. As long as the store fills, main fills first. */
+  /** Returns the log for a new entry (see eviction/settings.ts). While the store is filling up, main fills first. */
   #logFor(isWanted: boolean, hadRoom: boolean): number {
     const { holdings, tuner, ownBytesMax } = this.#engine
     const { probation: share, maySkip } = tuner.shares
@@ -271,7 +273,7 @@ export class Writer {
     let room: Room = 'free'
     while (holdings.bytes + size > bytesMax) {
       if (this.#freeUnseen()) continue
-      // Nothing is evicted for an entry that would not fit afterwards either.
+      // Do not evict anything for an entry that would still not fit afterwards.
       if (room === 'free' && writer !== undefined && size > this.#bytesOpenTo(writer)) return 'reserved'
       room = 'evicted'
       this.#isFull = true
@@ -289,7 +291,7 @@ export class Writer {
     return bytesMax - reserved - (logs[tombstones]?.bytes ?? 0)
   }
 
-  /** Frees some of what nobody gets to see any more; false where a short look found nothing. */
+  /** Frees some dropped, expired, invalidated or stale entries. Returns false if a short scan finds none. */
   #freeUnseen(): boolean {
     const { holdings, now, invalidations, staleSweep, types } = this.#engine
     const { bytes } = holdings
@@ -306,7 +308,7 @@ export class Writer {
     return holdings.bytes < bytes
   }
 
-  /** Tells the tuner of a write; size 0 stands for a deletion. */
+  /** Reports a write to the eviction tuner. A size of 0 stands for a delete. */
   #tellTuner(hash: number, size: number): void {
     const { tuner, ownBytesMax } = this.#engine
     if (size === 0) tuner.remove(hash)

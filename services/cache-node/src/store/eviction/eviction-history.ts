@@ -1,11 +1,11 @@
 /**
- * EvictionHistory: who left, why, and how long ago, as fingerprints of 20 bits. It answers two questions: why a key is
- * missing, and whether a key that comes in was evicted a short while ago (then it is wanted, and skips probation).
+ * EvictionHistory remembers why and how long ago keys left the store, by 20-bit fingerprint. It explains misses, and
+ * serves as S3-FIFO's ghost queue: a key that returns soon after its eviction skips the probation queue.
  *
- *      set of 8 × 32 bits, picked by the hash:   | fingerprint 20 | age 10 | reason 2 |
+ *       set of 8 × 32 bits, selected by the hash:   | fingerprint 20 | age 10 | reason 2 |
  *
- * The age is counted in evictions, in steps of a sixteenth of the entries held. The oldest of a set makes way. A wrong
- * answer is possible (8 in a million for a key that never was) and harmless: both answers are hints.
+ * Age is measured in evictions, in units of about a sixteenth of the stored entries. A full set overwrites its oldest
+ * record. False positives occur for about 8 in a million unknown keys, and are harmless because both uses are hints.
  */
 import type { MissReason } from '@ringhold/sdk/protocol'
 
@@ -13,11 +13,14 @@ const ways = 8
 const ageBits = 10
 const ageMask = 2 ** ageBits - 1
 const agesPerHistory = 16
-/** Share of the entries held whose evictions are remembered as recent: as many as S3-FIFO's ghost queue. */
+/** An eviction counts as recent until this fraction of the entries has been evicted, as in S3-FIFO's ghost queue. */
 const historyShare = 0.9
 const per32Bits = 2 ** -32
 
-/** EvictionRecord is how an entry left. 'retired': evicted from main, after its time; it is not welcomed back like one evicted young. */
+/**
+ * The reason why an entry left the store. 'retired' means evicted from the main queue. Unlike an entry that was
+ * 'evicted' from probation, a retired entry does not skip probation when it returns.
+ */
 export type EvictionRecord = 'retired' | 'deleted' | 'evicted' | 'expired'
 
 const evictionHistory: readonly EvictionRecord[] = ['retired', 'deleted', 'evicted', 'expired']
@@ -33,7 +36,7 @@ export class EvictionHistory {
     this.#marks = new Uint32Array(this.#sets * ways)
   }
 
-  /** note records a departure. `entries` is how many the store holds: the measure of recent. */
+  /** Records why a key left the store. `entries` is the store's entry count, which determines how fast records age. */
   note(hash: number, departure: EvictionRecord, entries: number): void {
     if (departure === 'evicted' && ++this.#sinceAge >= (entries * historyShare) / agesPerHistory) {
       this.#sinceAge = 0
@@ -53,7 +56,7 @@ export class EvictionHistory {
     this.#marks[slot] = (fingerprint << 12) | (this.#age << 2) | evictionHistory.indexOf(departure)
   }
 
-  /** Why a key left last; undefined when that is not known (any more). */
+  /** Returns why a key last left the store, or undefined if that is unknown or has been forgotten. */
   reasonOf(hash: number): MissReason | undefined {
     const slot = this.#find(hash)
     if (slot < 0) return undefined
@@ -61,7 +64,9 @@ export class EvictionHistory {
     return departure === 'retired' ? 'evicted' : departure
   }
 
-  /** claim forgets a departed key, which is back, and tells whether it was evicted young and recently. */
+  /**
+   * Removes the record of a key that is being written again. Returns whether it was recently evicted from probation.
+   */
   claim(hash: number): boolean {
     const slot = this.#find(hash)
     if (slot < 0) return false
@@ -89,7 +94,7 @@ export class EvictionHistory {
   }
 }
 
-/** The set takes the upper bits of the hash, the fingerprint the lower ones; 32 bits are enough for both together. */
+/** Returns the low 20 bits of a key's hash. The high bits select the set, so one 32-bit hash serves both purposes. */
 function fingerprintOf(hash: number): number {
   return hash & 0xfffff
 }

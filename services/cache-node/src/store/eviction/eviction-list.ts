@@ -1,13 +1,13 @@
-/** EvictionList: what was evicted and has not been told yet. Bounded: what does not fit is counted. */
 import type { Evicted, Evictions } from '../store.ts'
 
 const listedMax = 16_384
 
+/** A bounded list of the evictions that replication has not collected yet. Those that do not fit are only counted. */
 export class EvictionList {
   #evicted: Evicted[] = []
   #unlisted = 0
 
-  /** isFull says that an eviction can only be counted. */
+  /** Whether the list is full, so that further evictions can only be counted. */
   get isFull(): boolean {
     return this.#evicted.length >= listedMax
   }

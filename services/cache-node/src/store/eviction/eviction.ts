@@ -1,12 +1,13 @@
 /**
- * Eviction makes room, one entry at a time, by S3-FIFO with shares that adapt: the oldest of probation goes unless it
- * was read there; then it passes on to main, where the oldest comes round again for every time that it was read.
+ * Evicts one entry at a time, using S3-FIFO with adaptive queue sizes. The oldest entry in the probation queue is
+ * evicted unless it was read, in which case it is promoted to the main queue. The oldest entry in main is reinserted
+ * once for each time that it was read.
  *
- * Only what the node coordinates is in these two. Replicas lie in a log of their own, which gives up its oldest when
- * there is nothing else: a node does not see who reads its replicas.
+ * These two queues hold only entries that the node coordinates. A node does not see the reads of entries that it
+ * replicates, so those are in a separate log, which is evicted oldest first when nothing else is left.
  *
- * A read costs two bits in the entry, no list is touched. What the hands pass over is appended anew, so the memory
- * that eviction frees is always whole segments at the tails: evicting is compacting.
+ * A read updates only a two-bit counter in the entry. Surviving entries are appended to a log again, so eviction frees
+ * whole segments at the tails of the logs and compacts memory as a side effect.
  *
  * An entry of a cache that is within its `memoryShare` is never evicted for another cache, in any log. Such entries
  * stay where they are, and the log's cursor finds the oldest other entry (reservations.ts, memory/log-cursor.ts).
@@ -19,24 +20,26 @@ import { main, probation, replicas } from '../memory/entry.ts'
 import type { Log } from '../memory/log.ts'
 import { passesMax, readsToPass, type Shares } from './shares.ts'
 
-/** Bytes that one eviction may append anew, so that a write never waits for more. */
+/** The maximum number of bytes that one eviction may reinsert. It bounds the latency of a write. */
 const passedBytesMax = 16 * 1024 * 1024
-/** Protected entries that one eviction may move from probation to main, where they do not use up probation's room. */
+/** The number of protected entries that one eviction may move to main, so that they do not fill the probation queue. */
 const reservedMax = 16
-/** Entries that one eviction may bring to the log of replicas, where a change of roles wants them. */
+/** The maximum number of entries that one eviction may move to the replica log after a change of roles. */
 const replicasMax = 1_024
 
 export class Eviction {
   readonly #engine: Engine
   #shares: Shares | undefined
-  /** Probation is still larger than the present shares want: what is too much passes to main unread. */
+  /**
+   * Whether probation is still larger than newly chosen settings allow. Its excess then moves to main even if unread.
+   */
   #isShifting = false
 
   constructor(engine: Engine) {
     this.#engine = engine
   }
 
-  /** Evicts one entry, and returns false if all entries are protected. The share of `exempt` protects nothing. */
+  /** Evicts one entry, or returns false if all entries are protected. The memory share of `exempt` is ignored. */
   evictOne(shares: Shares, now: number, exempt?: CacheTally): boolean {
     const { holdings, roles } = this.#engine
     const { fields, logs, reservations } = holdings
@@ -102,7 +105,9 @@ export class Eviction {
     return true
   }
 
-  /** Returns an entry that is not protected, from `preferred` if it has one. One of the two logs must have one. */
+  /**
+   * Returns an unprotected entry to evict, from `preferred` if possible. One of the two logs must have such an entry.
+   */
   #victimIn(preferred: Log, other: Log): number {
     const address = this.#oldestEvictable(preferred) || this.#oldestEvictable(other)
     if (address !== 0) return address

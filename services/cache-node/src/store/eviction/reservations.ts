@@ -1,15 +1,17 @@
 /**
- * Reservations tells eviction which entries it must leave alone: those of a cache that has a `memoryShare` and holds no
- * more bytes than that share. The bytes of a cache include keys, headers and replicas, but not the index.
+ * Reservations tells eviction which entries are protected: those of a cache that has a `memoryShare` and holds no more
+ * bytes than that share. The bytes of a cache include keys, headers and replicas, but not the index.
  *
- * Its figures are computed by `update` from the counters of the caches that have a share, without reading any entry.
+ * `update` computes the totals from the counters of the caches that have a share, without reading any entry.
  */
 import type { CacheNames, CacheTally } from '../cache-names.ts'
 import type { CacheFilter } from '../memory/log-cursor.ts'
 
-/** The group of all caches without a share. */
+/** The group bit shared by all caches that have no memory share. */
 const unreservedGroup = 1
-/** Caches with a share are spread over so many groups. Two caches in one group only make a search slower. */
+/**
+ * The number of groups for caches that have a memory share. Two caches in one group only make eviction scans slower.
+ */
 const reservedGroups = 30
 
 /** Returns the bit that stands for a cache in `Segments.groups`. */
@@ -17,17 +19,17 @@ export function groupOf({ id, reservedBytes }: CacheTally): number {
   return reservedBytes === 0 ? unreservedGroup : 2 << (id % reservedGroups)
 }
 
-/** Returns whether a cache that holds entries is within its share. */
+/** Returns whether a non-empty cache uses no more memory than its reserved share. */
 export function isWithinShare({ bytes, reservedBytes }: CacheTally): boolean {
   return bytes <= reservedBytes
 }
 
 export class Reservations implements CacheFilter {
-  /** The groups of the caches whose entries may be evicted. */
+  /** A bit mask of the cache groups whose entries may be evicted. */
   groups = unreservedGroup
   /** The number of protected entries in probation and main. */
   ownEntries = 0
-  /** An estimate of their bytes. */
+  /** The estimated bytes of the protected entries in probation and main. */
   ownBytes = 0
   /** The number of protected entries in the replica log. */
   replicaEntries = 0
@@ -41,7 +43,7 @@ export class Reservations implements CacheFilter {
     this.#caches = [...reserves].filter(([, bytes]) => bytes > 0).map(([name]) => name)
   }
 
-  /** Recomputes the figures. The entries of `exempt` are not protected until the next call. */
+  /** Recomputes the totals of protected entries. The entries of `exempt` are not protected until the next call. */
   update(exempt: CacheTally | undefined): void {
     this.#exempt = exempt
     this.groups = unreservedGroup
@@ -60,7 +62,7 @@ export class Reservations implements CacheFilter {
     }
   }
 
-  /** Returns whether entries of the cache with this number may be evicted. */
+  /** Returns whether entries of the cache with this id may be evicted. */
   accepts(cache: number): boolean {
     return !this.#protects(this.#names.of(cache))
   }

@@ -1,21 +1,24 @@
 /**
- * Shares: the settings of eviction. Entries come in through probation and, when they are read there, pass on to main;
- * how large probation is and what it takes to pass decides what the cache is good at.
+ * The settings of S3-FIFO eviction. New entries start in the probation queue, and are promoted to the main queue if
+ * they are read there. The size of probation and the rule for skipping it decide which workloads get good hit ratios.
  *
- *      new ──► probation ──► out (remembered)          main ◄── new, when it was evicted a short while ago
- *                  └─ read ──► main ──► out                  └─ read ──► main again
+ *       new ──► probation ──► evicted (remembered)          main ◄── new, if it was recently evicted
+ *                   └─ read ──► main ──► evicted                  └─ read ──► reinserted into main
  *
- * No setting is best everywhere: measured on traces (bench/store), a tenth in probation wins on most, no probation at
- * all (a clock, close to LRU) where the newest is the most wanted, a hundredth in loops and under scans, a third in
- * between. Where more goes round than fits, what comes back displaces what would have come back as well: then nothing
- * skips probation. The tuner picks among these five.
+ * No setting is best for every workload, so the tuner chooses among five. On the traces in bench/store:
+ *
+ * - 10 % probation wins most often.
+ * - No probation (CLOCK, close to LRU) wins when the newest entries are the most popular.
+ * - 1 % wins under loops and scans, and 30 % wins in between.
+ * - When a loop is larger than the cache, a returning entry only displaces another that would have returned too. It is
+ *   then best if no entry skips probation.
  */
 export interface Shares {
-  /** Share of the memory that probation may take before it is evicted from. */
+  /** The fraction of memory that the probation queue may take before entries are evicted from it. */
   readonly probation: number
   /**
-   * Whether an entry may skip probation: when it comes back a short while after it was evicted there, and when there is room
-   * for it without evicting, as there is for a moment whenever a large one has gone.
+   * Whether an entry may skip probation, either because it was recently evicted from there, or because it fits without
+   * an eviction, as happens briefly after a large entry is removed.
    */
   readonly maySkip: boolean
 }
@@ -29,21 +32,27 @@ export const sharesTable: readonly Shares[] = [
 ]
 
 /**
- * readsToPass is how many reads an entry needs to stay when its turn comes: one, but more when it takes the place of
- * many others. Measured on a mix of sizes: 2 to 3 points more hits than one for all.
+ * Returns how many reads an entry needs to survive eviction: one, or up to three if it is much larger than average.
+ * With mixed sizes, this measured 2 to 3 percentage points more hits than requiring one read for all entries.
  */
 export function readsToPass(bytes: number, meanBytes: number): number {
   if (bytes <= 2 * meanBytes) return 1
   return bytes <= 4 * meanBytes ? 2 : 3
 }
 
-/** Whether an entry that was evicted a short while ago may skip probation when it comes back: not at the cost of many. */
+/** Returns whether a recently evicted entry is small enough to skip probation without displacing many others. */
 export function maySkipProbation(bytes: number, meanBytes: number): boolean {
   return bytes <= 2 * meanBytes
 }
 
-/** A store that has had to evict is full until so much of its memory is free again; before, main fills first. */
+/**
+ * After an eviction, the store counts as full until its memory use falls below this fraction of the limit. While it is
+ * not full, new entries fill the main queue first.
+ */
 export const fullUntilShare = 0.75
 
-/** Entries passed over in one eviction; then the next goes, read or not. It bounds the work of a write. */
+/**
+ * The maximum number of entries that one eviction may reinsert. The next entry is evicted even if it was read, which
+ * bounds the work of a write.
+ */
 export const passesMax = 64

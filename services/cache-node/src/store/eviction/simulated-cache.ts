@@ -1,10 +1,3 @@
-/**
- * SimulatedCache: the store's eviction in miniature, under one setting of shares, on a sample of the keys and without values.
- * It tells how many reads of the sample the store would have answered, had it run under that setting all along.
- *
- * It keeps to the rules of eviction.ts; the model is Waldspurger et al., Cache Modeling and Optimization using
- * Miniature Simulations, 2017.
- */
 import { fullUntilShare, maySkipProbation, passesMax, readsToPass, type Shares } from './shares.ts'
 
 const ghostShare = 0.9
@@ -17,7 +10,7 @@ interface Item {
   gone: boolean
 }
 
-/** Queue is first in, first out, without moving what is left at every take. */
+/** A FIFO queue that does not shift its array on every removal. */
 class Queue {
   bytes = 0
   #items: Item[] = []
@@ -50,15 +43,21 @@ class Queue {
   }
 }
 
+/**
+ * Simulates the store's eviction under one setting, on a sample of the keys and without values. It counts the sampled
+ * reads that would have hit if the store had always used that setting. It must follow the rules in eviction.ts.
+ *
+ * Source: Waldspurger et al., Cache Modeling and Optimization using Miniature Simulations, 2017.
+ */
 export class SimulatedCache {
-  /** Reads that it answered; the tuner lets it fade. */
+  /** The number of simulated hits. The tuner decays it over time. */
   hits = 0
   readonly #probationShare: number
   readonly #maySkip: boolean
   readonly #items = new Map<number, Item>()
   readonly #probation = new Queue()
   readonly #main = new Queue()
-  /** Evicted hashes by the number of their eviction, oldest first. */
+  /** The ghost queue: maps the hash of each recently evicted key to its eviction's sequence number, oldest first. */
   readonly #ghosts = new Map<number, number>()
   #evictions = 0
   #isFull = false
@@ -76,7 +75,7 @@ export class SimulatedCache {
     return this.#probation.bytes + this.#main.bytes
   }
 
-  /** read counts a read and tells whether the shadow has the key. */
+  /** Simulates a read, and returns whether it hit. */
   read(hash: number): boolean {
     const item = this.#items.get(hash)
     if (item === undefined) return false
@@ -114,7 +113,7 @@ export class SimulatedCache {
     this.#items.delete(hash)
   }
 
-  /** keep drops what a thinner sample has no more. */
+  /** Removes the keys that are no longer in the sample after the sampling rate was lowered. */
   keep(isSampled: (hash: number) => boolean): void {
     for (const hash of this.#items.keys()) if (!isSampled(hash)) this.#items.delete(hash)
     for (const hash of this.#ghosts.keys()) if (!isSampled(hash)) this.#ghosts.delete(hash)

@@ -1,34 +1,34 @@
 /**
- * Tuner: which shares the store should evict by, found by running them all in miniature side by side.
+ * Tuner chooses the store's eviction settings by simulating all candidates side by side on a sample of the keys.
  *
- *      reads, writes ──► sample by hash (1 of 1, 2, 4, …) ──► five shadows of at most 1,024 keys each
- *                                                              │ hits, fading
- *                                              every window ──► the best, if it beats the present one clearly
+ *       reads, writes ──► sample by hash (1 in 1, 2, 4, …) ──► five simulated caches of up to 1,024 keys each
+ *                                                               │ hit counts, decaying
+ *                                               every window ──► switch to the best, if it is clearly better
  *
- * The sample thins as the store fills, so that the cost is bounded: at a million entries one operation in a thousand
- * is looked at. A store that is far from full evicts nothing under any setting: until it is woken, nothing is sampled. What
- * the shadows miss by that, reads bring to them.
+ * The sampling rate falls as the store fills, which bounds the cost: with a million entries, one operation in a
+ * thousand is simulated. Sampling starts only at `wake`, because a store that is far from full evicts nothing under any
+ * setting. Keys written before that enter the simulations when they are read.
  */
 
 import { type Shares, sharesTable } from './shares.ts'
 import { SimulatedCache } from './simulated-cache.ts'
 
 const sampledEntriesMax = 1_024
-/** Reads are looked at once the sample has filled so much of its room: before, every setting answers them alike. */
+/** Hits are simulated once the sample fills this fraction of its capacity. Before that, all settings perform alike. */
 const watchedShare = 0.5
-/** Sampled reads between two decisions, as a share of the sampled entries, and at least. */
+/** The number of sampled reads between two decisions, as a fraction of the sampled entries, and its minimum. */
 const windowShare = 0.25
 const windowMin = 200
-/** What remains of the score at every decision: about ten windows count. */
+/** The factor by which hit counts decay at each decision, so that roughly the last ten windows count. */
 const fading = 0.9
-/** How much better, as a share of the reads, another setting must be to be taken: changing is not free. */
+/** The gain in hit ratio that another setting must show before the tuner switches, because switching has a cost. */
 const lead = 0.005
 
 export class Tuner {
   readonly #simulations = sharesTable.map((shares) => new SimulatedCache(shares))
   #present = 0
   #rate = 1
-  /** A hash is sampled where these bits are 0: all of them, while it sleeps. */
+  /** A key is sampled if these bits of its hash are 0. Before `wake`, the mask covers all bits. */
   #mask = -1
   #reads = 0
   #window = 0
@@ -37,17 +37,17 @@ export class Tuner {
     return sharesTable[this.#present] as Shares
   }
 
-  /** Whether the shadows look at a key with this hash. Asked first: nearly always it is the only cost. */
+  /** Returns whether the key with this hash is in the sample. For most operations, this check is the only cost. */
   isSampled(hash: number): boolean {
     return (hash & this.#mask) === 0
   }
 
-  /** wake is told once the store may come to evict. */
+  /** Starts sampling. The store calls it once it is full enough that it may soon have to evict. */
   wake(): void {
     this.#mask = this.#rate - 1
   }
 
-  /** hit counts a read that the store answered; `bytesMax` is what the store may hold. */
+  /** Records a read that hit in the store. `bytesMax` is the store's capacity for coordinated entries. */
   hit(hash: number, bytes: number, bytesMax: number): void {
     const sampleBytesMax = bytesMax / this.#rate
     if ((this.#simulations[0] as SimulatedCache).bytes < sampleBytesMax * watchedShare) return
@@ -55,7 +55,7 @@ export class Tuner {
     this.#count()
   }
 
-  /** miss counts a read that the store did not answer. What is written next says how large it would have been. */
+  /** Records a read that missed in the store. The entry's size becomes known only when it is written. */
   miss(hash: number): void {
     for (const simulated of this.#simulations) simulated.read(hash)
     this.#count()

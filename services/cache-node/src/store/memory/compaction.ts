@@ -1,38 +1,38 @@
 /**
- * Compaction gets segments back that gone entries have left full of holes: it looks for neighbours in a log that have
- * holes for at least one segment between them, and slides what is alive in them together, in its order.
+ * Compaction reclaims segments that freed entries have left full of holes. It finds a run of adjacent segments in a log
+ * whose holes add up to at least one segment, and slides their live entries together.
  *
- *      before   ─► A ─► [ab  c ] ─► [  d  e] ─► [f     ] ─► B ─►
- *      between  ─► A ─► [abcd  ] ──────► [   e] ─► [f     ] ─► B ─►       (slices may end anywhere)
- *      after    ─► A ─► [abcdef] ─► B ─►
+ *       before   ─► A ─► [ab  c ] ─► [  d  e] ─► [f     ] ─► B ─►
+ *       during   ─► A ─► [abcd  ] ──────► [   e] ─► [f     ] ─► B ─►       (a slice may end anywhere)
+ *       after    ─► A ─► [abcdef] ─► B ─►
  *
- * Order matters: eviction takes entries in the order of their logs. Of all runs of neighbours it takes the one that
- * moves the fewest bytes for a segment. The tail, where the hand evicts, and the head, where entries arrive, stay out.
- * A run is left unfinished, and nothing is lost by it, when the hand reaches it.
+ * Entries keep their order, because eviction takes them in log order. Compaction chooses the run that moves the fewest
+ * bytes to free a segment. It skips the tail, where entries are evicted, and the head, where they are appended. If
+ * eviction reaches a run that is in progress, the run is safely abandoned.
  */
 import type { Entries } from './entry.ts'
 import type { Log, Memory } from './log.ts'
 import type { Piecewise } from './piecewise.ts'
 import { restBytes, type Segments } from './segments.ts'
 
-/** What finding and re-pointing one entry costs, in bytes that could be moved in that time. */
+/** The fixed cost of finding one entry and updating references to it, expressed as bytes copied in the same time. */
 const entryCostBytes = 512
 
-/** Mover moves an entry to a new place in its log, behind a segment, and re-points everything that knew its address. */
+/** Moves an entry behind the entries of the segment `after` in its log, and updates all references to its address. */
 export type Mover = (address: number, log: Log, after: number) => void
 
 interface Run {
   readonly log: Log
   readonly last: number
   source: number
-  /** Where in the source to go on. */
+  /** The offset in the source segment at which compaction continues. */
   offset: number
-  /** Whether there is a segment before the source that is being filled. */
+  /** Whether a target segment has been inserted before the source segment and is being filled. */
   isFilling: boolean
 }
 
 export class Compaction {
-  /** Bytes it has moved since the start. */
+  /** The total number of bytes that compaction has moved. */
   movedBytes = 0
   readonly #segments: Segments
   readonly #fields: Entries
@@ -49,7 +49,7 @@ export class Compaction {
     this.#move = move
   }
 
-  /** step works for about as long as moving `bytes` takes; false when no segment can be won. */
+  /** Compacts for about as long as it takes to move `bytes` bytes. Returns false if no segment can be reclaimed. */
   step(bytes: number): boolean {
     for (let left = bytes; left > 0; ) {
       if (this.#run === undefined && this.#giveEmpty()) return true
@@ -60,7 +60,7 @@ export class Compaction {
     return true
   }
 
-  /** leave must be called when a segment goes back to the pool: a run does not go on there. */
+  /** Must be called when a segment is freed, so that a compaction run that involves it is abandoned. */
   leave(segment: number): void {
     const run = this.#run
     if (run === undefined) return
@@ -68,7 +68,7 @@ export class Compaction {
     if (segment === run.source || segment === target || segment === run.last) this.#run = undefined
   }
 
-  /** Segments in which nothing is alive go back at once. */
+  /** Frees the segments that have no live entries, and returns whether there were any. */
   #giveEmpty(): boolean {
     const { next, live } = this.#segments
     let isGiven = false
@@ -85,7 +85,10 @@ export class Compaction {
     return isGiven
   }
 
-  /** The run of neighbours whose holes make a segment, with the fewest live bytes; two pointers over each log. */
+  /**
+   * Returns the run of adjacent segments that frees a segment by moving the fewest bytes. It slides a window over each
+   * log.
+   */
   #cheapestRun(): Run | undefined {
     const { next, live, start, spill, bytes: capacity } = this.#segments
     let cheapest: Run | undefined
@@ -98,7 +101,7 @@ export class Compaction {
       for (let last = first; last !== log.head; last = next[last] as number) {
         alive += live[last] as number
         holes += capacity - (live[last] as number) - restBytes
-        // An entry that continues in the next segment is moved whole, so the holes must take its overhang too.
+        // An entry that continues in the next segment is moved whole, so the holes must also fit its overhang.
         const following = next[last] as number
         const overhang = spill[following] === 0 ? 0 : (start[following] as number)
         if (overhang === capacity && following !== log.head) continue
@@ -115,7 +118,7 @@ export class Compaction {
     return cheapest
   }
 
-  /** Moves what is alive in the source, up to `bytes`; returns what that cost. */
+  /** Moves up to about `bytes` of live entries out of the source segment, and returns the cost in bytes. */
   #advance(run: Run, bytes: number): number {
     if (!run.isFilling && !this.#begin(run)) return entryCostBytes
     const { used, previous, next } = this.#segments
@@ -138,7 +141,10 @@ export class Compaction {
     return spent
   }
 
-  /** begin puts an empty segment before the source, and there the rest of the entry before it. */
+  /**
+   * Inserts an empty target segment before the source, and moves into it the part of the previous entry that spilled
+   * into the source. Returns false if the source is skipped or the run is abandoned.
+   */
   #begin(run: Run): boolean {
     const segments = this.#segments
     const { start, used, live, spill, previous, next, bytes: capacity } = segments
@@ -149,7 +155,7 @@ export class Compaction {
       return false
     }
     if (rest === capacity && spill[source] !== 0) {
-      // Nothing but the middle of a large value: there is nothing to win here.
+      // This segment holds only the middle of a large value, so it has no space to reclaim.
       run.source = next[source] as number
       if (source === run.last) this.#run = undefined
       return false

@@ -1,4 +1,4 @@
-/** EntryHead is the header of an entry as it was when somebody looked. One is filled anew for every look, so that looks leave no garbage. */
+/** A decoded copy of an entry's header. One instance is reused for every lookup to avoid allocations. */
 export class EntryHead {
   log = 0
   frequency = 0
@@ -6,10 +6,10 @@ export class EntryHead {
   valueLength = 0
   contentType = 0
   version = 0
-  /** When it expires; undefined: never. For a tombstone: when its grace ends. */
+  /** The entry's expiry time, or undefined if it never expires. For a tombstone, the end of its grace period. */
   deadline: number | undefined = undefined
-  /** The secret hash of the key that was looked for. */
+  /** The keyed hash of the key that was looked up. */
   hash = 0
-  /** How many bytes lie before the value: header and key. */
+  /** The offset of the value within the entry, which is the length of the header plus the key. */
   valueAt = 0
 }

@@ -1,25 +1,25 @@
 /**
- * The layout of an entry in memory, in 32-bit words, then bytes:
+ * The memory layout of an entry: a header of 32-bit words, followed by the key and the value.
  *
- *      0  value length 24 · flags 8          flags: frequency 2 · log 2 · expires 1 · gone 1
- *      1  generation 8 · token 14 · key length 10      (generation: see leaving.ts)
- *      2  cache id 16 · content type id 16             (see content-types.ts)
- *      3  version, lower 32 bits
- *      4  version, upper bits
- *      5  deadline, the two halves  ┐
- *      6  of a double               │ only of entries
- *      7  next entry in its bucket  │ that expire
- *      8  entry before it           ┘ (see wheel.ts)
- *         key bytes, value bytes, up to 3 bytes of rest
+ *       0  value length 24 · flags 8          flags: frequency 2 · log 2 · expires 1 · freed 1
+ *       1  generation 8 · token 14 · key length 10      (generation: see dropped-tokens.ts)
+ *       2  cache id 16 · content type id 16             (see content-types.ts)
+ *       3  version, lower 32 bits
+ *       4  version, upper bits
+ *       5  deadline, as the two      ┐
+ *       6  halves of a double        │ only in entries
+ *       7  next entry in its bucket  │ that expire
+ *       8  previous entry            ┘ (see timing-wheel.ts)
+ *          key bytes, value bytes, up to 3 bytes of padding
  *
- * A value may run on at the beginning of the next segment of the log; header and key never do.
+ * A value may continue at the start of the log's next segment. The header and the key are never split.
  */
 import type { ByteRange } from '@ringhold/sdk/ring'
 import type { DroppedTokens } from '../dropped-tokens.ts'
 import type { EntryHead } from './entry-head.ts'
 import type { Segments } from './segments.ts'
 
-/** The logs that entries lie in, by number. */
+/** The ids of the four logs that hold entries. */
 export const probation = 0
 export const main = 1
 export const tombstones = 2
@@ -27,7 +27,7 @@ export const replicas = 3
 
 const lengthShift = 8
 const frequencyMask = 0b11
-/** Further reads are not counted. */
+/** An entry's access counter saturates at this number of reads. */
 export const frequencyMax = 3
 const logShift = 2
 const logMask = 0b1100
@@ -40,26 +40,26 @@ const generationShift = 24
 const contentTypeMask = 0xffff
 const plainHeaderWords = 5
 const two32 = 2 ** 32
-/** Words of an entry that are asked of the memory while its header is still on the way: the next two cache lines. */
+/** The word offsets of an entry's next two CPU cache lines, which are prefetched while its header is being loaded. */
 const wordsAhead = [16, 32] as const
-/** The cache lines that an entry of usual size lies in. */
+/** The number of CPU cache lines that an entry of typical size spans. */
 export const entryLines = 3
 const expiringHeaderWords = 9
 
-/** The longest value that the layout can hold. */
+/** The maximum value length in bytes that an entry's header can represent. */
 export const entryValueBytesMax = 2 ** 24 - 1
-/** Bytes of the header of an entry that never expires, and of one that does. */
+/** The header size in bytes of an entry without expiry, and of an entry with expiry. */
 export const headerBytes = { plain: 4 * plainHeaderWords, expiring: 4 * expiringHeaderWords } as const
 
 const double = new Float64Array(1)
 const halves = new Uint32Array(double.buffer)
 
-/** Draft is an entry to put: everything but where. One is filled anew for every write, so that writes leave no garbage. */
+/** An entry that is about to be stored and has no address yet. One instance is reused to avoid allocations. */
 export interface Draft {
   log: number
   frequency: number
   token: number
-  /** The number of its cache. */
+  /** The id of the entry's cache. */
   cache: number
   hash: number
   key: ByteRange
@@ -69,9 +69,9 @@ export interface Draft {
   expiresAt: number | undefined
 }
 
-/** Entries reads and writes the fields of entries by address. */
+/** Reads and writes the header fields of entries, given their addresses. */
 export class Entries {
-  /** What was fetched ahead. Kept only so that the fetching is not optimised away. */
+  /** The XOR of the prefetched words. It is stored only so that V8 does not optimize the reads away. */
   ahead = 0
   readonly #segments: Segments
   readonly #leaving: Pick<DroppedTokens, 'generations' | 'count'>
@@ -98,7 +98,7 @@ export class Entries {
     words[at + 8] = 0
   }
 
-  /** readHead fills `head`: one look at the memory instead of one for each field. */
+  /** Decodes an entry's whole header into `head`, which is faster than reading its fields one by one. */
   readHead(address: number, head: EntryHead): void {
     const words = this.#segments.wordsOf(address)
     const at = this.#segments.wordIn(address)
@@ -126,7 +126,7 @@ export class Entries {
     this.#setWord(address, 0, (this.#word(address, 0) & ~logMask) | (log << logShift))
   }
 
-  /** How often the entry was read since it was written or last passed over: 0 to 3. */
+  /** Returns how often the entry was read since it was written or last reinserted by eviction, from 0 to 3. */
   frequency(address: number): number {
     return this.#word(address, 0) & frequencyMask
   }
@@ -135,7 +135,7 @@ export class Entries {
     this.#setWord(address, 0, (this.#word(address, 0) & ~frequencyMask) | frequency)
   }
 
-  /** raiseFrequency counts a read. Only the first three write: a hot entry costs nothing more. */
+  /** Counts a read of an entry. The counter saturates at 3, so further reads of a hot entry write no memory. */
   raiseFrequency(address: number): void {
     const words = this.#segments.wordsOf(address)
     const at = this.#segments.wordIn(address)
@@ -151,7 +151,7 @@ export class Entries {
     this.#setWord(address, 0, this.#word(address, 0) | goneFlag)
   }
 
-  /** Whether its token was not dropped since the entry was written. */
+  /** Returns whether the entry is current, meaning that its ring token has not been dropped since it was written. */
   isCurrent(address: number): boolean {
     return this.#isCurrent(this.#word(address, 1))
   }
@@ -192,7 +192,7 @@ export class Entries {
     words[at + 4] = version / two32
   }
 
-  /** When the entry expires; only for entries that do. For a tombstone: when its grace ends. */
+  /** Returns the expiry time of an entry, which must have one. For a tombstone, it is the end of the grace period. */
   deadline(address: number): number {
     return this.#double(address, 5)
   }
@@ -221,7 +221,7 @@ export class Entries {
     return this.expires(address) ? headerBytes.expiring : headerBytes.plain
   }
 
-  /** Bytes that the entry takes, with its header and its rest up to a whole unit. */
+  /** Returns the total size of an entry in bytes, including its header and alignment padding. */
   size(address: number): number {
     return this.#segments.aligned(this.headerLength(address) + this.keyLength(address) + this.valueLength(address))
   }
@@ -245,7 +245,7 @@ export class Entries {
 
   #isCurrent(second: number): boolean {
     const { count, generations } = this.#leaving
-    // Nearly always nothing leaves, and the generation need not be fetched.
+    // Usually no dropped entries are waiting to be freed, so the token's generation need not be loaded.
     return count === 0 || second >>> generationShift === generations[(second >>> tokenShift) & tokenMask]
   }
 

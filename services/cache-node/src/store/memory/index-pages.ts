@@ -5,7 +5,10 @@
  */
 import type { Segments } from './segments.ts'
 
-/** Large blocks of memory begin 16 bytes past a page (malloc's own header): from here on, buckets fill cache lines. */
+/**
+ * The offset of the first index page in a segment. Large allocations start 16 bytes into an OS page, after malloc's
+ * header, so this offset aligns the buckets with 64-byte CPU cache lines.
+ */
 const lineOffset = 48
 
 /** Tells the owner of a page that the page has moved to another address. */
@@ -30,7 +33,7 @@ export class IndexPages {
     this.#onMove = onMove
   }
 
-  /** Returns the address of a new page, whose bytes are arbitrary. `owner` is a 32-bit number that `onMove` gets. */
+  /** Returns the address of a new, uninitialized page. `owner` is a 32-bit number that is passed back to `onMove`. */
   take(owner: number): number {
     if (this.count % this.#pagesPerSegment === 0) {
       const segment = this.#segments.take()

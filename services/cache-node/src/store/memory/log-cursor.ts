@@ -15,7 +15,7 @@ import type { Entries } from './entry.ts'
 import type { Log, Memory } from './log.ts'
 import type { Segments } from './segments.ts'
 
-/** Selects entries by the number of their cache. */
+/** Selects entries by the id of their cache. */
 export interface CacheFilter {
   /** The groups of all caches that `accepts` is true for, as a bit mask. */
   readonly groups: number
@@ -27,10 +27,10 @@ export class LogCursor {
   readonly #log: Log
   readonly #segments: Segments
   readonly #fields: Entries
-  /** 0 stands for the tail. */
+  /** The segment that the cursor is in, or 0 if it is at the log's tail. */
   #segment = 0
   #offset = 0
-  /** The groups of the entries that were skipped in this segment. */
+  /** A bit mask of the cache groups of the entries that were skipped in the current segment. */
   #skippedGroups = 0
   #returnedBytes = 0
 
@@ -40,7 +40,10 @@ export class LogCursor {
     this.#fields = fields
   }
 
-  /** Returns the next accepted entry, which the caller must release or move, or 0 if there is none up to the head. */
+  /**
+   * Returns the address of the next entry that the filter accepts, or 0 if there is none up to the log's head. The
+   * caller must release or move that entry.
+   */
   next(filter: CacheFilter): number {
     const log = this.#log
     const { groups, next } = this.#segments
@@ -59,13 +62,16 @@ export class LogCursor {
     }
   }
 
-  /** Starts again at the tail. */
+  /** Moves the cursor back to the log's tail. */
   rewind(): void {
     this.#segment = 0
     this.#returnedBytes = 0
   }
 
-  /** Must be called when a segment leaves the log. The cursor steps back, because compaction moves entries there. */
+  /**
+   * Must be called when a segment is removed from the log. If the cursor is in that segment, it steps back to the
+   * previous one, because compaction moves entries there.
+   */
   leave(segment: number): void {
     if (segment === this.#segment) this.#enter(this.#segments.previous[segment] as number)
   }

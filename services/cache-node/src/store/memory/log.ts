@@ -1,18 +1,18 @@
 /**
- * Log: entries in the order in which they came, in a chain of segments. New entries are appended at the head; a hand
- * takes the oldest from the tail, one by one, and either drops them or has them appended again.
+ * A log stores entries in arrival order in a chain of segments. New entries are appended at the head. Eviction takes
+ * the oldest entries from the tail, at a position called the hand, and either drops or reinserts each one.
  *
- *      tail                                                        head
- *      ┌───────────────┐   ┌───────────────┐   ┌───────────────┐   ┌───────────────┐
- *      │×××│   │××│     ├──►│~│   │   │     ├──►│~~~~~~~~~~~~~~~├──►│~~│      │      │
- *      └───────────────┘   └───────────────┘   └───────────────┘   └───────────────┘
- *           ^ hand           ~ rest of the entry before it                  ^ used
+ *       tail                                                        head
+ *       ┌───────────────┐   ┌───────────────┐   ┌───────────────┐   ┌───────────────┐
+ *       │×××│   │××│     ├──►│~│   │   │     ├──►│~~~~~~~~~~~~~~~├──►│~~│      │      │
+ *       └───────────────┘   └───────────────┘   └───────────────┘   └───────────────┘
+ *            ^ hand           ~ continuation of the previous entry           ^ used
  *
- * A value that does not fit into what is left of a segment runs on in the next one, and the next: no size of value
- * leaves segments half empty, and segments can be smaller than the largest value. Header and key stay together.
+ * A value that does not fit into the rest of a segment continues in the following segments. Segments are therefore
+ * never left half empty, and can be smaller than the largest value. The header and the key are never split.
  *
- * Guarantees: appending never looks for a place; the bytes that count are known for every segment. A gone entry (×)
- * stays where it is until the hand or compaction gives its segment back.
+ * Appending never searches for free space, and the live bytes of every segment are known. A freed entry (×) stays in
+ * place until eviction or compaction frees its segment.
  */
 import type { Entries } from './entry.ts'
 import { LogCursor } from './log-cursor.ts'
@@ -27,9 +27,9 @@ export interface Memory {
 }
 
 export class Log {
-  /** Bytes of its live entries. */
+  /** The total size of the log's live entries, in bytes. */
   bytes = 0
-  /** Live entries. */
+  /** The number of live entries in the log. */
   entries = 0
   readonly cursor: LogCursor
   #head = 0
@@ -56,7 +56,10 @@ export class Log {
     return this.#tail
   }
 
-  /** append makes room for an entry at the head and returns its address; front is what must stay together. */
+  /**
+   * Allocates `bytes` for an entry at the log's head, and returns its address. The first `front` bytes, which hold the
+   * header and the key, are placed in one segment.
+   */
   append(bytes: number, front: number): number {
     const { used, live, start, spill, bytes: capacity } = this.#segments
     let segment = this.#withRoom(this.#head, front)
@@ -80,7 +83,7 @@ export class Log {
 
   /**
    * Moves a live entry of `source`, which may be this log, behind the entries of the segment `after`, and returns its
-   * new address. The old header stays readable and is marked as gone.
+   * new address. The old header stays readable and is marked as freed.
    *
    * A segment that holds only the middle of the value is freed as soon as it is copied. A move therefore needs at most
    * three additional segments, however large the entry is.
@@ -124,7 +127,7 @@ export class Log {
     return target
   }
 
-  /** insertAfter links a fresh segment behind another; behind the head (or into an empty log) it becomes the head. */
+  /** Inserts a new segment after `segment` and returns it. After the head, or in an empty log, it becomes the head. */
   insertAfter(segment: number): number {
     const { next, previous } = this.#segments
     const fresh = this.#segments.take()
@@ -141,7 +144,7 @@ export class Log {
     return fresh
   }
 
-  /** bury marks an entry gone and takes its bytes off the books. */
+  /** Marks an entry as freed, and subtracts its size from the live bytes of the log and its segments. */
   bury(address: number): void {
     const { live, spill, next, bytes: capacity } = this.#segments
     const size = this.#fields.size(address)
@@ -158,7 +161,9 @@ export class Log {
     }
   }
 
-  /** oldest returns the live entry nearest to the tail, 0 when there is none. Segments it is through with go back. */
+  /**
+   * Returns the address of the oldest live entry, or 0 if there is none. It frees the empty segments before that entry.
+   */
   oldest(): number {
     if (this.entries === 0) {
       this.#giveAll()
@@ -180,12 +185,12 @@ export class Log {
     }
   }
 
-  /** after returns the offset, in the same segment, of what follows an entry. */
+  /** Returns the offset just past an entry in its segment, or the segment's size if the entry continues beyond it. */
   after(address: number): number {
     return Math.min(this.#segments.bytes, this.#segments.offsetOf(address) + this.#fields.size(address))
   }
 
-  /** unlink takes a segment from within the chain and gives it back. */
+  /** Removes a segment from the middle of the chain and frees it. */
   unlink(segment: number): void {
     const { next, previous } = this.#segments
     const before = previous[segment] as number
@@ -195,7 +200,7 @@ export class Log {
     this.#give(segment)
   }
 
-  /** clear forgets all entries and gives all segments back. */
+  /** Forgets all entries of the log and frees all of its segments. */
   clear(): void {
     this.bytes = 0
     this.entries = 0

@@ -1,10 +1,10 @@
 /**
- * Copying of bytes that lie in one or more segments of a log: out to a plain array, in from one, and from place to
- * place. What begins in a segment and does not fit goes on at the beginning of the next.
+ * Copies bytes into, out of and between the segments of a log. A range that does not fit into its segment continues at
+ * the start of the next one.
  */
 import type { Segments } from './segments.ts'
 
-/** Up to so many bytes a loop beats the call that copies a range (measured on Node 20: 1 ns a byte against 32 ns). */
+/** Up to this length, a loop is faster than a bulk copy. On Node 20, it takes 1 ns per byte against 32 ns per call. */
 const loopBytesMax = 24
 
 export class Piecewise {
@@ -14,7 +14,7 @@ export class Piecewise {
     this.#segments = segments
   }
 
-  /** write copies the bytes of an array from `start` to before `end` to where `skip` bytes after an address are. */
+  /** Copies the bytes of `from` between `start` and `end` (exclusive) to the position `skip` bytes after `address`. */
   write(address: number, skip: number, from: Uint8Array, start = 0, end = from.length): void {
     const segments = this.#segments
     const at = segments.byteIn(address) + skip
@@ -34,7 +34,7 @@ export class Piecewise {
     })
   }
 
-  /** read copies `length` bytes, from `skip` bytes after an address on, into an array from `to` on. */
+  /** Copies `length` bytes from the position `skip` bytes after `address` into `target`, starting at offset `to`. */
   read(address: number, skip: number, length: number, target: Uint8Array, to: number): void {
     const segments = this.#segments
     const at = segments.byteIn(address) + skip
@@ -78,7 +78,7 @@ export class Piecewise {
     let place = address
     let at = segments.byteIn(place) + skip
     let room = segments.bytes - segments.offsetOf(place) - skip
-    // It may begin beyond the first piece.
+    // The range may start in a later segment than the entry does.
     for (; room < 0; room += segments.bytes) {
       place = this.#nextPiece(place)
       at = segments.byteIn(place) - room

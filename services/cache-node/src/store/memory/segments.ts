@@ -1,20 +1,19 @@
 /**
- * Segments: the memory of a store, as blocks of one size that are taken and given back whole.
+ * Segments is the store's memory allocator. It allocates and frees blocks of one fixed size.
  *
- *      arena 0                                  arena 1
- *      [ - | seg 1 | seg 2 | … | seg n-1 ]      [ seg n | … ]      typed arrays the operating system fills with
- *        ^ never used, so that address 0 means "nothing"           pages only where they are touched
+ *       arena 0                                  arena 1
+ *       [ - | seg 1 | seg 2 | … | seg n-1 ]      [ seg n | … ]      typed arrays, which the operating system
+ *         ^ never used, so that address 0 means "none"              backs with pages only when they are touched
  *
- *      address   counts units (4 bytes, more for budgets above 16 GiB) from the beginning of arena 0, in 32 bits:
- *                | arena | segment in arena | unit in segment |
+ *       address   a 32-bit count of units (4 bytes, or more above 16 GiB) from the start of arena 0:
+ *                 | arena | segment in arena | unit in segment |
  *
- * Segments know nothing of what lies in them. Beside the bytes there is a row of figures for each segment, which the
- * logs keep.
+ * The allocator does not interpret the contents of segments. It provides per-segment metadata that the logs maintain.
  *
  * The number of segments in use is bounded whatever the sizes of the entries:
  *
  * 1. Eviction keeps the bytes of entries and index, including the entry being written, within the budget.
- * 2. Before an append or a move, compaction runs until there is room below the limit or it can free nothing more.
+ * 2. Before an append or a move, compaction runs until there is space below the limit or it can free nothing more.
  * 3. When it can free nothing more, each of the four logs wastes at most four segments (its head, its tail, and two in
  *    holes) plus `restBytes` per segment, and the index wastes at most one. That is at most three above the limit.
  * 4. Moving an entry of any size takes at most three more segments at a time (Log.moveFrom), and so does a compaction
@@ -23,44 +22,46 @@
  * The reserve above the limit covers points 3 and 4. It is address space that costs no memory until it is used.
  */
 
-/** The most that is left unused at the end of a filled segment, because a header and its key are never split. */
+/**
+ * The maximum number of unused bytes at the end of a full segment. They occur because header and key are never split.
+ */
 export const restBytes = 1_060
 /** The smallest segment size that tests may choose. */
 export const segmentBytesMin = 4_096
 
-/** What segments may take of the budget: holes that compaction has not closed yet come on top of what counts. */
+/** The extra segment memory, as a fraction of the memory limit, for holes that compaction has not closed yet. */
 const slackShare = 0.04
-/** Partly filled segments at the ends of the logs and of the index. */
+/** The number of extra segments that allow for the partly filled ones at the ends of the logs and of the index. */
 const slackSegments = 15
 /** Segments above the limit that moves, compaction and index growth may take for a moment. */
 const reserveSegments = 16
 const arenaShiftMax = 28
 const smallSegmentBytes = 2 ** 18
 const largeSegmentBytes = 2 ** 20
-/** Words of a cache line. */
+/** The number of 32-bit words in a CPU cache line. */
 const lineWords = 16
 const largeBudgetBytes = 1024 * 1024 * 1024
 
 export class Segments {
   /** Size of a segment in bytes. */
   readonly bytes: number
-  /** A unit of the address is 2 ** unitShift bytes. */
+  /** Addresses count units of `2 ** unitShift` bytes. */
   readonly unitShift: number
-  /** Segment after this one and before it in its log; 0: none. */
+  /** For each segment, the next and the previous segment in its log, or 0 if there is none. */
   readonly next: Uint32Array
   readonly previous: Uint32Array
-  /** Bytes from the beginning that are written. */
+  /** For each segment, the number of bytes that have been written, counted from its start. */
   readonly used: Uint32Array
-  /** Where the first entry begins: before it lies the rest of an entry of the segment before. */
+  /** For each segment, the offset of its first entry. Any bytes before it continue an entry of the previous segment. */
   readonly start: Uint32Array
-  /** Bytes of what still counts. */
+  /** For each segment, the number of bytes that belong to live entries. */
   readonly live: Uint32Array
-  /** Address of the live entry whose rest lies at the beginning; 0: none. */
+  /** For each segment, the address of the live entry that spills into its start, or 0 if there is none. */
   readonly spill: Uint32Array
-  /** A bit for each group of caches that may have an entry beginning here (see log-cursor.ts). */
+  /** For each segment, a bit mask of the cache groups that may have an entry starting in it (see log-cursor.ts). */
   readonly groups: Uint32Array
 
-  /** How many segments were given back so far. */
+  /** The number of times that a segment has been freed. */
   gives = 0
   readonly #segmentShift: number
   readonly #arenaShift: number
@@ -100,22 +101,24 @@ export class Segments {
     this.groups = new Uint32Array(this.#capacity)
   }
 
-  /** How many segments are taken. */
+  /** The number of allocated segments. */
   get taken(): number {
     return this.#taken
   }
 
-  /** The most segments that were taken at any time. */
+  /** The highest number of segments that were allocated at the same time. */
   get peak(): number {
     return this.#fresh - 1
   }
 
-  /** How many segments can be taken within the limit; below 0 when the reserve is in use. */
+  /**
+   * The number of segments that can still be allocated within the limit. It is negative while the reserve is in use.
+   */
   get room(): number {
     return this.#limit - this.#taken
   }
 
-  /** take hands out a segment, from the reserve if need be. */
+  /** Allocates a segment, from the reserve if necessary. */
   take(): number {
     const segment = this.#free.pop() ?? this.#touchFresh()
     this.#taken++
@@ -135,17 +138,22 @@ export class Segments {
     this.#free.push(segment)
   }
 
-  /** The bytes of the arena that an address lies in; byteIn is its offset there. */
+  /** Returns the bytes of the arena that contains an address. `byteIn` returns the address's offset in that array. */
   bytesOf(address: number): Uint8Array {
     return this.#byteArenas[address >>> this.#addressToArena] as Uint8Array
   }
 
-  /** The memory of that arena, of which a view is made in half the time. */
+  /**
+   * Returns the ArrayBuffer of the arena that contains an address. Creating a view of it is twice as fast as
+   * `subarray`.
+   */
   bufferOf(address: number): ArrayBuffer {
     return this.#arenas[address >>> this.#addressToArena] as ArrayBuffer
   }
 
-  /** The same memory as 32-bit words; wordIn is the offset. */
+  /**
+   * Returns the arena that contains an address as 32-bit words. `wordIn` returns the address's offset in that array.
+   */
   wordsOf(address: number): Uint32Array {
     return this.#wordArenas[address >>> this.#addressToArena] as Uint32Array
   }
@@ -158,14 +166,14 @@ export class Segments {
     return (address & this.#arenaMask) << (this.unitShift - 2)
   }
 
-  /** How many units so many bytes are, which are a multiple of the unit. */
+  /** Converts a byte count, which must be a multiple of the unit size, to address units. */
   unitsOf(bytes: number): number {
     return bytes >>> this.unitShift
   }
 
   /**
-   * touch reads a word of the cache line at each of the first addresses, or of the three that begin there, and returns
-   * something of them: a hint to the processor, which has the more of them under way at a time the shorter the loop is.
+   * Loads one or three cache lines at each of the first `count` addresses into the CPU cache, and returns the XOR of
+   * the words that it read. The loop is kept short, so that the CPU has many loads in flight at once.
    */
   touch(addresses: Uint32Array, count: number, lines: 1 | 3): number {
     if (this.#wordArenas.length === 0) return 0
@@ -191,7 +199,7 @@ export class Segments {
     return address >>> this.#addressToSegment
   }
 
-  /** Offset of an address in its segment, in bytes. */
+  /** Returns the offset of an address within its segment, in bytes. */
   offsetOf(address: number): number {
     return (address << this.unitShift) & (this.bytes - 1)
   }
@@ -200,14 +208,15 @@ export class Segments {
     return ((segment << this.#addressToSegment) | (offset >>> this.unitShift)) >>> 0
   }
 
-  /** A length rounded up to whole units. */
+  /** Rounds a byte count up to a whole number of address units. */
   aligned(bytes: number): number {
     const unit = 1 << this.unitShift
     return (bytes + unit - 1) & -unit
   }
 
   #touchFresh(): number {
-    if (this.#fresh >= this.#capacity) throw new Error('the store took more segments than it has: a defect')
+    if (this.#fresh >= this.#capacity)
+      throw new Error(`Internal error: the store needs more than its ${this.#capacity - 1} memory segments`)
     const segment = this.#fresh++
     const arena = this.addressOf(segment, 0) >>> this.#addressToArena
     if (arena === this.#byteArenas.length) {

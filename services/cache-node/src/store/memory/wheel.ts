@@ -1,14 +1,14 @@
 /**
- * Wheel: which entries expire next, without an object for any of them. Two rings of buckets; a bucket is the head of a
- * doubly linked list that runs through the entries themselves (words 7 and 8 of their headers).
+ * A hierarchical timing wheel that finds expired entries without keeping an object for each. It has two rings of
+ * buckets. Each bucket is the head of a doubly linked list that runs through the entries' headers (words 7 and 8).
  *
- *      near   │ 1 s │ 1 s │ …     4,096 buckets: what expires within 68 minutes, to the second
- *                ^ now
- *      far    │ 68 min │ …        4,096 buckets: 194 days, and once more round for what lies beyond
- *                ^ spread over the near ring one minute before its time
+ *       near   │ 1 s │ 1 s │ …     4,096 buckets: entries that expire within 68 minutes, by second
+ *                 ^ now
+ *       far    │ 68 min │ …        4,096 buckets: 194 days; later deadlines wrap around
+ *                 ^ moved to the near ring one minute before it is due
  *
- * An entry leaves its list in constant time when it is overwritten, deleted, evicted or moved. Work is done in slices:
- * every call says how many entries it may touch. Time must not go back, and deadlines must not lie in the past.
+ * Unlinking an entry takes constant time when it is overwritten, deleted, evicted or moved. Expiry is incremental:
+ * every call has a budget of entries. Time must not go backwards, and new deadlines must not be in the past.
  */
 import type { Entries } from './entry.ts'
 
@@ -16,7 +16,7 @@ const bucketCount = 4_096
 const secondMs = 1_000
 const spreadLeadSeconds = 60
 
-/** Slice is how much a call may do: entries to free and entries to touch. It is counted down. */
+/** The number of entries that one expiry call may free, and the number that it may visit. The call decrements both. */
 export interface Slice {
   frees: number
   steps: number
@@ -26,9 +26,9 @@ export class Wheel {
   readonly #fields: Entries
   readonly #near = new Uint32Array(bucketCount)
   readonly #far = new Uint32Array(bucketCount)
-  /** The second whose bucket is looked at next; what expired before it is gone. */
+  /** The second whose bucket is processed next. All entries that expired before it have been freed. */
   #second: number
-  /** The far bucket, counted since time 0, that is spread next. What expires before it is in the near ring. */
+  /** The next far bucket to move to the near ring, counted from time 0. Earlier deadlines are in the near ring. */
   #round: number
 
   constructor(fields: Entries, now: number) {
@@ -52,7 +52,7 @@ export class Wheel {
     else this.#setFirst(address, next)
   }
 
-  /** relocate tells the neighbours of an entry, which was copied with its links, where it lies now. */
+  /** Updates the list neighbours of an entry that has been copied, with its links, to a new address. */
   relocate(from: number, to: number): void {
     const fields = this.#fields
     const next = fields.next(to)
@@ -62,11 +62,11 @@ export class Wheel {
     else this.#setFirst(from, to)
   }
 
-  /** expire hands every entry that has expired at `now` to `free`, which must remove it, as far as the slice goes. */
+  /** Passes expired entries to `free`, which must remove them, until none are left or the budget is used up. */
   expire(now: number, slice: Slice, free: (address: number) => void): void {
     this.#spread(now, slice)
     const current = secondOf(now)
-    // After a long sleep the whole ring is behind: once round is enough.
+    // After a long pause, every bucket of the ring is overdue, so one full revolution is enough.
     if (current - this.#second > bucketCount) this.#second = current - bucketCount
     for (;;) {
       if (!this.#empty(this.#second % bucketCount, now, slice, free) || this.#second >= current) return
@@ -79,12 +79,12 @@ export class Wheel {
     this.#far.fill(0)
   }
 
-  /** Whether a whole second has passed whose entries are still there. */
+  /** Returns whether a whole second has passed whose expired entries may not have been freed yet. */
   isBehind(now: number): boolean {
     return this.#second < secondOf(now)
   }
 
-  /** How long ago, in milliseconds, the oldest entry that may still be there expired. */
+  /** Returns how many milliseconds ago the oldest entry that may not have been freed yet expired. */
   lagMs(now: number): number {
     return Math.max(0, now - (this.#second + 1) * secondMs)
   }
