@@ -42,8 +42,8 @@ overBoth(
     )
     t.ok(tookMs() < 450)
     t.match(error, { code: 'RINGHOLD_NO_NODES', retryable: true })
-    t.ok(error.message.includes(`${silent} (no answer within 300 ms)`), error.message)
-    t.ok(error.message.includes(`${node.url} (the topology is not JSON)`))
+    t.ok(error.message.includes(`${silent} (no response within 300 ms)`), error.message)
+    t.ok(error.message.includes(`${node.url} (the topology response is not valid JSON)`))
     t.match(error.message, new RegExp(`${dead} \\(could not connect: .*ECONNREFUSED`))
   },
 )
@@ -94,7 +94,7 @@ overBoth(
       return true
     }
     await t.rejects(Ringhold.connect({ transport, nodes: fleet.urls }), {
-      message: /another ring than its members make/,
+      message: /does not match its member list/,
     })
   },
 )

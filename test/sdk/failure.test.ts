@@ -296,7 +296,7 @@ overBoth(
     t.equal(cache.status, 'away')
     t.equal(error.code, 'RINGHOLD_NO_NODES')
     for (const { name } of fleet.members) t.ok(error.message.includes(name))
-    t.notOk(error.message.includes('no answer in time'), 'it says why')
+    t.notOk(error.message.includes('(timed out)'), 'it says why')
     const tookMs = stopwatch(t)
     await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
     t.ok(tookMs() < 50, 'at once')
@@ -383,7 +383,7 @@ overBoth('a reply that is larger than any value is given up, not read', async (t
     exchange.write(exchange.bytesOf({ type: 'hit', value, contentType: 'a/b', version: 1 }).subarray(0, 500_000))
     return true
   }
-  await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: /a frame of 10000\d\d bytes/ })
+  await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: /invalid frame length 10000\d\d:/ })
   await until(() => node.connections <= 1, 'the end of the connection')
 })
 

@@ -51,7 +51,7 @@ test('what is no session is refused: another content type, too much, cut off, to
   t.equal((await post(Buffer.alloc(4_194_305))).status, 413)
   for (const body of [Buffer.alloc(0), helloBytes()]) t.equal((await post(body)).status, 200)
   const cut = await post(Buffer.concat([helloBytes(), bytesOf([commands.get('a')]).subarray(0, 8)]))
-  t.match(heardIn(cut.body), [{}, { said: 'RINGHOLD_BAD_REQUEST', detail: /ends within a frame/ }])
+  t.match(heardIn(cut.body), [{}, { said: 'RINGHOLD_BAD_REQUEST', detail: /ended in the middle of the frame/ }])
   const many = await post(
     Buffer.concat([helloBytes(), bytesOf(Array.from({ length: 1_001 }, () => commands.get('a')))]),
   )

@@ -134,9 +134,9 @@ test('what a node says about execution wins over the table', async (t) => {
 
 test('a node that refuses or does not serve is passed by; one that lost the connection is asked once more first', async (t) => {
   for (const failure of [{ type: 'refused' }, { code: 'RINGHOLD_NOT_READY' }] as const)
-    t.match(decision(failure), { attempts: { passed: [owner] }, refresh: true, isFree: true })
-  t.match(decision({ type: 'lost' }), { attempts: { passed: [], askedAgain: owner } })
-  t.match(decision({ type: 'lost' }, { attempts: { retriedNode: owner } }), { attempts: { passed: [owner] } })
+    t.match(decision(failure), { attempts: { failedNodes: [owner] }, refresh: true, isFree: true })
+  t.match(decision({ type: 'lost' }), { attempts: { failedNodes: [], retriedNode: owner } })
+  t.match(decision({ type: 'lost' }, { attempts: { retriedNode: owner } }), { attempts: { failedNodes: [owner] } })
 })
 
 test('421 is followed for free: at once where the ring is newer already, else after a fetch, and not for ever', async (t) => {
@@ -153,10 +153,10 @@ test('421 is followed for free: at once where the ring is newer already, else af
 })
 
 test('pauses grow, have full jitter and a bound, and a new round begins with the owner', async (t) => {
-  const attempts = { ...noAttempts, passed: ['a'], askedAgain: 'b', redirects: 1 }
+  const attempts = { ...noAttempts, failedNodes: ['a'], retriedNode: 'b', redirects: 1 }
   t.match(pauseOf(attempts, 1), {
     pauseMs: pauseBaseMs,
-    attempts: { passed: [], askedAgain: undefined, redirects: 1, pauses: 1 },
+    attempts: { failedNodes: [], retriedNode: undefined, redirects: 1, pauses: 1 },
   })
   t.equal(pauseOf({ ...attempts, pauses: 2 }, 0.5).pauseMs, pauseBaseMs * 2)
   t.equal(pauseOf({ ...attempts, pauses: 2000 }, 1).pauseMs, pauseMaxMs)

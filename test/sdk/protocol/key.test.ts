@@ -101,7 +101,7 @@ test('cache names, times to live and content types are checked', async (t) => {
     t.throws(() => checkTtlMs(ttlMs), { code: 'RINGHOLD_BAD_TTL' }, String(ttlMs))
   }
   const date = Date.UTC(2020, 0)
-  t.throws(() => checkTtlMs(date), { message: /more than ten years; it counts in milliseconds from now/ })
+  t.throws(() => checkTtlMs(date), { message: /more than ten years; a TTL is a duration in milliseconds/ })
   for (const type of ['a/b', 'text/plain; charset=utf-8', 'application/vnd.x+json;v=1']) {
     t.doesNotThrow(() => checkContentType(type))
   }
