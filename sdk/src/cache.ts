@@ -37,7 +37,7 @@ import {
   touchCommand,
 } from './commands.ts'
 import type { Engine, ResultDecoder } from './engine.ts'
-import { badOption } from './fleet/addresses.ts'
+import { badOption } from './fleet/fleet.ts'
 import { clear, countOf, invalidate, type ListingContext, type ListOptions, pagesOf } from './listing.ts'
 import { getOrSet, type LoadContext, type LoadOptions, type WrapOptions } from './loading/get-or-set.ts'
 import type { NearCache } from './near-cache/near-cache.ts'

@@ -3,7 +3,7 @@
  * undefined counts as not given.
  */
 import { type Codec, checkCodec } from './codecs/codec.ts'
-import { badOption } from './fleet/addresses.ts'
+import { badOption } from './fleet/fleet.ts'
 import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs } from './protocol/index.ts'
 

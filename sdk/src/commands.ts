@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { type CacheSettings, type CallOptions, checkCallOptions } from './call-options.ts'
 import { type Codec, encode } from './codecs/codec.ts'
 import type { Engine } from './engine.ts'
-import { badOption } from './fleet/addresses.ts'
+import { badOption } from './fleet/fleet.ts'
 import type { NearCache } from './near-cache/near-cache.ts'
 import {
   type Ack,

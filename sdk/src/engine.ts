@@ -1,7 +1,6 @@
 /** The engine of a client: what all its key spaces share, put together, started and stopped in one place. */
 import { availableParallelism } from 'node:os'
-import { Admission } from './call/admission.ts'
-import { Call, type CallDependencies, type Counters } from './call/call.ts'
+import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'

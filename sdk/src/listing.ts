@@ -1,7 +1,7 @@
 /** What is in a key space. Any node answers for the whole fleet, in plain HTTP: the work is theirs, not the client's. */
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import type { Engine } from './engine.ts'
-import { badOption } from './fleet/addresses.ts'
+import { badOption } from './fleet/fleet.ts'
 import { encodeTag, errorOf, RingholdError } from './protocol/index.ts'
 import { offAbort, onAbort } from './time/aborts.ts'
 import { clearInterval, setInterval, setTimeout } from './time/timers.ts'

@@ -2,7 +2,7 @@
 
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'
-import { type AddressMap, badOption, originOf } from './fleet/addresses.ts'
+import { type AddressMap, badOption, originOf } from './fleet/fleet.ts'
 import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'
 import type { TransportName } from './transport/connection.ts'

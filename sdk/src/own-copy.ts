@@ -1,7 +1,7 @@
 /** What one node holds of a key, whoever owns it: for looking inside a fleet. */
 import type { CallSettings } from './call-options.ts'
 import type { Engine, ResultDecoder } from './engine.ts'
-import { badOption } from './fleet/addresses.ts'
+import { badOption } from './fleet/fleet.ts'
 import { errorOf, type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
 
 /** CopyRole is what a node is to a key. A stray is a copy that will be dropped. */

@@ -9,7 +9,7 @@
  */
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
-import { badOption } from './fleet/addresses.ts'
+import { badOption } from './fleet/fleet.ts'
 import { setReading } from './readings.ts'
 import { withinTime } from './time/aborts.ts'
 import { setTimeout } from './time/timers.ts'

@@ -49,8 +49,8 @@ export class Recovery {
   }
 
   /** Returns whether the call must queue behind an earlier write to the same key. */
-  mustQueue({ command, skipsQueue: skipsLine }: Call): boolean {
-    return !skipsLine && this.#queues.has(queueIdOf(command))
+  mustQueue({ command, skipsQueue }: Call): boolean {
+    return !skipsQueue && this.#queues.has(queueIdOf(command))
   }
 
   /** Handles a failed attempt by retrying the call or rejecting it. */

@@ -11,7 +11,7 @@
  * not meant: such a value is a JSON object or list if it is one, else a text, else bytes.
  */
 import { Buffer } from 'node:buffer'
-import { badOption } from '../fleet/addresses.ts'
+import { badOption } from '../fleet/fleet.ts'
 import {
   checkContentType,
   defaultLimits,

@@ -8,9 +8,7 @@ import { isOnRing, RingholdError, type Topology, type TopologyMember } from '../
 import { tokenCount } from '../ring/hash.ts'
 import { now } from '../time/timers.ts'
 import type { Connection } from '../transport/connection.ts'
-import { type AddressMap, originOf } from './addresses.ts'
-import { Availability } from './availability.ts'
-import { Breaker, type BreakerState } from './breaker.ts'
+import { Availability, Breaker, type BreakerState } from './health.ts'
 import { type Routes, routesOf } from './router.ts'
 
 /** A node address together with its connection, circuit breaker and counters. */
@@ -195,4 +193,32 @@ export class Fleet {
 
 function badReply(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_REPLY', { detail })
+}
+
+/**
+ * Maps the address that a node advertises to the URL at which this process can reach it, for example through NAT or a
+ * port forward. It is either an object keyed by node name or advertised URL, or a function.
+ */
+export type AddressMap =
+  | Readonly<Record<string, string | undefined>>
+  | ((node: { readonly name: string; readonly url: string }) => string | undefined)
+
+/**
+ * Returns the normalized form of a node's URL. Throws `RINGHOLD_BAD_OPTION` unless the URL consists of only an HTTP(S)
+ * scheme, a host and a port.
+ */
+export function originOf(address: unknown, option: string): string {
+  const url = typeof address === 'string' && URL.canParse(address) ? new URL(address) : undefined
+  const isOfHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
+  // Compare the whole URL, so that a path, query or user name is rejected instead of silently dropped.
+  if (url && isOfHttp && url.href === `${url.origin}/`) return url.origin
+  // Leave the credentials out of the message, so that a password cannot end up in a log.
+  const shown = url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)
+  throw badOption(
+    `\`${option}\` must be a URL like http://127.0.0.1:7001, with no path, query or credentials, not ${shown}`,
+  )
+}
+
+export function badOption(detail: string): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }

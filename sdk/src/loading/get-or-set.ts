@@ -20,7 +20,7 @@ import {
 import { type Codec, checkSize, copyOfEncoded, type Encoded, encode, jsonType } from '../codecs/codec.ts'
 import { type CacheContext, getWithTagsCommand } from '../commands.ts'
 import type { Engine, ResultDecoder } from '../engine.ts'
-import { badOption } from '../fleet/addresses.ts'
+import { badOption } from '../fleet/fleet.ts'
 import {
   type Condition,
   checkTtlMs,

@@ -1,3 +1,2 @@
 export { AwakeClock } from './awake-clock.ts'
-export { compareMembers, isGone, type Member, type Status, statuses } from './member.ts'
-export { mergeViews, type View, winner } from './view.ts'
+export { compareMembers, isGone, type Member, mergeViews, type Status, statuses, type View, winner } from './member.ts'

@@ -1,3 +1,21 @@
+/**
+ * The `@ringhold/sdk/protocol` entry point: commands, frames, errors and limits, shared by the client and the nodes.
+ *
+ * The exports that version 0.1.0 released are stable. All others exist for the node's own use and are unstable: they
+ * can change or disappear in any version.
+ */
+
+export {
+  type HitHead,
+  isAnswer,
+  ReceivedHit,
+  readAnswer,
+  receiveAnswer,
+  writeError,
+  writeHitHead,
+  writeOutcome,
+} from './answer-frame.ts'
+export { allCapabilities, capabilities, capabilityOf } from './capabilities.ts'
 export {
   type Accepted,
   type Ack,
@@ -26,6 +44,9 @@ export {
   type Watching,
   type Written,
 } from './command.ts'
+export { isCommand, type Sending, writeCommand } from './command-frame.ts'
+export { CommandView, framesAheadMax, KeysAhead, Names, readCommand } from './command-view.ts'
+export { FrameKey, type PlainSet, readPlainSet } from './compat.ts'
 export {
   type ErrorCode,
   type ErrorEntry,
@@ -37,8 +58,16 @@ export {
   RingholdError,
   withUnknownOutcome,
 } from './errors.ts'
-export * from './frames.ts'
-
+export {
+  frameFlags,
+  frameOverheadBytesMax,
+  framesContentType,
+  frameTypes,
+  protocolRelease,
+  upgradeProtocol,
+} from './frame-layout.ts'
+export { FrameReader, type FrameReaderOptions, type FrameRoom } from './frame-reader.ts'
+export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
 export {
   defaultContentType,
   errorOf,
@@ -73,6 +102,20 @@ export {
   tagsMax,
   ttlMsMax,
 } from './limits.ts'
+export {
+  type Hello,
+  type News,
+  readHello,
+  readNews,
+  readRing,
+  readTrace,
+  writeAsk,
+  writeHello,
+  writeNews,
+  writeRing,
+  writeSignal,
+  writeTrace,
+} from './session-frames.ts'
 export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from './stale-value.ts'
 export { encodeTag, packTags, tagsBytes, tagsIn, unpackTags, writeTags } from './tags.ts'
 export { isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'

@@ -5,5 +5,10 @@
 
 export { keepTicksFast } from '../tuning/ticks.ts'
 export { type Attempt, type Carrier, cancel, type Unanswered } from './attempt.ts'
-export { StreamTransport as StreamLane, type StreamTransportOptions as StreamLaneOptions } from './stream-transport.ts'
+export {
+  /** @deprecated Ringhold no longer uses this export. Use the `Ringhold` client instead. */
+  StreamTransport as StreamLane,
+  /** @deprecated The options of the deprecated `StreamLane`. */
+  type StreamTransportOptions as StreamLaneOptions,
+} from './stream-transport.ts'
 export { type TlsOptions, type Upgraded, type UpgradeOptions, upgrade } from './upgrade.ts'

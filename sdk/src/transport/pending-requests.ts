@@ -54,7 +54,7 @@ export class PendingRequests {
   }
 
   /** Registers an attempt and assigns it a request id. Ids start at 1. */
-  take(attempt: Attempt): number {
+  add(attempt: Attempt): number {
     const id = this.#free.pop() ?? this.#attempts.length
     this.#attempts[id] = attempt
     this.size++

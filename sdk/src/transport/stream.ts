@@ -26,8 +26,15 @@ import {
 } from '../protocol/index.ts'
 import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
-import { type Attempt, failIfUnsupported, sendingOf, type Unanswered, writeAttempt } from './attempt.ts'
-import { connectionFailure, protocolFailure } from './broken-off.ts'
+import {
+  type Attempt,
+  connectionFailure,
+  failIfUnsupported,
+  protocolFailure,
+  sendingOf,
+  type Unanswered,
+  writeAttempt,
+} from './attempt.ts'
 import type { InvalidationListener } from './invalidation-stream.ts'
 import { InvalidationStream } from './invalidation-stream.ts'
 import { PendingRequests, pendingMax } from './pending-requests.ts'
@@ -224,7 +231,7 @@ export class Stream {
     const supported = this.#capabilities as number
     if (attempt.isCancelled) return
     if (!this.#isCurrent && failIfUnsupported(attempt, supported, this.#options.url)) return
-    this.#pending.take(attempt)
+    this.#pending.add(attempt)
     const { command } = attempt
     const isPlain = this.#isCurrent && (command.type !== 'get' || command.watch === undefined)
     writeAttempt(this.#writer, attempt, supported, isPlain ? attempt : sendingOf(attempt, supported, this.#feed))

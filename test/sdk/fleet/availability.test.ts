@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { Availability, doubtMs } from '#sdk/fleet/availability.js'
+import { Availability, doubtMs } from '#sdk/fleet/health.js'
 
 test('a fleet is away when no node has served for two seconds, and back with the first that does', async (t) => {
   const changes: boolean[] = []

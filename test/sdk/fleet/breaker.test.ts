@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { RetryBudget, refillDelayMs, retryCost, tokensMax, tokensPerMs } from '#sdk/call/retry-budget.js'
-import { Breaker, openMs } from '#sdk/fleet/breaker.js'
+import { Breaker, openMs } from '#sdk/fleet/health.js'
 
 test('a breaker opens after three failures in a row and not after three with a success between', async (t) => {
   const breaker = new Breaker()

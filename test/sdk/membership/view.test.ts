@@ -1,7 +1,6 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { compareMembers, isGone, type Member, statuses } from '#sdk/membership/member.js'
-import { mergeViews, type View, winner } from '#sdk/membership/view.js'
+import { compareMembers, isGone, type Member, mergeViews, statuses, type View, winner } from '#sdk/membership/member.js'
 import { holds } from '../../property.ts'
 
 /** Few values for each field, so that records of one name clash in every way. */

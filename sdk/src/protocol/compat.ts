@@ -2,9 +2,14 @@
  * Deprecated exports of `@ringhold/sdk/protocol`. Ringhold no longer uses them, but version 0.1.0 released them. The
  * deprecated `StreamLane` is in transport/index.ts, because the protocol must not depend on the network code.
  */
-import type { CommandView } from './command-view.ts'
+import { CommandView } from './command-view.ts'
 import { frameFlags, frameTypes, knownContentTypes } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
+
+/** @deprecated Use `CommandView` instead. */
+export const FrameKey: typeof CommandView = CommandView
+/** @deprecated Use `CommandView` instead. */
+export type FrameKey = CommandView
 
 const plainFlags = frameFlags.direct | frameFlags.ttl
 /** Offset of the content type code within the body of a command frame. */
