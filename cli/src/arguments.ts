@@ -1,20 +1,20 @@
-/** Parsers of arguments and options; what they throw becomes a usage error. */
+/** Helpers for defining commands: argument parsers and the examples in `--help`. Parser errors become usage errors. */
 import { InvalidArgumentError } from 'commander'
 
-/** wholeNumber returns a parser of whole numbers within bounds. */
+/** Returns an argument parser that accepts an integer from `min` to `max`, inclusive. */
 export function wholeNumber(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text)
     if (/^\d{1,15}$/.test(text) && value >= min && value <= max) return value
-    throw new InvalidArgumentError(`It takes a whole number from ${min} to ${max}.`)
+    throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`)
   }
 }
 
-/** oneOf returns a parser of a word out of a list, in any case. */
+/** Returns a case-insensitive argument parser that accepts one of `words`, which must be in upper case. */
 export function oneOf<T extends string>(words: readonly T[]): (text: string) => T {
   return (text) => {
     const word = words.find((candidate) => candidate === text.toUpperCase())
     if (word !== undefined) return word
-    throw new InvalidArgumentError(`It takes one of ${words.join(', ')}.`)
+    throw new InvalidArgumentError(`Expected one of ${words.join(', ')}.`)
   }
 }

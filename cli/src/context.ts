@@ -1,4 +1,4 @@
-/** What every command is given besides its own arguments: the global options, the environment and where to write. */
+/** The context that every command receives: the global options, the environment and the output streams. */
 import type { TlsOptions } from '@ringhold/sdk'
 import type { Command } from 'commander'
 import { type ExitCode, exitCodes } from './exit-code.ts'
@@ -10,9 +10,12 @@ import { StateFolder } from './local-fleet/state-folder.ts'
 import { present, type Report, type Terminal } from './output/report.ts'
 import { type Painter, painterFor } from './output/style.ts'
 
-/** What one request to a node may take. */
+/** Default timeout for one request to a node. */
 export const requestTimeoutMs = 5_000
-/** How long commands wait for the fleet to notice a change, or to start: both take seconds, on a busy machine some tens of them. */
+/**
+ * Default time that a command waits for the fleet to start, or to converge after a membership change. Both normally
+ * take seconds, but can take tens of seconds on a busy machine.
+ */
 export const settleTimeoutMs = 60_000
 
 interface GlobalOptions {
@@ -46,7 +49,7 @@ export class Context {
     return new StateFolder(this.env)
   }
 
-  /** The value of `--timeout-ms`, for calls that have a default of their own. */
+  /** The value of `--timeout-ms` if the user passed it. Used for SDK calls that have their own default timeout. */
   get givenTimeoutMs(): number | undefined {
     return this.#options.timeoutMs
   }
@@ -55,14 +58,20 @@ export class Context {
     return this.#options.timeoutMs ?? requestTimeoutMs
   }
 
-  /** tls is what nodes are asked with over TLS: the files of the environment, else those of the local fleet if that is asked. */
+  /**
+   * TLS options for requests to nodes. The RINGHOLD_TLS_* variables take precedence. Without them, a command that
+   * targets the local fleet uses that fleet's certificate files.
+   */
   get tls(): TlsOptions | undefined {
     const isElsewhere = this.#options.seeds !== undefined || Boolean(this.env.RINGHOLD_NODES)
     const files = tlsFilesOf(this.env) ?? (isElsewhere ? undefined : this.stateFolder.read()?.tls)
     return files && readTls(files)
   }
 
-  /** asking is how nodes are asked: as the options say, else the environment. Throws RINGHOLD_BAD_OPTION. */
+  /**
+   * Timeout, access token and address map for requests to nodes. Flags take precedence over environment variables.
+   * Throws RINGHOLD_BAD_OPTION if the address map is invalid.
+   */
   get asking(): Asking {
     const token = this.#options.token ?? this.env.RINGHOLD_TOKEN
     const [map, source] =
@@ -78,7 +87,7 @@ export class Context {
   }
 }
 
-/** Shell runs commands: it makes their context, shows what they report and remembers the exit code. */
+/** Runs a command: creates its context, prints its report and records the exit code. */
 export class Shell {
   exitCode: ExitCode = exitCodes.ok
   readonly #terminal: Terminal
@@ -89,7 +98,9 @@ export class Shell {
     this.#env = env
   }
 
-  /** run performs a command; `command` is commander's, from which the global options come. */
+  /**
+   * Calls `perform` and prints its report. The global options are read from `command`, the parsed Commander command.
+   */
   async run(command: Command, perform: (context: Context) => Promise<Report>): Promise<void> {
     const context = new Context(this.#terminal, this.#env, command.optsWithGlobals())
     useTls(() => context.tls)

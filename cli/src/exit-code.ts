@@ -1,17 +1,15 @@
-/**
- * Exit codes: what scripts may rely on. `--help` lists them from here.
- */
+/** The CLI's exit codes. Scripts can rely on them, and `--help` lists them. */
 import { type ErrorCode, isErrorCode } from '@ringhold/sdk/protocol'
 
 export const exitCodes = {
   ok: 0,
   /** The command failed. */
   failure: 1,
-  /** The command line or an environment variable is wrong; nothing was done. */
+  /** An argument or environment variable is invalid, and the command did nothing. */
   usage: 2,
   /** The key is not in the cache. */
   keyNotFound: 3,
-  /** The fleet is not whole: a member is dead or unreachable, or not all nodes agree. */
+  /** The fleet is degraded: a member is dead or unreachable, or the nodes disagree about the ring or its members. */
   degraded: 4,
 } as const
 
@@ -26,7 +24,7 @@ const usageCodes: readonly ErrorCode[] = [
   'RINGHOLD_NODE_UNKNOWN',
 ]
 
-/** exitCodeOf maps an error to the exit code of the process. */
+/** Returns the process exit code for an error. */
 export function exitCodeOf(error: unknown): ExitCode {
   const code = errorCodeOf(error)
   if (code === undefined) return exitCodes.failure
@@ -34,7 +32,7 @@ export function exitCodeOf(error: unknown): ExitCode {
   return usageCodes.includes(code) ? exitCodes.usage : exitCodes.failure
 }
 
-/** errorCodeOf returns the code of a coded error, undefined for any other. */
+/** Returns an error's Ringhold error code, or undefined if it has none. */
 export function errorCodeOf(error: unknown): ErrorCode | undefined {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined
   return isErrorCode(code) ? code : undefined

@@ -1,2 +1,2 @@
-/** home is the folder of the package, also for the program in one file that scripts/bundle.js makes of it. */
+/** The root directory of the CLI package. It is also correct in the single-file bundle built by scripts/bundle.js. */
 export const home = new URL('../', import.meta.url)

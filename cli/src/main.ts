@@ -1,7 +1,7 @@
-/** The process: streams in, exit code out. */
+/** Entry point of the `ringhold` command: runs the command line and sets the process exit code. */
 import { run } from './program.ts'
 
-// Whoever reads our output may stop reading, as `head` does: that is no error.
+// A closed pipe (EPIPE) is not an error: programs such as `head` stop reading our output early.
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error

@@ -1,4 +1,4 @@
-/** The command line as a whole: global options, commands, and what becomes of usage errors. */
+/** Defines the `ringhold` program: its global options, its commands and the handling of usage errors. */
 import { readFileSync } from 'node:fs'
 import { Command, CommanderError } from 'commander'
 import { wholeNumber } from './arguments.ts'
@@ -39,7 +39,10 @@ const accessCommands = [addToken, addCerts]
 const keyCommands = [addGet, addSet, addDel, addIncr, addTouch]
 const cacheCommands = [addKeys, addCount, addClear, addInvalidate, addDump, addRestore]
 
-/** run performs a command line (without the first two words of process.argv) and returns the exit code. It never rejects. */
+/**
+ * Runs a command line and returns the exit code. `words` is `process.argv` without its first two elements. Never
+ * rejects.
+ */
 export async function run(words: readonly string[], terminal: Terminal, env: NodeJS.ProcessEnv): Promise<ExitCode> {
   const shell = new Shell(terminal, env)
   try {
@@ -55,16 +58,22 @@ export async function run(words: readonly string[], terminal: Terminal, env: Nod
 function programFor(shell: Shell, terminal: Terminal): Command {
   const program = new Command('ringhold')
     .description(
-      'Ringhold, a distributed in-memory cache: start a fleet, fill it, watch it, kill its nodes and grow it.',
+      'Manage Ringhold, a distributed in-memory cache: run a local fleet (cluster), inspect any fleet, and read and write keys.',
     )
     .version(versionText(), '-V, --version')
-    .option('--json', 'one JSON document on stdout; a line for each event where the command goes on')
-    .option('--seeds <urls>', `nodes to ask, with commas (default: $RINGHOLD_NODES, the local fleet, ${defaultSeed})`)
-    .option('--address-map <url>', 'where nodes are reached, if not where they say: http://{name}:7001')
-    .option('--token <token>', 'by which nodes know who asks (default: $RINGHOLD_TOKEN)')
+    .option('--json', 'print one JSON document on stdout; streaming commands print one JSON line per event')
+    .option(
+      '--seeds <urls>',
+      `comma-separated node URLs (default: $RINGHOLD_NODES, then the local fleet, then ${defaultSeed})`,
+    )
+    .option(
+      '--address-map <url>',
+      'URL template to use instead of the URLs that nodes advertise, such as http://{name}:7001',
+    )
+    .option('--token <token>', 'access token (default: $RINGHOLD_TOKEN)')
     .option(
       '--timeout-ms <ms>',
-      `longest wait for a node (${requestTimeoutMs}), or for the fleet to notice (${settleTimeoutMs})`,
+      `timeout in milliseconds (default: ${requestTimeoutMs} per request, ${settleTimeoutMs} when waiting for the fleet to converge)`,
       wholeNumber(1, timeoutMsMax),
     )
     .addHelpText('before', examples('ringhold up', 'ringhold fill 5000', 'ringhold stats', 'ringhold kill node-2'))
@@ -73,7 +82,7 @@ function programFor(shell: Shell, terminal: Terminal): Command {
     .configureOutput({
       writeOut: (text) => terminal.stdout.write(text),
       writeErr: (text) => terminal.stderr.write(text),
-      // Usage errors are shown by `run`, in the form of all other errors.
+      // `run` prints usage errors itself, in the same format as all other errors.
       outputError: () => undefined,
     })
     .exitOverride()
@@ -94,13 +103,15 @@ function addGroup(program: Command, heading: string, commands: readonly AddComma
 
 function usageCodeOf(error: CommanderError, terminal: Terminal): ExitCode {
   if (error.exitCode === 0) return exitCodes.ok
-  // Without a command the help has been shown on stderr, which says it all.
+  // When no command is given, Commander has already printed the help on stderr, so no error line is needed.
   if (error.code === 'commander.help') return exitCodes.usage
   const detail = error.message
     .replace(/^error: /, '')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '')
-  terminal.stderr.write(`ringhold: RINGHOLD_BAD_OPTION: ${detail}. ringhold --help lists commands and options.\n`)
+  terminal.stderr.write(
+    `ringhold: RINGHOLD_BAD_OPTION: ${detail}. Run "ringhold --help" to list the commands and options.\n`,
+  )
   return exitCodes.usage
 }
 
@@ -111,18 +122,20 @@ function versionText(): string {
 
 const notes = `
 Exit codes:
-  ${exitCodes.ok}  done
-  ${exitCodes.failure}  failed
-  ${exitCodes.usage}  wrong command line or environment; nothing was done
-  ${exitCodes.keyNotFound}  the key is not in the cache
-  ${exitCodes.degraded}  the fleet is not whole: a member is dead or unreachable, or not all nodes agree
+  ${exitCodes.ok}  success
+  ${exitCodes.failure}  the command failed
+  ${exitCodes.usage}  invalid arguments or environment variables; nothing was done
+  ${exitCodes.keyNotFound}  key not found
+  ${exitCodes.degraded}  the fleet is degraded: a member is dead or unreachable, or the nodes disagree
 
 Environment:
-  RINGHOLD_NODES        nodes to ask, with commas
-  RINGHOLD_ADDRESS_MAP  where nodes are reached, if not where they say
-  RINGHOLD_TOKEN        by which nodes know who asks; a command line can be seen by others
-  RINGHOLD_TLS_CA       authority of the nodes' certificates, in PEM; RINGHOLD_TLS_CERT and _KEY where they want one
-  RINGHOLD_STATE_DIR    folder of the local fleet's state (default: ringhold-<uid> in the folder for temporary files)
-  NO_COLOR              no colours; they are off anyway where the output is no terminal
+  RINGHOLD_NODES        comma-separated node URLs
+  RINGHOLD_ADDRESS_MAP  URL template to use instead of the URLs that nodes advertise
+  RINGHOLD_TOKEN        access token; safer than --token, which other users can see in the process list
+  RINGHOLD_TLS_CA       PEM file of the certificate authority (CA) that signed the nodes' certificates
+  RINGHOLD_TLS_CERT     PEM file of the client certificate, for mutual TLS
+  RINGHOLD_TLS_KEY      PEM file of the client certificate's private key
+  RINGHOLD_STATE_DIR    state directory of the local fleet (default: ringhold-<uid> in the temporary directory)
+  NO_COLOR              disables colours, which are also off when the output is not a terminal
 
-Data goes to stdout, messages go to stderr.`
+Data goes to stdout, and messages go to stderr.`

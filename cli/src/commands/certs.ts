@@ -1,4 +1,4 @@
-/** `ringhold certs`: a certificate authority for a fleet, and certificates of its nodes and clients. */
+/** `ringhold certs` creates a certificate authority (CA) for a fleet, and certificates for its nodes and clients. */
 import type { Command } from 'commander'
 import type { Shell } from '../context.ts'
 import { certificateDays, makeCertificates } from '../fleet/certificates.ts'
@@ -8,12 +8,15 @@ import type { Report } from '../output/report.ts'
 export function addCerts(program: Command, shell: Shell): void {
   program
     .command('certs')
-    .summary('make certificates for TLS')
+    .summary('create TLS certificates')
     .description(
-      `Makes certificates that are good for ${certificateDays} days, and the authority that signs them where the folder has none. Keep ca-key.pem to yourself.`,
+      `Creates TLS certificates that are valid for ${certificateDays} days. Also creates the certificate authority (CA) that signs them, unless the directory already has one. Keep ca-key.pem secret.`,
     )
-    .argument('<dir>', 'folder for the files')
-    .argument('[hosts...]', 'a node or client each: its name or address, or several with commas (default: localhost)')
+    .argument('<dir>', 'output directory')
+    .argument(
+      '[hosts...]',
+      'one argument per certificate: a host name or IP address, or several separated by commas (default: localhost)',
+    )
     .addHelpText('before', examples('ringhold certs tls cache-1,10.0.0.5 cache-2,10.0.0.6', 'ringhold certs tls'))
     .action((dir: string, hosts: string[], _options: unknown, command: Command) =>
       shell.run(command, () => certs(dir, hosts)),
@@ -24,14 +27,14 @@ async function certs(dir: string, hosts: readonly string[]): Promise<Report> {
   const lists = hosts.length === 0 ? [['localhost']] : hosts.map((list) => list.split(','))
   const document = await makeCertificates(dir, lists)
   const { ca, made } = document
-  const lines = made.map(({ cert, key, hosts }) => `${cert} and ${key}, for ${hosts.join(', ')}`)
+  const lines = made.map(({ cert, key, hosts }) => `Created ${cert} and ${key} for ${hosts.join(', ')}`)
   const [first] = made
   return {
     document,
     text: [
       ...lines,
-      `A node takes RINGHOLD_TLS_CERT=${first?.cert} RINGHOLD_TLS_KEY=${first?.key} RINGHOLD_TLS_CA=${ca}`,
-      `Clients trust ${ca}`,
+      `Start a node with RINGHOLD_TLS_CERT=${first?.cert} RINGHOLD_TLS_KEY=${first?.key} RINGHOLD_TLS_CA=${ca}`,
+      `Configure clients to trust ${ca}`,
     ].join('\n'),
   }
 }

@@ -1,4 +1,4 @@
-/** `ringhold clear`: deletes everything in a cache, or what has a prefix. */
+/** `ringhold clear` deletes all keys in a cache, or all keys with a prefix. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -10,10 +10,10 @@ import type { Selection } from './keys.ts'
 export function addClear(program: Command, shell: Shell): void {
   program
     .command('clear')
-    .summary('delete everything in a cache')
-    .description('Deletes everything in a cache, or the keys with a prefix.')
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--prefix <text>', 'only keys that begin with it')
+    .summary('delete all keys in a cache')
+    .description('Deletes all keys in a cache, or only those that start with --prefix.')
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--prefix <text>', 'delete only keys that start with this prefix')
     .addHelpText('before', examples('ringhold clear --cache pages', 'ringhold clear --prefix user:42:'))
     .action((options: Selection, command: Command) => shell.run(command, (context) => clearCache(context, options)))
 }
@@ -22,6 +22,6 @@ export async function clearCache(context: Context, { cache, ...selection }: Sele
   checkCacheName(cache)
   await withCache(context, cache, (target) => target.clear({ ...selection, timeoutMs: context.givenTimeoutMs }))
   const { prefix } = selection
-  const what = prefix === undefined ? 'everything' : `all keys with the prefix ${JSON.stringify(prefix)}`
-  return { document: { cache, prefix, cleared: true }, note: `deleted: ${what} in ${cache}` }
+  const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
+  return { document: { cache, prefix, cleared: true }, note: `deleted ${what} in cache "${cache}"` }
 }

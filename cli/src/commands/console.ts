@@ -1,4 +1,4 @@
-/** `ringhold console`: the console of any fleet, until Ctrl-C. */
+/** `ringhold console` serves the web console for any fleet until Ctrl-C. */
 import type { Command } from 'commander'
 import { wholeNumber } from '../arguments.ts'
 import { ConsoleServer, firstPort } from '../console/console-server.ts'
@@ -19,15 +19,20 @@ interface ConsoleCommandOptions {
 export function addConsole(program: Command, shell: Shell): void {
   program
     .command('console')
-    .summary('show a fleet in the browser')
+    .summary('serve the web console')
     .description(
-      'Serves a page on 127.0.0.1 that shows the fleet: members, ring, keys. Who opens the address that is printed may also change things. `ringhold up` serves the same for its own fleet.',
+      'Serves a web console on 127.0.0.1 that shows the members, ring and keys of a fleet. The printed URL contains a key that allows changes, so keep it private. `ringhold up` serves the same console for its local fleet.',
     )
-    .option('--nodes <urls>', 'nodes of the fleet, with commas (default: as --seeds)')
-    .option('--port <port>', 'its port, or the next one that is free', wholeNumber(1, 65_535), firstPort)
+    .option('--nodes <urls>', 'comma-separated node URLs (default: the same as --seeds)')
+    .option(
+      '--port <port>',
+      'port to listen on; if it is in use, the next free port is used',
+      wholeNumber(1, 65_535),
+      firstPort,
+    )
     .option(
       '--host <address>',
-      'where it listens; in a container 0.0.0.0, with its port published on 127.0.0.1',
+      'address to listen on; in a container, use 0.0.0.0 and publish the port on 127.0.0.1',
       '127.0.0.1',
     )
     .addHelpText('before', examples('ringhold console', 'ringhold console --nodes http://10.0.0.1:7001'))
@@ -36,7 +41,7 @@ export function addConsole(program: Command, shell: Shell): void {
     )
 }
 
-/** serveConsole prints where the console is and returns when it has been stopped. */
+/** Starts the console, prints its URL, and returns after a stop signal such as Ctrl-C. */
 export async function serveConsole(context: Context, { nodes, host, port }: ConsoleCommandOptions): Promise<Report> {
   const seeds = nodes === undefined ? context.seeds : parseSeeds(nodes, '--nodes')
   const console = await ConsoleServer.open({
@@ -50,7 +55,9 @@ export async function serveConsole(context: Context, { nodes, host, port }: Cons
   try {
     const url = console.urlWithKey
     const { terminal, format } = context
-    terminal.stdout.write(format === 'json' ? jsonLine({ event: 'ready', url }) : `Console: ${url}\nCtrl-C stops it.\n`)
+    terminal.stdout.write(
+      format === 'json' ? jsonLine({ event: 'ready', url }) : `Console: ${url}\nPress Ctrl-C to stop.\n`,
+    )
     await stop.received()
   } finally {
     console.close()
@@ -59,7 +66,10 @@ export async function serveConsole(context: Context, { nodes, host, port }: Cons
   return { document: { event: 'stopped' } }
 }
 
-/** The supervisor of the local fleet, if that is the one that is shown. */
+/**
+ * Returns a function that sends requests to the local fleet's supervisor, or undefined if the seeds are not local
+ * nodes.
+ */
 async function supervisorOf({ stateFolder }: Context, seeds: readonly string[]) {
   const urls = stateFolder.read()?.nodes.map(({ url }) => url) ?? []
   if (!urls.some((url) => seeds.includes(url)) || !(await isSupervised(stateFolder))) return undefined

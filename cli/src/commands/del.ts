@@ -1,4 +1,4 @@
-/** `ringhold del`: deletes a key. */
+/** `ringhold del` deletes a key. */
 import { checkCacheName, checkKey } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -11,21 +11,20 @@ export function addDel(program: Command, shell: Shell): void {
   program
     .command('del')
     .summary('delete a key')
-    .description('Deletes a key. Exit code 3 when it was not there.')
+    .description('Deletes a key. Exits with code 3 if the key does not exist.')
     .argument('<key>')
-    .option('--cache <name>', 'the cache', 'default')
+    .option('--cache <name>', 'cache name', 'default')
     .addHelpText('before', examples('ringhold del user:42', 'ringhold del 6e1c --cache sessions'))
     .action((key: string, options: { cache: string }, command: Command) =>
       shell.run(command, (context) => deleteKey(context, key, options.cache)),
     )
 }
 
-/** deleteKey deletes one key at its owner. */
 export async function deleteKey(context: Context, key: string, cache: string): Promise<Report> {
   checkKey(key)
   checkCacheName(cache)
   const deleted = await withCache(context, cache, (target) => target.delete(key))
   const document = { cache, key, deleted }
-  if (deleted) return { document, note: `deleted: ${JSON.stringify(key)} in ${cache}` }
+  if (deleted) return { document, note: `deleted ${JSON.stringify(key)} from cache "${cache}"` }
   return absentReport(document)
 }

@@ -1,4 +1,4 @@
-/** `ringhold doctor`: what is wrong with the fleet, and what to do. */
+/** `ringhold doctor` checks a fleet for problems and suggests fixes. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -11,22 +11,27 @@ import { plural } from '../output/figures.ts'
 import type { Report } from '../output/report.ts'
 import type { Painter } from '../output/style.ts'
 
-/** What a fleet settles by itself is given so long. */
+/**
+ * How long `doctor` keeps rechecking transient problems, which a fleet normally fixes by itself, before it reports
+ * them.
+ */
 const settleMs = 5_000
 const lookAgainMs = 500
 
 export function addDoctor(program: Command, shell: Shell): void {
   program
     .command('doctor')
-    .summary('what is wrong with the fleet, and what to do')
+    .summary('check the fleet for problems and suggest fixes')
     .description(
-      'Asks all nodes, and names split rings, missing members and copies, clocks apart, names that nobody resolves, full memory, mixed releases and settings that differ. Exit code 4 when something is to be put right.',
+      'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated tokens, clock skew, unresolvable host names, nearly full memory, CPU starvation, mixed versions and inconsistent cache settings. Exits with code 4 if it finds a problem.',
     )
     .addHelpText('before', examples('ringhold doctor', "ringhold doctor --json | jq -r '.findings[].text'"))
     .action((_options, command: Command) => shell.run(command, examine))
 }
 
-/** examine looks at a fleet, and again for a while if what is wrong may pass. */
+/**
+ * Diagnoses the fleet. Findings that may be transient are rechecked for up to five seconds before they are reported.
+ */
 export async function examine(context: Context): Promise<Report> {
   const until = performance.now() + settleMs
   let evidence = await gather(context)
@@ -68,6 +73,6 @@ function textOf(finding: Finding, paint: Painter): string {
 
 function summaryOf({ survey }: Evidence, findings: readonly Finding[]): string {
   const nodes = plural(viewsOf(survey).length, 'node')
-  if (findings.length === 0) return `All is well: ${nodes} agree on one ring, and no key lacks a copy.`
-  return `\n${plural(findings.filter(isProblem).length, 'problem')}; ${nodes} answered.`
+  if (findings.length === 0) return `No problems found: ${nodes} agree on the ring, and all keys are fully replicated.`
+  return `\nFound ${plural(findings.filter(isProblem).length, 'problem')}; ${nodes} responded.`
 }

@@ -1,4 +1,7 @@
-/** `ringhold dump` and `ringhold restore`: a cache as lines of JSON, so that a whole fleet can be restarted without starting cold. */
+/**
+ * `ringhold dump` and `ringhold restore` export and import a cache as JSON Lines, for a backup or to avoid a cold cache
+ * after restarting the whole fleet.
+ */
 import type { Cache } from '@ringhold/sdk'
 import { checkCacheName, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
@@ -14,21 +17,26 @@ import type { Report } from '../output/report.ts'
 import { writeTo } from '../output/write.ts'
 import type { Selection } from './keys.ts'
 
-/** Entries that are read or written at a time, and about how many bytes of them. */
+/** Maximum number of entries that are read or written concurrently, and the approximate limit on their total size. */
 const atOnceMax = 64
 const bytesAtOnce = 33_554_432
-/** A character may take six on its line, and key and tags stand there, too. */
+/**
+ * Maximum length of a dump line. JSON escaping can turn one byte into six characters, and the line also holds the key
+ * and tags.
+ */
 const lineCharsMax = 7 * highestLimits.valueBytesMax
-/** So many wrong lines are named; the rest is counted. */
+/** Maximum number of failed lines that `restore` reports individually. Further failures are only counted. */
 const namedMax = 20
 
 export function addDump(program: Command, shell: Shell): void {
   program
     .command('dump')
-    .summary('write a cache to stdout')
-    .description('Writes the entries of a cache to stdout, each as a line of JSON, for `ringhold restore`.')
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--prefix <text>', 'only keys that begin with it')
+    .summary('export a cache to stdout as JSON Lines')
+    .description(
+      'Writes every entry of a cache to stdout, one JSON object per line. Use `ringhold restore` to load the backup.',
+    )
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--prefix <text>', 'export only keys that start with this prefix')
     .addHelpText('before', examples('ringhold dump > cache.jsonl', 'ringhold dump --cache sessions --prefix user:'))
     .action((options: Selection, command: Command) => shell.run(command, (context) => dump(context, options)))
 }
@@ -36,24 +44,25 @@ export function addDump(program: Command, shell: Shell): void {
 export function addRestore(program: Command, shell: Shell): void {
   program
     .command('restore')
-    .summary('store what dump wrote')
+    .summary('import a dump from stdin')
     .description(
-      'Stores the lines of stdin, as `ringhold dump` writes them. A wrong line is named and keeps no other from being stored.',
+      'Reads the output of `ringhold dump` from stdin and stores its entries. Lines that fail are reported and skipped, and the command then exits with code 1.',
     )
-    .option('--cache <name>', 'the cache', 'default')
+    .option('--cache <name>', 'cache name', 'default')
     .addHelpText('before', examples('ringhold restore < cache.jsonl'))
     .action((options: { cache: string }, command: Command) =>
       shell.run(command, (context) => restore(context, options.cache, process.stdin)),
     )
 }
 
-/** dump writes what is there; what is deleted or expires meanwhile is left out. */
+/** Writes a cache's entries to stdout. Entries that are deleted or expire during the dump are skipped. */
 export async function dump(context: Context, { cache, prefix }: Selection): Promise<Report> {
   checkCacheName(cache)
   const entries = await withCache(context, cache, async (target) => {
     const bar = progressBar(context, await target.count({ prefix, timeoutMs: context.givenTimeoutMs }))
     let written = 0
-    // How large entries are shows when they have come: the next ones will be like them.
+    // Entry sizes are unknown until they are read, so start with a small batch and size each batch from the previous
+    // one.
     let atOnce = 4
     const write = async (keys: readonly string[]) => {
       const found = await Promise.all(keys.map((key) => target.getBytes(key)))
@@ -79,10 +88,10 @@ export async function dump(context: Context, { cache, prefix }: Selection): Prom
     }
     return written
   })
-  return { note: `${plural(entries, 'entry', 'entries')} of ${cache}` }
+  return { note: `dumped ${plural(entries, 'entry', 'entries')} from cache "${cache}"` }
 }
 
-/** restore stores the entries of a file. */
+/** Stores every entry of a dump file in a cache, and reports the lines that failed. */
 export async function restore(context: Context, cache: string, file: AsyncIterable<Uint8Array>): Promise<Report> {
   checkCacheName(cache)
   const wrong: { line: number; code: string; detail: string }[] = []
@@ -119,14 +128,18 @@ export async function restore(context: Context, cache: string, file: AsyncIterab
   if (wrong.length > named.length) notes.push(`and ${plural(wrong.length - named.length, 'more line')}`)
   return {
     document: { cache, stored, failed: wrong.length, wrong: named },
-    note: [...notes, `${plural(stored, 'entry', 'entries')} stored in ${cache}, ${wrong.length} failed`].join('\n'),
+    note: [...notes, `${plural(stored, 'entry', 'entries')} stored in cache "${cache}", ${wrong.length} failed`].join(
+      '\n',
+    ),
     ...(wrong.length > 0 && { exitCode: exitCodes.failure }),
   }
 }
 
 async function storeLine(target: Cache, { text }: TextLine): Promise<void> {
   if (text === undefined) {
-    throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail: `it has more than ${lineCharsMax} characters` })
+    throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+      detail: `the line is longer than the limit of ${lineCharsMax} characters`,
+    })
   }
   const { key, value, options } = entryOf(text)
   await target.set(key, value, options)

@@ -1,4 +1,4 @@
-/** `ringhold fill`: many entries through the SDK, as an application would write them. */
+/** `ringhold fill` writes test entries through the SDK, as an application would. */
 import { checkCacheName, checkKey, checkTtlMs, highestLimits } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { wholeNumber } from '../arguments.ts'
@@ -22,16 +22,16 @@ const concurrencyMax = 10_000
 export function addFill(program: Command, shell: Shell): void {
   program
     .command('fill')
-    .summary('store many entries through the SDK')
+    .summary('write test entries')
     .description(
-      'Stores the entries <prefix>1 to <prefix>N, the same ones every time. Counts failures and exits with 1 if there were any.',
+      'Writes the keys <prefix>1 to <prefix>N through the SDK. The keys and values are the same on every run. Counts failed writes, and exits with code 1 if there were any.',
     )
-    .argument('<count>', 'how many entries', wholeNumber(1, entriesMax))
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--value-bytes <count>', 'size of each value', wholeNumber(0, highestLimits.valueBytesMax), 100)
-    .option('--prefix <text>', 'what the keys begin with', 'key:')
-    .option('--concurrency <count>', 'writes under way at once', wholeNumber(1, concurrencyMax), 64)
-    .option('--ttl-ms <ms>', 'milliseconds to live (default: for ever)', Number)
+    .argument('<count>', 'number of entries', wholeNumber(1, entriesMax))
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--value-bytes <count>', 'size of each value in bytes', wholeNumber(0, highestLimits.valueBytesMax), 100)
+    .option('--prefix <text>', 'key prefix', 'key:')
+    .option('--concurrency <count>', 'number of concurrent writes', wholeNumber(1, concurrencyMax), 64)
+    .option('--ttl-ms <ms>', "TTL in milliseconds (default: the cache's default TTL, or no expiry)", Number)
     .addHelpText(
       'before',
       examples('ringhold fill 5000', 'ringhold fill 100000 --cache load --value-bytes 1000 --ttl-ms 60000'),
@@ -41,7 +41,7 @@ export function addFill(program: Command, shell: Shell): void {
     )
 }
 
-/** fillFleet connects, writes and counts. */
+/** Writes the planned entries and reports the throughput and the failures. */
 export async function fillFleet(context: Context, plan: FillPlan & FillOptions): Promise<Report> {
   const { cache, ttlMs, entries } = plan
   checkCacheName(cache)
@@ -60,7 +60,7 @@ export async function fillFleet(context: Context, plan: FillPlan & FillOptions):
   const perSecond = Math.round((entries * 1000) / ms)
   return {
     document: { cache, entries, ...result, ms, perSecond },
-    text: `${plural(result.stored, 'entry', 'entries')} stored in ${cache} in ${secondsText(ms)} (${countText(perSecond)}/s), ${countText(result.failed)} failed`,
+    text: `${plural(result.stored, 'entry', 'entries')} stored in cache "${cache}" in ${secondsText(ms)} (${countText(perSecond)} ops/s), ${countText(result.failed)} failed`,
     ...(result.failed > 0 && { note: failuresText(result.failures), exitCode: exitCodes.failure }),
   }
 }

@@ -1,4 +1,4 @@
-/** `ringhold get`: the bytes of a value, and nothing else, on stdout. */
+/** `ringhold get` writes a value's raw bytes to stdout. */
 import { checkCacheName, checkKey } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -11,11 +11,13 @@ import type { Report } from '../output/report.ts'
 export function addGet(program: Command, shell: Shell): void {
   program
     .command('get')
-    .summary('write a value to stdout as it is')
-    .description('Writes the bytes of a value to stdout. Exit code 3 when the key is not there.')
+    .summary("print a key's value")
+    .description(
+      "Writes a key's value to stdout unchanged, without a trailing newline. Exits with code 3 if the key does not exist.",
+    )
     .argument('<key>')
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--node <name>', 'what this node holds, instead of asking the owner')
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--node <name>', "read this node's local copy instead of the coordinator's")
     .addHelpText('before', examples('ringhold get user:42', 'ringhold get logo --cache images > logo.png'))
     .action((key: string, options: GetOptions, command: Command) =>
       shell.run(command, (context) => getValue(context, key, options)),
@@ -27,7 +29,7 @@ interface GetOptions {
   readonly node?: string
 }
 
-/** getValue reads one key from its owner, or from the node that is named. */
+/** Reads one key from its coordinator, or from the node given with `--node`. */
 export async function getValue(context: Context, key: string, { cache, node }: GetOptions): Promise<Report> {
   checkKey(key)
   checkCacheName(cache)

@@ -1,4 +1,4 @@
-/** `ringhold incr`: adds to a number. */
+/** `ringhold incr` increments a counter. */
 import { checkCacheName, checkKey, checkTtlMs } from '@ringhold/sdk/protocol'
 import { Argument, type Command, InvalidArgumentError } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -14,21 +14,24 @@ interface IncrOptions {
 export function addIncr(program: Command, shell: Shell): void {
   program
     .command('incr')
-    .summary('add to a number')
-    .description('Adds to a whole number, 0 where there is none, and prints what it has become.')
+    .summary('increment a counter')
+    .description('Atomically adds to an integer value and prints the result. A missing key counts as 0.')
     .argument('<key>')
     .addArgument(
-      new Argument('[by]', 'the amount to add; put -- before a negative one').argParser(integer).default(1n, '1'),
+      new Argument('[by]', 'amount to add; put -- before a negative number').argParser(integer).default(1n, '1'),
     )
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--ttl-ms <ms>', 'milliseconds to live, for a number that is created (default: for ever)', Number)
+    .option('--cache <name>', 'cache name', 'default')
+    .option(
+      '--ttl-ms <ms>',
+      "TTL in milliseconds if the counter is created (default: the cache's default TTL, or no expiry)",
+      Number,
+    )
     .addHelpText('before', examples('ringhold incr visits', 'ringhold incr --ttl-ms 60000 -- stock:17 -3'))
     .action((key: string, by: bigint, options: IncrOptions, command: Command) =>
       shell.run(command, (context) => increment(context, { key, by, ...options })),
     )
 }
 
-/** increment adds to one number at its owner. */
 export async function increment(context: Context, wish: IncrOptions & { key: string; by: bigint }): Promise<Report> {
   const { key, by, cache, ttlMs } = wish
   checkKey(key)
@@ -40,5 +43,5 @@ export async function increment(context: Context, wish: IncrOptions & { key: str
 
 function integer(text: string): bigint {
   if (/^[+-]?\d{1,19}$/.test(text)) return BigInt(text.replace('+', ''))
-  throw new InvalidArgumentError('It takes a whole number.')
+  throw new InvalidArgumentError('Expected an integer.')
 }

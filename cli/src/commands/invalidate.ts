@@ -1,4 +1,4 @@
-/** `ringhold invalidate`: deletes everything in a cache that has a tag. */
+/** `ringhold invalidate` deletes all entries in a cache that have one of the given tags. */
 import { checkCacheName, encodeTag } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -9,10 +9,10 @@ import type { Report } from '../output/report.ts'
 export function addInvalidate(program: Command, shell: Shell): void {
   program
     .command('invalidate')
-    .summary('delete everything with a tag')
-    .description('Deletes everything in a cache that has one of these tags.')
+    .summary('delete all keys with a tag')
+    .description('Deletes all keys in a cache that have at least one of the given tags.')
     .argument('<tag...>')
-    .option('--cache <name>', 'the cache', 'default')
+    .option('--cache <name>', 'cache name', 'default')
     .addHelpText('before', examples('ringhold invalidate product:1', 'ringhold invalidate list shop --cache pages'))
     .action((tags: string[], { cache }: { cache: string }, command: Command) =>
       shell.run(command, (context) => invalidate(context, cache, tags)),
@@ -24,5 +24,5 @@ export async function invalidate(context: Context, cache: string, tags: readonly
   for (const tag of tags) encodeTag(tag)
   await withCache(context, cache, (target) => target.invalidateTag(tags))
   const named = tags.map((tag) => JSON.stringify(tag)).join(' or ')
-  return { document: { cache, tags, invalidated: true }, note: `deleted: everything with the tag ${named} in ${cache}` }
+  return { document: { cache, tags, invalidated: true }, note: `deleted all keys tagged ${named} in cache "${cache}"` }
 }

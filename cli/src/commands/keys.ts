@@ -1,4 +1,4 @@
-/** `ringhold keys` and `ringhold count`: what is in a cache. */
+/** `ringhold keys` and `ringhold count` list and count the keys in a cache. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
@@ -8,7 +8,7 @@ import { printable } from '../output/printable.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 import { writeTo } from '../output/write.ts'
 
-/** Selection is a cache, or those of its keys that have a prefix. */
+/** The keys that a command applies to: a whole cache, or only its keys with a prefix. */
 export interface Selection {
   readonly cache: string
   readonly prefix?: string
@@ -17,12 +17,12 @@ export interface Selection {
 export function addKeys(program: Command, shell: Shell): void {
   program
     .command('keys')
-    .summary('list the keys of a cache')
+    .summary('list the keys in a cache')
     .description(
-      'Writes the keys of a cache, one on a line, in no order. One with quotes or control characters comes as JSON.',
+      'Lists the keys in a cache, one per line, in no particular order. A key that contains quotes or control characters is printed as a JSON string.',
     )
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--prefix <text>', 'only keys that begin with it')
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--prefix <text>', 'list only keys that start with this prefix')
     .addHelpText('before', examples('ringhold keys', 'ringhold keys --cache sessions --prefix user: | wc -l'))
     .action((options: Selection, command: Command) => shell.run(command, (context) => listKeys(context, options)))
 }
@@ -30,15 +30,15 @@ export function addKeys(program: Command, shell: Shell): void {
 export function addCount(program: Command, shell: Shell): void {
   program
     .command('count')
-    .summary('count the keys of a cache')
-    .description('Counts the keys of a cache, each once, however many copies it has.')
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--prefix <text>', 'only keys that begin with it')
+    .summary('count the keys in a cache')
+    .description('Counts the keys in a cache. Each key counts once, regardless of the replication factor.')
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--prefix <text>', 'count only keys that start with this prefix')
     .addHelpText('before', examples('ringhold count', 'ringhold count --cache sessions --prefix user:'))
     .action((options: Selection, command: Command) => shell.run(command, (context) => countKeys(context, options)))
 }
 
-/** listKeys writes keys as they come; with --json a line for each. */
+/** Streams a cache's keys to stdout, one per line. With `--json`, each line is a JSON object. */
 export async function listKeys(context: Context, { cache, prefix }: Selection): Promise<Report> {
   checkCacheName(cache)
   const { stdout } = context.terminal

@@ -1,4 +1,7 @@
-/** `ringhold kill` and `ringhold stop`: a node goes, by a crash or by a planned leave, and the survivors notice. */
+/**
+ * `ringhold kill` crashes a local node, and `ringhold stop` shuts one down gracefully. Both wait for the other nodes to
+ * notice.
+ */
 import type { Command } from 'commander'
 import { oneOf } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
@@ -15,10 +18,12 @@ import type { Report } from '../output/report.ts'
 export function addKill(program: Command, shell: Shell): void {
   program
     .command('kill')
-    .summary('kill a node of the local fleet; it stays down until `start`')
-    .description('Sends a signal to a node on purpose and waits until all survivors see it dead. SIGSTOP freezes it.')
-    .argument('<node>', 'its name, or 2 for node-2')
-    .option('--signal <name>', `one of ${killSignals.join(', ')}`, oneOf(killSignals), 'SIGKILL')
+    .summary('kill a local node; it stays down until `start`')
+    .description(
+      'Sends a signal to a node of the local fleet to simulate a crash, then waits until all remaining nodes report it as dead. SIGSTOP freezes the node instead of terminating it.',
+    )
+    .argument('<node>', 'node name, or its number (2 means node-2)')
+    .option('--signal <name>', `signal to send: ${killSignals.join(', ')}`, oneOf(killSignals), 'SIGKILL')
     .addHelpText('before', examples('ringhold kill node-2', 'ringhold kill 2 --signal SIGSTOP'))
     .action((node: string, options: { signal: KillSignal }, command: Command) =>
       shell.run(command, (context) => takeDown(context, node, options.signal)),
@@ -28,16 +33,20 @@ export function addKill(program: Command, shell: Shell): void {
 export function addStop(program: Command, shell: Shell): void {
   program
     .command('stop')
-    .summary('stop a node of the local fleet by a planned leave')
-    .description('Asks a node to leave (SIGTERM), waits until all others see that it left and its process has ended.')
-    .argument('<node>', 'its name, or 2 for node-2')
+    .summary('stop a local node gracefully')
+    .description(
+      'Sends SIGTERM to a node of the local fleet, so that it leaves gracefully. Waits until its process has exited and all remaining nodes report that it left.',
+    )
+    .argument('<node>', 'node name, or its number (2 means node-2)')
     .addHelpText('before', examples('ringhold stop node-2'))
     .action((node: string, _options, command: Command) =>
       shell.run(command, (context) => takeDown(context, node, 'SIGTERM')),
     )
 }
 
-/** takeDown signals a node and waits until those that remain have seen it go; exit code 4 when they do not in time. */
+/**
+ * Sends a signal to a local node and waits until all remaining nodes report it as gone. Exits with code 4 on timeout.
+ */
 export async function takeDown(context: Context, text: string, signal: KillSignal): Promise<Report> {
   const folder = context.stateFolder
   const nodes = await askSupervisor(folder, { action: 'status' })
@@ -50,7 +59,7 @@ export async function takeDown(context: Context, text: string, signal: KillSigna
       ({ name, phase }) => name !== node && phase === 'running',
     )
   const startedAt = performance.now()
-  // The survivors are watched from the moment of the signal, not from when the process has ended.
+  // Poll the remaining nodes from the moment the signal is sent, without waiting for the process to exit.
   const [{ changed }, seen] = await Promise.all([
     askSupervisor(folder, { action: 'kill', node, signal }),
     waitGone(node, survivorsNow, { deadlineMs: context.settleTimeoutMs }).then((views) => ({
@@ -70,11 +79,14 @@ export async function takeDown(context: Context, text: string, signal: KillSigna
     ms: seen.ms,
   }
   if (!seen.views) {
-    const note = `${node} got ${signal}, but not all survivors had seen it go after ${secondsText(seen.ms)}.`
+    const note = `Sent ${signal} to ${node}, but some nodes still had not noticed after ${secondsText(seen.ms)}.`
     return { document, note, exitCode: exitCodes.degraded }
   }
-  if (!changed) return { document, note: `${node} was down already.` }
-  if (survivors === 0) return { document, text: `${node} got ${signal}. No other node is running.` }
-  const whose = survivors === 1 ? 'the one survivor' : `all ${plural(survivors, 'survivor')}`
-  return { document, text: `${node} got ${signal}; ${seenAs} in the view of ${whose} after ${secondsText(seen.ms)}.` }
+  if (!changed) return { document, note: `${node} is already down.` }
+  if (survivors === 0) return { document, text: `Sent ${signal} to ${node}. No other node is running.` }
+  const whose = survivors === 1 ? 'the remaining node' : `all ${plural(survivors, 'remaining node')}`
+  return {
+    document,
+    text: `Sent ${signal} to ${node}; ${whose} reported it as ${seenAs} after ${secondsText(seen.ms)}.`,
+  }
 }

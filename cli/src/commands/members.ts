@@ -1,4 +1,4 @@
-/** `ringhold members`: what each node sees, and whether all see the same. */
+/** `ringhold members` shows each node's view of the membership, and whether the views agree. */
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -12,15 +12,14 @@ import { tableOf } from '../output/table.ts'
 export function addMembers(program: Command, shell: Shell): void {
   program
     .command('members')
-    .summary("each node's own view, and whether all agree")
+    .summary('list the members and check that all nodes agree')
     .description(
-      'Asks every node for its own view of the fleet and compares. Exit code 4 when they differ or a member is missing.',
+      'Fetches the membership view of every node and compares them. Exits with code 4 if the views differ, or if a member is dead or unreachable.',
     )
     .addHelpText('before', examples('ringhold members', "ringhold members --json | jq '.agree'"))
     .action((_options, command: Command) => shell.run(command, listMembers))
 }
 
-/** listMembers surveys the fleet and compares the views. */
 export async function listMembers(context: Context): Promise<Report> {
   const survey = await surveyFleet(context.seeds, context.asking)
   const agreement = agreementOf(viewsOf(survey))
@@ -45,7 +44,7 @@ function documentOf(survey: Survey, { agree, ring, differences }: Agreement) {
 }
 
 function tableText(survey: Survey, paint: Painter): string {
-  const columns = ['NODE', 'STATUS', 'URL', 'ITS OWN VIEW', 'RING'].map((title) => ({ title }))
+  const columns = ['NODE', 'STATUS', 'URL', 'MEMBERS SEEN', 'RING'].map((title) => ({ title }))
   const rows = survey.members.map((member) => [
     member.name,
     statusCell(paint, shownStatus(member)),
@@ -56,7 +55,7 @@ function tableText(survey: Survey, paint: Painter): string {
   return tableOf(columns, rows)
 }
 
-/** What a node sees in sum, as `4 alive, 1 dead`, or why it does not say. */
+/** Summarizes a node's membership view, as in `4 alive, 1 dead`, or gives the reason why the node did not respond. */
 function viewText({ view, silence }: SurveyedMember): string {
   if (!view) return silence === undefined ? '-' : `- (${silence})`
   const counts = new Map<string, number>()
@@ -66,7 +65,7 @@ function viewText({ view, silence }: SurveyedMember): string {
 
 function verdict(survey: Survey, { agree, differences }: Agreement): string {
   const answering = viewsOf(survey).length
-  if (!agree) return ['The nodes do not agree:', ...differences.map((line) => `  ${line}`)].join('\n')
-  if (answering === 1) return 'Only one node answers.'
-  return `All ${answering} nodes that answer agree on one ring.`
+  if (!agree) return ['The nodes disagree:', ...differences.map((line) => `  ${line}`)].join('\n')
+  if (answering === 1) return 'Only one node responded.'
+  return `All ${answering} responding nodes agree on the ring.`
 }

@@ -1,4 +1,4 @@
-/** `ringhold owner`: which nodes own a key, computed here as every client computes it. */
+/** `ringhold owner` shows which nodes own a key. It computes the ring locally, as every client does. */
 
 import { checkKey, ringOf } from '@ringhold/sdk/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
@@ -13,19 +13,21 @@ import { tableOf } from '../output/table.ts'
 export function addOwner(program: Command, shell: Shell): void {
   program
     .command('owner')
-    .summary('which nodes own a key')
-    .description('Computes hash, token and owners of a key. The key need not exist; its cache does not matter.')
+    .summary('show which nodes own a key')
+    .description(
+      'Shows the hash, ring token and owners of a key. The key does not have to exist, and its owners are the same in every cache.',
+    )
     .argument('<key>')
     .addHelpText('before', examples('ringhold owner user:42', "ringhold owner user:42 --json | jq -r '.owners[0].url'"))
     .action((key: string, _options, command: Command) => shell.run(command, (context) => findOwners(context, key)))
 }
 
-/** findOwners computes the owners of a key by the view of the first node that answers. */
+/** Computes a key's owners from the topology of the first responding node, in name order. */
 export async function findOwners(context: Context, key: string): Promise<Report> {
   checkKey(key)
   const survey = await surveyFleet(context.seeds, context.asking)
   const view = viewsOf(survey)[0]
-  if (!view) throw new TypeError('a survey has at least one view')
+  if (!view) throw new TypeError('expected the survey to contain at least one topology')
   const ring = ringOf(view)
   const token = ring.token(key)
   const hash = hash32(key, ring.seed)

@@ -1,4 +1,4 @@
-/** `ringhold ring`: who owns how much, and whether all compute the same ring. */
+/** `ringhold ring` shows how many ring tokens each node owns, and checks that all nodes compute the same ring. */
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -12,15 +12,14 @@ import { tableOf } from '../output/table.ts'
 export function addRing(program: Command, shell: Shell): void {
   program
     .command('ring')
-    .summary('tokens per node, and an audit of the ring')
+    .summary('show the token distribution and verify the ring')
     .description(
-      'Computes the ring from what each node says its members are and audits it: every token owned, one checksum everywhere, the checksum computed here equal to those of the nodes. Exit code 4 otherwise, or when a member is missing.',
+      "Recomputes the ring from each node's member list, and verifies that every token has all its owners and that every node reports the same, correct checksum. Exits with code 4 if a check fails, or if a member is dead or unreachable.",
     )
     .addHelpText('before', examples('ringhold ring', "ringhold ring --json | jq '.faults'"))
     .action((_options, command: Command) => shell.run(command, auditRing))
 }
 
-/** auditRing surveys the fleet and audits the ring. */
 export async function auditRing(context: Context): Promise<Report> {
   const survey = await surveyFleet(context.seeds, context.asking)
   const views = viewsOf(survey)
@@ -37,8 +36,8 @@ function tableText({ shares, tokens }: Audit): string {
   const columns = [
     { title: 'NODE' },
     { title: 'TOKENS', align: 'right' },
-    { title: 'OF ALL', align: 'right' },
-    { title: 'OF MEAN', align: 'right' },
+    { title: 'SHARE', align: 'right' },
+    { title: 'VS MEAN', align: 'right' },
     { title: 'REPLICAS', align: 'right' },
   ] as const
   const rows = shares.map((share) => [
@@ -52,6 +51,6 @@ function tableText({ shares, tokens }: Audit): string {
 }
 
 function verdict({ faults, ring, tokens }: Audit, nodes: number): string {
-  if (faults.length > 0) return ['The audit found:', ...faults.map((fault) => `  ${fault}`)].join('\n')
-  return `All ${countText(tokens)} tokens have their owners. Checksum ${ring} at ${plural(nodes, 'node')} and as computed here.`
+  if (faults.length > 0) return ['The ring check failed:', ...faults.map((fault) => `  ${fault}`)].join('\n')
+  return `All ${countText(tokens)} tokens are assigned. The locally computed checksum ${ring} matches on ${plural(nodes, 'node')}.`
 }

@@ -1,4 +1,4 @@
-/** `ringhold set`: stores an argument as text, or stdin as bytes. */
+/** `ringhold set` stores a value, either an argument as text or stdin as bytes. */
 import {
   checkCacheName,
   checkKey,
@@ -20,22 +20,22 @@ interface SetOptions {
   readonly tag?: readonly string[]
 }
 
-/** Nodes decide; this bounds the memory of the command. */
+/** Limits the memory used for reading stdin. The nodes enforce the actual limit on value size. */
 const stdinBytesMax = highestLimits.valueBytesMax
-/** Content type of values that are given as an argument. */
+/** Default content type of a value that is passed as an argument. */
 const textType = 'text/plain; charset=utf-8'
 
 export function addSet(program: Command, shell: Shell): void {
   program
     .command('set')
     .summary('store a value')
-    .description('Stores a value: the text of the argument, or with - the bytes of stdin.')
+    .description('Stores a value under a key. Pass - as the value to read raw bytes from stdin.')
     .argument('<key>')
-    .argument('<value>', 'text, or - for stdin')
-    .option('--cache <name>', 'the cache', 'default')
-    .option('--ttl-ms <ms>', 'milliseconds to live (default: for ever)', Number)
-    .option('--content-type <type>', `content type (default: ${textType}, for stdin ${defaultContentType})`)
-    .option('--tag <tag>', 'a tag, by which `ringhold invalidate` deletes it; for several, again', collect)
+    .argument('<value>', 'text to store, or - to read from stdin')
+    .option('--cache <name>', 'cache name', 'default')
+    .option('--ttl-ms <ms>', "TTL in milliseconds (default: the cache's default TTL, or no expiry)", Number)
+    .option('--content-type <type>', `content type (default: ${textType}, or ${defaultContentType} for stdin)`)
+    .option('--tag <tag>', 'tag for `ringhold invalidate`; repeat the option for several tags', collect)
     .addHelpText(
       'before',
       examples(
@@ -54,7 +54,6 @@ function collect(tag: string, others: readonly string[] = []): string[] {
   return [...others, tag]
 }
 
-/** setValue writes one key to its owner. */
 export async function setValue(context: Context, wish: SetOptions & { key: string; value: string }): Promise<Report> {
   const { key, cache, ttlMs } = wish
   checkKey(key)
@@ -66,11 +65,14 @@ export async function setValue(context: Context, wish: SetOptions & { key: strin
   const result = await withCache(context, cache, (target) => target.set(key, value, options))
   return {
     document: { cache, key, bytes: value.length, contentType, ttlMs, tags: wish.tag, ...result },
-    note: `${result.stored && result.created ? 'created' : 'replaced'}: ${JSON.stringify(key)} in ${cache}, ${value.length} bytes`,
+    note: `${result.stored && result.created ? 'created' : 'replaced'} ${JSON.stringify(key)} in cache "${cache}" (${value.length} bytes)`,
   }
 }
 
-/** Nothing larger than a value is kept in memory: what comes after its limit is not read. */
+/**
+ * Reads all of stdin. Stops and throws RINGHOLD_VALUE_TOO_LARGE as soon as the input exceeds the largest possible
+ * value.
+ */
 async function readStdin(): Promise<Uint8Array> {
   const chunks: Buffer[] = []
   let bytes = 0
@@ -78,7 +80,9 @@ async function readStdin(): Promise<Uint8Array> {
     chunks.push(chunk)
     bytes += chunk.length
     if (bytes > stdinBytesMax) {
-      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail: `stdin has more than ${stdinBytesMax} bytes` })
+      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+        detail: `stdin is larger than the limit of ${stdinBytesMax} bytes`,
+      })
     }
   }
   return Buffer.concat(chunks)

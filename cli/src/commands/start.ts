@@ -1,4 +1,7 @@
-/** `ringhold start` and `ringhold add`: a node comes back, or a new one joins, and all nodes see it alive. */
+/**
+ * `ringhold start` restarts a local node, and `ringhold add` starts a new one. Both wait until all nodes report it as
+ * alive.
+ */
 import type { Command } from 'commander'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -15,9 +18,11 @@ import type { Report } from '../output/report.ts'
 export function addStart(program: Command, shell: Shell): void {
   program
     .command('start')
-    .summary('start a node of the local fleet again')
-    .description('Starts a node that is down, or thaws a frozen one, and waits until all nodes see it alive.')
-    .argument('<node>', 'its name, or 2 for node-2')
+    .summary('restart or resume a local node')
+    .description(
+      'Restarts a stopped node of the local fleet, or resumes a frozen one, then waits until all nodes report it as alive.',
+    )
+    .argument('<node>', 'node name, or its number (2 means node-2)')
     .addHelpText('before', examples('ringhold start node-2'))
     .action((node: string, _options, command: Command) =>
       shell.run(command, (context) =>
@@ -30,8 +35,8 @@ export function addAdd(program: Command, shell: Shell): void {
   program
     .command('add')
     .summary('add a node to the local fleet')
-    .description('Starts one more node on the next free ports and waits until all nodes see it alive.')
-    .option('--name <name>', 'its name (default: the next node-N)')
+    .description('Starts an additional node on the next free ports, then waits until all nodes report it as alive.')
+    .option('--name <name>', 'node name (default: the next node-N)')
     .addHelpText('before', examples('ringhold add', 'ringhold add --name big-one'))
     .action(({ name }: { name?: string }, command: Command) =>
       shell.run(command, (context) =>
@@ -42,7 +47,7 @@ export function addAdd(program: Command, shell: Shell): void {
     )
 }
 
-/** bringUp starts a node and waits until the running nodes agree with it in their midst; exit code 4 when they do not in time. */
+/** Starts a node and waits until all running nodes agree on a ring that includes it. Exits with code 4 on timeout. */
 export async function bringUp(context: Context, start: () => Promise<Change>): Promise<Report> {
   const startedAt = performance.now()
   const { node, changed } = await start()
@@ -53,15 +58,18 @@ export async function bringUp(context: Context, start: () => Promise<Change>): P
   const { name, url, pid } = node
   const document = { node: name, url, pid, changed, settled: seenBy !== undefined, nodes: seenBy, ms }
   if (seenBy === undefined) {
-    const note = `${name} is started at ${url}, but not all nodes saw it alive after ${secondsText(ms)}. Its log: ${node.log}`
+    const note = `Started ${name} at ${url}, but some nodes still did not report it as alive after ${secondsText(ms)}. See ${node.log}`
     return { document, note, exitCode: exitCodes.degraded }
   }
-  if (!changed) return { document, note: `${name} is running already, at ${url}.` }
-  const text = `${name} is alive at ${url} in the view of ${plural(seenBy, 'node')} after ${secondsText(ms)}.`
+  if (!changed) return { document, note: `${name} is already running at ${url}.` }
+  const text = `Started ${name} at ${url}; ${plural(seenBy, 'node')} reported it as alive after ${secondsText(ms)}.`
   return { document, text }
 }
 
-/** The number of nodes once all agree; undefined as long as they do not. */
+/**
+ * Returns the number of running nodes if their views have converged, otherwise undefined. Throws if the named node
+ * failed to start.
+ */
 async function settledWith(folder: StateFolder, name: string): Promise<number | undefined> {
   const nodes = await askSupervisor(folder, { action: 'status' })
   const failed = nodes.find((node) => node.name === name && node.phase === 'failed')

@@ -1,4 +1,4 @@
-/** `ringhold stats`: entries and bytes per node, and how even they are spread. */
+/** `ringhold stats` shows the entries and bytes on each node, and how evenly they are distributed. */
 
 import type { Status } from '@ringhold/sdk/membership'
 import { checkCacheName } from '@ringhold/sdk/protocol'
@@ -18,10 +18,10 @@ import { tableOf } from '../output/table.ts'
 interface NodeFigures {
   readonly node: string
   readonly status: Status | 'unreachable'
-  /** undefined when the node does not answer. */
+  /** The node's entry and byte counts. Undefined if the node did not respond. */
   readonly load: Load | undefined
   readonly moves: Moves | undefined
-  /** Tokens of which not all owners are known to hold the same. */
+  /** Number of ring tokens whose owners are not all known to hold the same entries. */
   readonly underReplicatedTokens: number | undefined
   readonly hotKeys?: readonly HotKey[] | undefined
 }
@@ -29,11 +29,11 @@ interface NodeFigures {
 export function addStats(program: Command, shell: Shell): void {
   program
     .command('stats')
-    .summary('entries and bytes per node, what moves, hot keys')
+    .summary('show entries and memory per node, rebalancing and hot keys')
     .description(
-      'Counts what each node coordinates and what replicas it holds, and shows what is on its way: tokens, entries left, rate; then the keys that take most of the commands. Exit code 4 when a member is dead or unreachable.',
+      'Shows how many entries each node coordinates (ENTRIES) and holds as a replica (REPLICAS). During rebalancing, it also shows the tokens moving to each node (MOVING), the entries still to transfer (LEFT) and the transfer rate (RATE). A second table lists the hot keys. Exits with code 4 if a member is dead or unreachable.',
     )
-    .option('--cache <name>', 'count this cache only')
+    .option('--cache <name>', 'count only this cache')
     .addHelpText(
       'before',
       examples('ringhold stats', 'ringhold stats --cache sessions', "ringhold stats --json | jq '.total.entries'"),
@@ -43,7 +43,7 @@ export function addStats(program: Command, shell: Shell): void {
     )
 }
 
-/** countEntries asks all nodes what they hold; of one cache, or of all. */
+/** Fetches the statistics of every node, for one cache or for all caches, and adds them up. */
 export async function countEntries(context: Context, cache: string | undefined): Promise<Report> {
   if (cache !== undefined) checkCacheName(cache)
   const survey = await surveyFleet(context.seeds, context.asking)
@@ -88,7 +88,7 @@ async function figuresOf(member: SurveyedMember, cache: string | undefined, aski
       hotKeys: stats.hotKeys,
     }
   } catch {
-    // It answered a moment ago: shown as what it is now, and no reason to hide the other nodes.
+    // The node stopped responding after the survey. Show it as unreachable, and still report the other nodes.
     return { node, status: 'unreachable', ...nothing }
   }
 }
@@ -111,7 +111,7 @@ const columns = [
   { title: 'NODE' },
   { title: 'STATUS' },
   { title: 'ENTRIES', align: 'right' },
-  { title: 'OF MEAN', align: 'right' },
+  { title: 'VS MEAN', align: 'right' },
   { title: 'REPLICAS', align: 'right' },
   { title: 'BYTES', align: 'right' },
   { title: 'MOVING', align: 'right' },

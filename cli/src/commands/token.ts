@@ -1,4 +1,4 @@
-/** `ringhold token`: a token for a client, and the line by which nodes know it. */
+/** `ringhold token` creates an access token, and the line that registers it in the nodes' token file. */
 import { randomBytes } from 'node:crypto'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { lineOf, TokenList } from '@ringhold/cache-node/tokens'
@@ -15,13 +15,16 @@ interface TokenOptions {
 export function addToken(program: Command, shell: Shell): void {
   program
     .command('token')
-    .summary('make a token for a client')
+    .summary('create an access token')
     .description(
-      'Writes a new token to stdout, and the line for the file RINGHOLD_TOKENS of the nodes to stderr. The line has only a hash: the token is shown this once.',
+      "Prints a new access token on stdout, and on stderr the line to add to the nodes' RINGHOLD_TOKENS file. The line contains only a hash, so the access token cannot be shown again.",
     )
-    .argument('<name>', 'whose token it is')
-    .argument('[rights...]', 'read, write or admin; CACHE:write for one cache; 500/s for so many commands a second')
-    .option('--file <path>', 'append the line to this file instead')
+    .argument('<name>', 'name of the client that will use the access token')
+    .argument(
+      '[rights...]',
+      'permissions: read, write or admin; CACHE:write limits one to a cache; 500/s sets a rate limit in commands per second',
+    )
+    .option('--file <path>', 'append the line to this file instead of printing it')
     .addHelpText(
       'before',
       examples('ringhold token shop write --file tokens', 'ringhold token reports stock:read 500/s'),
@@ -37,10 +40,10 @@ function newToken(name: string, rights: readonly string[], { file }: TokenOption
   if (file === undefined) return { document: { name, token, line }, text: token, note: line }
   const before = existsSync(file) ? readFileSync(file, 'utf8') : ''
   const more = `${before === '' || before.endsWith('\n') ? '' : '\n'}${line}\n`
-  // Nodes would refuse the whole file.
+  // Validate the file before appending to it, because one invalid line makes the nodes reject the whole file.
   usable(() => new TokenList(before + more))
   appendFileSync(file, more, { mode: 0o600 })
-  return { document: { name, token, line, file }, text: token, note: `${name} is in ${file}` }
+  return { document: { name, token, line, file }, text: token, note: `added "${name}" to ${file}` }
 }
 
 function usable<T>(make: () => T): T {

@@ -1,4 +1,4 @@
-/** `ringhold top`: what each node does, again and again. */
+/** `ringhold top` shows live statistics for each node. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { wholeNumber } from '../arguments.ts'
@@ -21,21 +21,26 @@ interface TopOptions {
 
 const everyMsMax = 3_600_000
 const timesMax = 1_000_000
-/** Home, and nothing below. */
+/** ANSI sequence that moves the cursor to the top left and clears the screen. */
 const clearScreen = '\x1b[H\x1b[J'
 
 export function addTop(program: Command, shell: Shell): void {
   program
     .command('top')
-    .summary('what each node does, every second')
-    .description('Shows calls a second, hits, evictions and memory of each node, and the hottest keys, until Ctrl-C.')
-    .option('--every-ms <ms>', 'time between two looks', wholeNumber(100, everyMsMax), 1_000)
-    .option('--times <count>', 'end after so many', wholeNumber(1, timesMax), timesMax)
+    .summary('show live statistics per node')
+    .description(
+      'Shows the throughput, hit ratio, evictions and memory use of each node, and the hot keys. Refreshes until Ctrl-C.',
+    )
+    .option('--every-ms <ms>', 'refresh interval in milliseconds', wholeNumber(100, everyMsMax), 1_000)
+    .option('--times <count>', 'exit after this many refreshes', wholeNumber(1, timesMax), timesMax)
     .addHelpText('before', examples('ringhold top', 'ringhold top --times 1 --json'))
     .action((options: TopOptions, command: Command) => shell.run(command, (context) => watchNodes(context, options)))
 }
 
-/** watchNodes writes a table, or with --json a line, for each look. A terminal shows the newest alone. */
+/**
+ * Polls the nodes and prints a table per poll, or a JSON line with `--json`. On a terminal, each table replaces the
+ * previous one.
+ */
 export async function watchNodes(context: Context, { everyMs, times }: TopOptions): Promise<Report> {
   const { stdout } = context.terminal
   const isTerminal = 'isTTY' in stdout && stdout.isTTY === true
@@ -63,7 +68,7 @@ export async function watchNodes(context: Context, { everyMs, times }: TopOption
 
 interface Look {
   readonly atMs: number
-  /** undefined: the node does not answer. */
+  /** Statistics by node name. The value is undefined for a node that did not respond. */
   readonly nodes: ReadonlyMap<string, NodeStats | undefined>
 }
 
@@ -105,13 +110,13 @@ function compare(before: Look, now: Look): NodeFigures[] {
 const columns = [
   { title: 'NODE' },
   { title: 'GETS/S', align: 'right' },
-  { title: 'HITS', align: 'right' },
+  { title: 'HIT RATIO', align: 'right' },
   { title: 'SETS/S', align: 'right' },
   { title: 'DELETES/S', align: 'right' },
   { title: 'EVICTED/S', align: 'right' },
   { title: 'ENTRIES', align: 'right' },
   { title: 'MEMORY', align: 'right' },
-  { title: 'FULL', align: 'right' },
+  { title: 'USED', align: 'right' },
 ] as const
 
 function tableText(nodes: readonly NodeFigures[]): string {

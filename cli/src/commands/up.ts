@@ -1,4 +1,4 @@
-/** `ringhold up`: a local fleet in the foreground, until Ctrl-C. */
+/** `ringhold up` runs a local fleet in the foreground until Ctrl-C. */
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { wholeNumber } from '../arguments.ts'
@@ -23,7 +23,7 @@ interface UpOptions {
   readonly fleet?: string
   readonly memory?: string
   readonly logDir?: string
-  /** false: --no-console. */
+  /** Whether to serve the web console. False with `--no-console`. */
   readonly console: boolean
   readonly consolePort: number
 }
@@ -31,28 +31,41 @@ interface UpOptions {
 export function addUp(program: Command, shell: Shell): void {
   program
     .command('up')
-    .summary('start a local fleet and stay with it until Ctrl-C')
+    .summary('run a local fleet until Ctrl-C')
     .description(
-      'Starts nodes on 127.0.0.1, waits until all agree on one ring, and restarts those that die by themselves. Ctrl-C stops all; a second one at once. The other commands find this fleet through its state folder (RINGHOLD_STATE_DIR). What holds for all nodes is passed on to them, as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL.',
+      'Starts nodes on 127.0.0.1, waits until they agree on the ring, and restarts any node that crashes. Ctrl-C stops all nodes gracefully, and a second Ctrl-C kills them. Other commands find this fleet through its state directory (RINGHOLD_STATE_DIR). The nodes inherit fleet-wide variables such as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL.',
     )
-    .option('--nodes <count>', 'how many nodes', wholeNumber(1, nodesMax), 5)
-    .option('--port <port>', 'first port for clients; the other nodes count up', wholeNumber(1, 65_535), 7001)
-    .option('--peer-port <port>', 'first port between nodes; the other nodes count up', wholeNumber(1, 65_535), 7101)
-    .option('--fleet <name>', 'name of the fleet (default: $RINGHOLD_FLEET, ringhold)')
-    .option('--memory <size>', 'memory for entries per node, like 64MiB (default: that of the node)')
-    .option('--log-dir <folder>', 'where the logs of the nodes go (default: the state folder)')
+    .option('--nodes <count>', 'number of nodes', wholeNumber(1, nodesMax), 5)
+    .option(
+      '--port <port>',
+      'client port of the first node; the other nodes use the following ports',
+      wholeNumber(1, 65_535),
+      7001,
+    )
+    .option(
+      '--peer-port <port>',
+      'peer port of the first node; the other nodes use the following ports',
+      wholeNumber(1, 65_535),
+      7101,
+    )
+    .option('--fleet <name>', 'fleet name (default: $RINGHOLD_FLEET, or ringhold)')
+    .option(
+      '--memory <size>',
+      "memory for entries on each node, such as 64MiB (default: $RINGHOLD_MEMORY, or the node's default)",
+    )
+    .option('--log-dir <folder>', 'directory for the node logs (default: logs/ in the state directory)')
     .option(
       '--console-port <port>',
-      'port of the console, or the next one that is free',
+      'port of the web console; if it is in use, the next free port is used',
       wholeNumber(1, 65_535),
       firstPort,
     )
-    .option('--no-console', 'start without the console')
+    .option('--no-console', 'do not serve the web console')
     .addHelpText('before', examples('ringhold up', 'ringhold up --nodes 3 --port 9001 --peer-port 9101 --memory 64MiB'))
     .action((options: UpOptions, command: Command) => shell.run(command, (context) => runFleet(context, options)))
 }
 
-/** runFleet starts the fleet, shows it and returns when it has been stopped. */
+/** Starts a local fleet, prints its nodes, and returns after a stop signal has shut the fleet down. */
 export async function runFleet(context: Context, options: UpOptions): Promise<Report> {
   const { nodes, port, peerPort, memory, logDir } = options
   const name = options.fleet ?? (context.env.RINGHOLD_FLEET || 'ringhold')
@@ -78,7 +91,7 @@ export async function runFleet(context: Context, options: UpOptions): Promise<Re
     await fleet.close()
     stop.dispose()
   }
-  return { document: { event: 'stopped' }, note: 'All nodes are stopped.' }
+  return { document: { event: 'stopped' }, note: 'All nodes stopped.' }
 }
 
 type UpEvent =
@@ -86,7 +99,7 @@ type UpEvent =
   | { readonly event: 'starting'; readonly nodes: number; readonly fleet: string }
   | { readonly event: 'stopping' }
 
-/** Events are messages for people on stderr, and a stream of documents on stdout for programs. */
+/** Returns a function that prints fleet events: as messages on stderr, or with `--json` as JSON lines on stdout. */
 function showEvents({ format, terminal }: Context): (event: UpEvent) => void {
   if (format === 'json') return (event) => terminal.stdout.write(jsonLine(event))
   return (event) => terminal.stderr.write(`${eventText(event)}\n`)
@@ -95,16 +108,16 @@ function showEvents({ format, terminal }: Context): (event: UpEvent) => void {
 function eventText(event: UpEvent): string {
   switch (event.event) {
     case 'starting':
-      return `Starting ${plural(event.nodes, 'node')} of the fleet "${event.fleet}" …`
+      return `Starting ${plural(event.nodes, 'node')} in fleet "${event.fleet}" …`
     case 'stopping':
-      return 'Stopping all nodes … (Ctrl-C again: at once)'
+      return 'Stopping all nodes … (press Ctrl-C again to kill them)'
     case 'died':
-      return `${event.node} ended by itself (${exitText(event.exit)}); it is started again in ${event.restartInMs} ms`
+      return `${event.node} exited unexpectedly (${exitText(event.exit)}); restarting it in ${event.restartInMs} ms`
     case 'restarted':
-      return `${event.node} is started again (process ${event.pid})`
+      return `${event.node} restarted (pid ${event.pid})`
     case 'failed':
       return [
-        `${event.node} ended (${exitText(event.exit)}) and is given up, ${event.reason}. The end of its log:`,
+        `${event.node} exited (${exitText(event.exit)}) and will not be restarted because ${event.reason}. Last log lines:`,
         ...event.log.map((line) => `  ${line}`),
       ].join('\n')
   }
@@ -127,17 +140,17 @@ function showFleet(context: Context, facts: { fleet: LocalFleet; views: Topology
   }
   const logs = fleet.logPath('node-*')
   context.terminal.stdout.write(`
-${plural(nodes.length, 'node')} of the fleet "${view.fleet}" ${nodes.length === 1 ? 'is up' : 'agree on one ring'} (${view.ring}) after ${secondsText(ms)}.
+Fleet "${view.fleet}" is ready after ${secondsText(ms)}, with ${plural(nodes.length, 'node')} and ring checksum ${view.ring}.
 
 ${membersTable(nodes, view, context.paint)}
 
-Try this in another terminal, in this folder:
+Try these commands in another terminal, from this directory:
 ${tryThis(nodes, context.env)
   .map((line) => `  ${line}`)
   .join('\n')}
 
 ${console ? `Console: ${console.urlWithKey}\n` : ''}Logs: ${logs}
-Ctrl-C stops all nodes.
+Press Ctrl-C to stop all nodes.
 `)
 }
 
@@ -146,9 +159,9 @@ function membersTable(nodes: readonly NodeRecord[], view: Topology, paint: Paint
   const columns = [
     { title: 'NODE' },
     { title: 'STATUS' },
-    { title: 'CLIENTS' },
-    { title: 'PEERS' },
-    { title: 'PROCESS', align: 'right' },
+    { title: 'CLIENT URL' },
+    { title: 'PEER URL' },
+    { title: 'PID', align: 'right' },
     { title: 'TOKENS', align: 'right' },
   ] as const
   const rows = nodes.map(({ name, url, peerUrl, pid }) => [
@@ -162,7 +175,10 @@ function membersTable(nodes: readonly NodeRecord[], view: Topology, paint: Paint
   return tableOf(columns, rows)
 }
 
-/** Four commands that work as they stand, whatever the ports and the state folder. */
+/**
+ * Returns four example commands that can be pasted unchanged. They use this fleet's ports, TLS files and state
+ * directory.
+ */
 export function tryThis(nodes: readonly Pick<NodeRecord, 'name' | 'url'>[], env: NodeJS.ProcessEnv): string[] {
   const folder = env.RINGHOLD_STATE_DIR
   const ringhold = folder ? `RINGHOLD_STATE_DIR=${shellQuoted(folder)} npx ringhold` : 'npx ringhold'

@@ -1,4 +1,4 @@
-/** examples opens the help of a command: what to type comes before what it all means. */
+/** Formats the example command lines that open a command's `--help`. */
 export function examples(...lines: string[]): string {
   return ['Examples:', ...lines.map((line) => `  ${line}`), ''].join('\n')
 }

@@ -1,16 +1,16 @@
-/** Figures as people read them. The same on every machine: no locale is asked. */
+/** Formats numbers for display in the CLI and the console. The output does not depend on the machine's locale. */
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
 
-/** Made once: that takes much longer than to use it. */
+/** The number formatter is shared, because creating one is much slower than using it. */
 const counts = new Intl.NumberFormat('en-US')
 
-/** countText puts commas between thousands. */
+/** Formats a count with commas as thousands separators. */
 export function countText(count: number): string {
   return counts.format(count)
 }
 
-/** bytesText rounds to three digits in units of 1,024. */
+/** Formats a byte count in binary units (KiB, MiB, …), rounded to three significant digits. */
 export function bytesText(bytes: number): string {
   let value = bytes
   let unit = 0
@@ -22,17 +22,17 @@ export function bytesText(bytes: number): string {
   return `${value.toFixed(digits)} ${units[unit]}`
 }
 
-/** percentText of a ratio: 1.034 is 103.4 %. */
+/** Formats a ratio as a percentage: 1.034 becomes "103.4 %". */
 export function percentText(ratio: number): string {
   return `${(ratio * 100).toFixed(1)} %`
 }
 
-/** secondsText of a duration in milliseconds: 1234 is 1.23 s. */
+/** Formats a duration in milliseconds as seconds: 1234 becomes "1.23 s". */
 export function secondsText(ms: number): string {
   return `${(ms / 1000).toFixed(2)} s`
 }
 
-/** plural writes a count with its noun: 1 node, 2 nodes. */
+/** Formats a count with its noun in the singular or plural: "1 node", "2 nodes". */
 export function plural(count: number, noun: string, many = `${noun}s`): string {
   return `${countText(count)} ${count === 1 ? noun : many}`
 }

@@ -1,7 +1,7 @@
 import { SingleBar } from 'cli-progress'
 import type { Context } from '../context.ts'
 
-/** progressBar is for people who wait: on stderr, and only where that is a terminal. */
+/** Starts a progress bar on stderr. Returns undefined with `--json`, or if stderr is not a terminal. */
 export function progressBar({ format, terminal }: Context, total: number): SingleBar | undefined {
   const { stderr } = terminal
   if (format === 'json' || !('isTTY' in stderr) || stderr.isTTY !== true) return undefined

@@ -1,27 +1,27 @@
 /**
- * What a command found or did, in two forms of the same content: a document for programs (`--json`) and text for people.
- * Data goes to stdout; notes and errors go to stderr, so that pipes carry nothing else than data.
+ * A command's result in two equivalent forms: a JSON document for programs (`--json`) and text for people. Data goes to
+ * stdout. Status messages and errors go to stderr, so that pipes carry only data.
  */
 import type { Writable } from 'node:stream'
 import { type ExitCode, errorCodeOf, exitCodes } from '../exit-code.ts'
 
 export interface Report {
-  /** What `--json` prints, on one line; nothing where the command has written lines itself. */
+  /** The document that `--json` prints on one line. Absent if the command has already streamed its output. */
   readonly document?: unknown
-  /** What people see on stdout: text that a line end is added to, or bytes written as they are. */
+  /** The stdout output in text mode. A string is followed by a newline, and bytes are written unchanged. */
   readonly text?: string | Uint8Array
-  /** What people see on stderr. */
+  /** A status message, printed on stderr in text mode. */
   readonly note?: string
   readonly exitCode?: ExitCode
 }
 
-/** Terminal is where a command writes. */
+/** The output streams of a command. */
 export interface Terminal {
   readonly stdout: Writable
   readonly stderr: Writable
 }
 
-/** present writes a report and returns the exit code. */
+/** Prints a command's report as JSON or text, and returns its exit code. */
 export function present({ stdout, stderr }: Terminal, report: Report, format: 'json' | 'text'): ExitCode {
   if (format === 'json') {
     if (report.document !== undefined) stdout.write(jsonLine(report.document))
@@ -33,12 +33,14 @@ export function present({ stdout, stderr }: Terminal, report: Report, format: 'j
   return report.exitCode ?? exitCodes.ok
 }
 
-/** jsonLine is one line of NDJSON. */
+/** Formats a document as one line of newline-delimited JSON. */
 export function jsonLine(document: unknown): string {
   return `${JSON.stringify(document)}\n`
 }
 
-/** errorLine is what stderr gets of an error: one line with its code, or the stack of an error that nobody foresaw. */
+/**
+ * Formats an error for stderr: one line for an error with a Ringhold code, or the stack trace for an unexpected error.
+ */
 export function errorLine(error: unknown): string {
   const code = errorCodeOf(error)
   if (code !== undefined) return `ringhold: ${code}: ${(error as Error).message.replace(/\s*[\r\n]+\s*/g, ' ')}\n`

@@ -1,4 +1,7 @@
-/** Colours, where the stream is a terminal and NO_COLOR does not forbid them; the text itself always says it all. */
+/**
+ * Terminal output: colours, the progress bar, escaping of keys and writing with backpressure. Colours are used only on
+ * a terminal and without NO_COLOR, and never carry information that the text lacks.
+ */
 import type { Writable } from 'node:stream'
 import { styleText } from 'node:util'
 import type { Status } from '@ringhold/sdk/membership'
@@ -17,12 +20,12 @@ const styles: Record<Status | 'unreachable', Style> = {
 
 export type Painter = (style: Style, text: string) => string
 
-/** painterFor returns what colours text for a stream. */
+/** Returns a function that colours text if the given stream supports colours. */
 export function painterFor(stream: Writable): Painter {
   return (style, text) => styleText(style, text, { stream })
 }
 
-/** statusCell is the word of a status in its colour. */
+/** Returns a member's status, coloured for display in a table. */
 export function statusCell(paint: Painter, status: Status | 'unreachable'): string {
   return paint(styles[status], status)
 }

@@ -1,5 +1,6 @@
 /**
- * Tables as plain text: columns as wide as their widest cell, two spaces between, numbers to the right, nothing drawn.
+ * Renders plain-text tables without borders. Each column is as wide as its widest cell, columns are separated by two
+ * spaces, and numbers are right-aligned.
  *
  *      NODE    STATUS  ENTRIES
  *      node-1  alive     1,003
@@ -9,13 +10,13 @@ import { stripVTControlCharacters } from 'node:util'
 
 export interface Column {
   readonly title: string
-  /** Default: 'left'. */
+  /** Alignment of the column's cells. Defaults to 'left'. */
   readonly align?: 'left' | 'right'
 }
 
 const gap = '  '
 
-/** tableOf lays out rows under columns. Missing cells are empty; colours do not count for the width. */
+/** Renders a table with a header row. Missing cells are left empty, and colour codes do not count towards the width. */
 export function tableOf(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
   const lines = [columns.map(({ title }) => title), ...rows]
   const widths = columns.map((_, at) => lines.reduce((width, line) => Math.max(width, widthOf(line[at] ?? '')), 0))
