@@ -1,24 +1,24 @@
-/** Whether nodes agree: pure, over the topologies that they gave. */
+/** Pure functions that compare the topologies reported by the nodes, to check whether the nodes agree. */
 import type { Status } from '@ringhold/sdk/membership'
 import type { Topology } from '@ringhold/sdk/protocol'
 import { byName } from './survey.ts'
 
 export interface Agreement {
   readonly agree: boolean
-  /** The checksum that all share; undefined when there are several, or no views. */
+  /** The ring checksum that all nodes report. Undefined if the checksums differ or no node responded. */
   readonly ring: string | undefined
-  /** A sentence for each thing that they see differently. */
+  /** One human-readable description for each disagreement between the nodes. */
   readonly differences: readonly string[]
 }
 
-/** agreementOf compares rings and what each view says of each member. */
+/** Compares the ring checksums and the member statuses that the nodes report. */
 export function agreementOf(views: readonly Topology[]): Agreement {
   const names = [...new Set(views.flatMap((view) => view.members.map(({ name }) => name)))].sort(byName)
   const rings = groupBy(views, (view) => view.ring)
-  const differences = rings.size > 1 ? [`the rings differ: ${groupsText(rings, 'at')}`] : []
+  const differences = rings.size > 1 ? [`ring checksums differ: ${groupsText(rings, 'on')}`] : []
   for (const name of names) {
     const statuses = groupBy(views, (view) => heldStatus(view, name))
-    if (statuses.size > 1) differences.push(`${name} is ${groupsText(statuses, 'to')}`)
+    if (statuses.size > 1) differences.push(`${name} is ${groupsText(statuses, 'according to')}`)
   }
   return {
     agree: views.length > 0 && differences.length === 0,
@@ -27,7 +27,7 @@ export function agreementOf(views: readonly Topology[]): Agreement {
   }
 }
 
-/** isSettled tells whether exactly the expected nodes answered, hold each other alive and share one ring. */
+/** Returns true if all expected nodes responded, report each other as alive and have the same ring checksum. */
 export function isSettled(expected: readonly string[], views: readonly Topology[]): boolean {
   const answered = new Set(views.map(({ node }) => node))
   return (
@@ -37,14 +37,14 @@ export function isSettled(expected: readonly string[], views: readonly Topology[
   )
 }
 
-/** statusIn is the status that a view gives a member; undefined where it does not know the name. */
+/** Returns a member's status in a node's view, or undefined if the view does not contain the member. */
 export function statusIn(view: Topology, name: string): Status | undefined {
   return view.members.find((member) => member.name === name)?.status
 }
 
 /**
- * A node that came later never met those who were gone by then, so dead, left and unknown are all the same: gone. They
- * mean the same to the ring, too.
+ * Returns a member's status for comparing views, with dead, left and unknown all mapped to 'gone'. The three have the
+ * same effect on the ring, and a node that joined later never learns about members that were already gone.
  */
 function heldStatus(view: Topology, name: string): Status | 'gone' {
   const status = statusIn(view, name)

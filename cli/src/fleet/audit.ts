@@ -1,8 +1,8 @@
 /**
- * The audit of the ring: computes it here from what each node says its members are, and compares.
+ * Audits the ring by recomputing it from each node's member list and comparing the checksums.
  *
- * Every node and every client computes the ring for itself; nothing ever hands it out. So this is the question that
- * matters: does the same arithmetic give the same table everywhere, and does every token have its owners?
+ * The ring is never sent over the network: every node and client computes it independently. The audit therefore checks
+ * that they all get the same result, and that every token has all its owners.
  */
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -10,11 +10,11 @@ import { byName } from './survey.ts'
 
 export interface Share {
   readonly node: string
-  /** Tokens that it coordinates. */
+  /** Number of ring tokens that the node coordinates. */
   readonly tokens: number
-  /** Tokens that it owns behind the coordinator. */
+  /** Number of ring tokens for which the node is a replica. */
   readonly replicas: number
-  /** Its tokens over the mean by weight: 1.05 is the most that the ring allows. */
+  /** The node's token count divided by its fair share, given its weight. The ring keeps this at or below 1.05. */
   readonly ofMean: number
 }
 
@@ -23,27 +23,28 @@ export interface Audit {
   readonly tokens: number
   readonly unowned: number
   readonly shares: readonly Share[]
-  /** A sentence for each fault; none when all is well. */
+  /** One description for each failed check. Empty if the ring is correct. */
   readonly faults: readonly string[]
 }
 
-/** auditOf takes the topologies of all nodes that answered. */
+/** Audits the ring, given the topologies of all nodes that responded. */
 export function auditOf(views: readonly Topology[]): Audit {
   const first = views[0]
   if (!first)
-    return { ring: undefined, tokens: tokenCount, unowned: tokenCount, shares: [], faults: ['no node answers'] }
+    return { ring: undefined, tokens: tokenCount, unowned: tokenCount, shares: [], faults: ['no node responded'] }
   const ring = ringOf(first)
   const faults: string[] = []
   const checksums = new Set(views.map((view) => view.ring))
-  if (checksums.size > 1) faults.push(`${checksums.size} different checksums: ${[...checksums].join(', ')}`)
+  if (checksums.size > 1)
+    faults.push(`the nodes report ${checksums.size} different checksums: ${[...checksums].join(', ')}`)
   for (const view of views) {
     const computed = view === first ? ring : ringOf(view)
     if (computed.checksum !== view.ring)
-      faults.push(`${view.node} has ${view.ring}, its members give ${computed.checksum}`)
-    if (view.tokens !== tokenCount) faults.push(`${view.node} has ${view.tokens} tokens instead of ${tokenCount}`)
+      faults.push(`${view.node} reports checksum ${view.ring}, but its member list gives ${computed.checksum}`)
+    if (view.tokens !== tokenCount) faults.push(`${view.node} reports ${view.tokens} tokens instead of ${tokenCount}`)
   }
   const unowned = unownedOf(ring)
-  if (unowned > 0) faults.push(`${unowned} tokens without all their owners`)
+  if (unowned > 0) faults.push(`${unowned} tokens are missing at least one owner`)
   return {
     ring: checksums.size === 1 ? first.ring : undefined,
     tokens: tokenCount,
@@ -53,7 +54,7 @@ export function auditOf(views: readonly Topology[]): Audit {
   }
 }
 
-/** unownedOf counts the tokens that lack an owner, or have one twice. */
+/** Counts the ring tokens that have too few owners, or the same owner twice. */
 export function unownedOf(ring: Ring): number {
   if (ring.members.length === 0) return tokenCount
   let unowned = 0
@@ -64,7 +65,7 @@ export function unownedOf(ring: Ring): number {
   return unowned
 }
 
-/** sharesOf lists what each member owns, in order of names. */
+/** Returns each member's share of the ring tokens, sorted by node name. */
 export function sharesOf(ring: Ring): Share[] {
   const ranks = Array.from({ length: ring.ownersPerToken }, (_, rank) => ring.tokensOf(rank))
   const weights = ring.members.reduce((sum, { weight }) => sum + weight, 0)

@@ -1,9 +1,9 @@
 /**
- * A certificate authority and what it signs, as files in one folder. Node makes keys, and has nothing that writes a
- * certificate: `openssl` does, which most systems have.
+ * Creates a certificate authority (CA) and the certificates that it signs, as files in one directory. Node.js can
+ * generate keys but cannot create certificates, so this module runs `openssl`, which most systems have.
  *
- *      DIR/ca.pem  ca-key.pem            made once, then used again
- *      DIR/NAME.pem  NAME-key.pem        for a node, or for a client where clients must have one
+ *      DIR/ca.pem  ca-key.pem            the CA; created once, then reused
+ *      DIR/NAME.pem  NAME-key.pem        for a node, or for a client under mutual TLS
  */
 import { execFile } from 'node:child_process'
 import { generateKeyPairSync, randomBytes } from 'node:crypto'
@@ -16,15 +16,15 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 
 const run = promisify(execFile)
 
-/** Browsers and some systems refuse certificates that are good for longer. */
+/** Certificate lifetime in days. Browsers and some operating systems reject certificates that are valid for longer. */
 export const certificateDays = 825
 const authorityDays = 3_650
 
-/** Of the common name in a certificate (RFC 5280, upper bounds). */
+/** Maximum length of a certificate's common name (the upper bounds in RFC 5280). */
 const nameMax = 64
 const hostPattern = /^(\*\.)?[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?)*$/
 
-/** Made is a certificate as files. */
+/** A generated certificate: the hosts that it is valid for, and the paths of its certificate and key files. */
 export interface Made {
   readonly name: string
   readonly hosts: readonly string[]
@@ -33,8 +33,9 @@ export interface Made {
 }
 
 /**
- * makeCertificates makes a certificate for each list of hosts, named after its first, and the authority where the folder
- * has none. All are good for localhost too. Rejects with RINGHOLD_BAD_OPTION, also where there is no openssl.
+ * Creates one certificate for each list of hosts, named after the list's first host. Creates the CA if the directory
+ * has none. Every certificate is also valid for localhost. Rejects with RINGHOLD_BAD_OPTION if a host is invalid, or if
+ * `openssl` is missing or fails.
  */
 export async function makeCertificates(
   folder: string,
@@ -42,13 +43,17 @@ export async function makeCertificates(
 ): Promise<{ readonly ca: string; readonly made: readonly Made[] }> {
   for (const host of lists.flat()) {
     if (isIP(host) === 0 && !(hostPattern.test(host) && host.length <= 253))
-      throw badOption(`${JSON.stringify(host)} is no host name and no address`)
+      throw badOption(`${JSON.stringify(host)} is not a valid host name or IP address`)
   }
-  if (lists.some(([first]) => first === 'ca')) throw badOption('the first name of a certificate cannot be ca')
+  if (lists.some(([first]) => first === 'ca'))
+    throw badOption('a certificate cannot be named "ca", because it would overwrite the CA; list another host first')
   mkdirSync(folder, { recursive: true })
   const ca = join(folder, 'ca.pem')
   const caKey = join(folder, 'ca-key.pem')
-  if (existsSync(ca) !== existsSync(caKey)) throw badOption(`${folder} has only one of ca.pem and ca-key.pem`)
+  if (existsSync(ca) !== existsSync(caKey))
+    throw badOption(
+      `${folder} contains only one of ca.pem and ca-key.pem; restore the missing file or use another directory`,
+    )
   const work = mkdtempSync(join(tmpdir(), 'ringhold-certs-'))
   try {
     if (!existsSync(ca)) await makeAuthority(work, { ca, caKey })
@@ -119,7 +124,7 @@ function newKey(path: string): string {
   return path
 }
 
-/** A node that reads the file meanwhile has the old one or the new one. */
+/** Replaces the file `to` atomically, so that a node that is reading it sees either the old or the new content. */
 function move(from: string, to: string, mode: number): void {
   writeFileSync(`${to}.new`, readFileSync(from), { mode })
   renameSync(`${to}.new`, to)
@@ -130,8 +135,7 @@ async function openssl(...words: readonly string[]): Promise<void> {
     await run('openssl', words)
   } catch (cause) {
     const { code, stderr = '' } = cause as NodeJS.ErrnoException & { readonly stderr?: string }
-    if (code === 'ENOENT')
-      throw badOption('there is no `openssl` in the PATH, which makes the certificates: install it')
+    if (code === 'ENOENT') throw badOption('`openssl` was not found in PATH; install it to create certificates')
     throw badOption(`openssl ${words[0]} failed: ${stderr.trim().split('\n').pop()}`)
   }
 }

@@ -1,4 +1,4 @@
-/** What is wrong with a fleet, and what to do about it: pure, over what its nodes say. */
+/** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
 import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, percentText, secondsText } from '../output/figures.ts'
 import { agreementOf } from './agreement.ts'
@@ -6,9 +6,9 @@ import type { NodeHealth, NodeStats } from './node-api.ts'
 import { type Survey, shownStatus, viewsOf } from './survey.ts'
 
 export interface Finding {
-  /** Stable, for programs. */
+  /** A stable identifier that scripts can rely on. */
   readonly code: FindingCode
-  /** A notice costs something; a problem is to be put right. */
+  /** A problem must be fixed, and makes `doctor` exit with code 4. A notice is only a warning. */
   readonly level: 'problem' | 'notice'
   readonly nodes: readonly string[]
   readonly text: string
@@ -29,21 +29,26 @@ export type FindingCode =
   | 'caches-differ'
   | 'too-slow'
 
-/** These may be gone in a moment, when the fleet has settled: look again before you tell. */
+/** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
 export const passing: ReadonlySet<FindingCode> = new Set(['rings-differ', 'copies-missing', 'not-ready', 'unreachable'])
 
-/** What the nodes say, by name; one that does not answer says nothing. */
+/**
+ * The responses that the diagnosis is based on. The maps are keyed by node name, and omit nodes that did not respond.
+ */
 export interface Evidence {
   readonly survey: Survey
   readonly stats: ReadonlyMap<string, NodeStats>
   readonly health: ReadonlyMap<string, NodeHealth>
 }
 
-/** Header fields tell the time in whole seconds. */
+/**
+ * Clock skew above which `doctor` reports a problem. It is this large because the HTTP `Date` header has one-second
+ * resolution.
+ */
 const clocksApartMs = 2_500
 const memoryShareMax = 0.9
 
-/** diagnose lists what is wrong, the worst first. */
+/** Runs all checks and returns the findings, with problems before notices. */
 export function diagnose(evidence: Evidence): Finding[] {
   const findings = [
     ...missingMembers(evidence),
@@ -74,11 +79,12 @@ function missingMembers({ survey }: Evidence): Finding[] {
     const { name, url, silence } = member
     const status = shownStatus(member)
     if (status === 'unreachable') {
-      const advice = `Other nodes hold it alive. See that clients reach ${url}: if not, set RINGHOLD_URL there; or its process hangs.`
-      return problem('unreachable', [name], `${name} does not answer at ${url}: ${silence}`, advice)
+      const advice = `Other nodes report it as alive. If clients cannot reach ${url}, set RINGHOLD_URL on that node. Otherwise, check whether its process is stalled.`
+      return problem('unreachable', [name], `${name} is not responding at ${url}: ${silence}`, advice)
     }
     if (status !== 'dead') return []
-    const advice = 'Start it again, or a new node in its place. If it is gone for good, it is forgotten after a day.'
+    const advice =
+      'Restart it or start a replacement node. A node that never returns is removed from the member list after one day.'
     return problem('dead', [name], `${name} is dead`, advice)
   })
 }
@@ -88,32 +94,31 @@ function disagreement({ survey }: Evidence): Finding[] {
   const { agree, differences } = agreementOf(views)
   if (agree) return []
   const advice =
-    'Nodes must reach each other at their peer addresses (port 7101): check RINGHOLD_SEEDS, RINGHOLD_PEER_URL and firewalls.'
+    'All nodes must be able to reach each other on their peer ports (7101 by default). Check RINGHOLD_SEEDS, RINGHOLD_PEER_URL and your firewalls.'
   const names = views.map(({ node }) => node)
-  return [problem('rings-differ', names, `the nodes do not agree: ${differences.join('; ')}`, advice)]
+  return [problem('rings-differ', names, `the nodes disagree: ${differences.join('; ')}`, advice)]
 }
 
 function copies({ survey, stats }: Evidence): Finding[] {
   const [view] = viewsOf(survey) as [Topology]
   const alive = view.members.filter(({ status }) => status === 'alive').map(({ name }) => name)
   if (alive.length < view.copies) {
-    const text = `the fleet is to keep ${view.copies} copies, and has ${alive.length} node${alive.length === 1 ? '' : 's'}`
-    return [notice('too-few-nodes', alive, text, 'Start more nodes: until then a crash loses entries.')]
+    const text = `the replication factor is ${view.copies}, but only ${alive.length} node${alive.length === 1 ? ' is' : 's are'} alive`
+    return [notice('too-few-nodes', alive, text, 'Start more nodes. Until then, a node crash can lose entries.')]
   }
   const lacking = [...stats].filter(([, { copies }]) => copies.underReplicatedTokens > 0)
   if (lacking.length === 0) return []
   const tokens = lacking.reduce((sum, [, { copies }]) => sum + copies.underReplicatedTokens, 0)
-  const advice = 'Stop no node until this is 0. If it does not fall, see the logs of these nodes, and their memory.'
-  return [problem('copies-missing', namesOf(lacking), `${tokens} of 16384 tokens may lack a copy`, advice)]
+  const advice =
+    'Do not stop any node until this count reaches 0. If it does not decrease, check the logs and the memory use of the nodes.'
+  return [problem('copies-missing', namesOf(lacking), `${tokens} of 16384 tokens may be under-replicated`, advice)]
 }
 
 function ownWarnings({ health }: Evidence): Finding[] {
   return [...health].flatMap(([name, { unready, warnings }]) => [
     ...(unready === undefined
       ? []
-      : [
-          problem('not-ready', [name], `${name} does not serve: ${unready}`, 'Its log says why, if that does not end.'),
-        ]),
+      : [problem('not-ready', [name], `${name} is not ready: ${unready}`, "If this persists, check the node's log.")]),
     ...warnings.map((warning) => {
       const [text = warning, ...advice] = warning.split(': ')
       return problem('advertised-name', [name], `${name}: ${text}`, sentence(advice.join(': ')))
@@ -130,33 +135,34 @@ function clocks({ health }: Evidence): Finding[] {
   if (!slowest || !fastest) return []
   const apartMs = fastest.clockLeadMs - slowest.clockLeadMs
   if (apartMs <= clocksApartMs) return []
-  const text = `the clock of ${fastest.name} is ${secondsText(apartMs)} ahead of that of ${slowest.name}`
-  const advice = 'Let NTP set the clocks. After a split, the write with the later clock wins, whichever was last.'
+  const text = `clock skew: ${fastest.name} is ${secondsText(apartMs)} ahead of ${slowest.name}`
+  const advice =
+    'Synchronize the clocks with NTP. After a network partition, the write with the later timestamp wins, even if it happened first.'
   return [problem('clocks-apart', [fastest.name, slowest.name], text, advice)]
 }
 
 function differences({ stats }: Evidence): Finding[] {
-  const releases = groupsOf(stats, ({ release = 'an older one' }) => release)
+  const releases = groupsOf(stats, ({ release = 'an older version' }) => release)
   const settings = groupsOf(stats, ({ caches }) => {
     const set = Object.entries(caches).flatMap(([name, { settings }]) => (settings ? [[name, settings] as const] : []))
     return JSON.stringify(set.sort(([a], [b]) => (a < b ? -1 : 1)))
   })
   const found: Finding[] = []
   if (releases.size > 1) {
-    const text = `the nodes are of several releases: ${[...releases].map(([release, names]) => `${release} (${names.join(', ')})`).join('; ')}`
+    const text = `the nodes run different versions: ${[...releases].map(([release, names]) => `${release} (${names.join(', ')})`).join('; ')}`
     found.push(
       notice(
         'releases-differ',
         [...stats.keys()],
         text,
-        'Finish the upgrade: what is new works when all nodes have it.',
+        'Finish the upgrade. New features work only when all nodes run the new version.',
       ),
     )
   }
   if (settings.size > 1) {
-    const text = `RINGHOLD_CACHES differs: ${[...settings.values()].map((names) => names.join(', ')).join(' against ')}`
+    const text = `RINGHOLD_CACHES differs between nodes: ${[...settings.values()].map((names) => `(${names.join(', ')})`).join(' vs. ')}`
     const advice =
-      'Give all nodes the same, and restart them one by one: times to live depend on the node that has the key.'
+      "Set the same value on all nodes and restart them one at a time. Until then, a key's TTL depends on which node coordinates it."
     found.push(problem('caches-differ', [...stats.keys()], text, advice))
   }
   return found
@@ -168,19 +174,21 @@ function load({ stats }: Evidence): Finding[] {
     const stretch = gossip?.stretch ?? 1
     const found: Finding[] = []
     if (share >= memoryShareMax) {
-      const text = `${name} has ${percentText(share)} of its ${bytesText(memoryBytesMax)} in use`
+      const text = `${name} is using ${percentText(share)} of its ${bytesText(memoryBytesMax)} memory limit`
       found.push(
-        notice(
-          'memory-full',
-          [name],
-          text,
-          'Entries are evicted when it is full: raise RINGHOLD_MEMORY or add a node.',
-        ),
+        notice('memory-full', [name], text, 'A full node evicts entries. Increase RINGHOLD_MEMORY or add a node.'),
       )
     }
     if (stretch > 1) {
-      const text = `${name} gets too little processor time, and judges others later`
-      found.push(problem('too-slow', [name], text, 'Give it a core of its own, or look at what else runs there.'))
+      const text = `${name} is short of CPU, so it detects failures more slowly`
+      found.push(
+        problem(
+          'too-slow',
+          [name],
+          text,
+          'Give it a dedicated CPU core, or check what else is running on its machine.',
+        ),
+      )
     }
     return found
   })
@@ -197,5 +205,5 @@ function namesOf(entries: readonly (readonly [string, unknown])[]): string[] {
 }
 
 function sentence(text: string): string {
-  return text === '' ? 'See the log of the node.' : `${text[0]?.toUpperCase()}${text.slice(1)}.`
+  return text === '' ? "Check the node's log." : `${text[0]?.toUpperCase()}${text.slice(1)}.`
 }

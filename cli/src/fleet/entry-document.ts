@@ -1,21 +1,21 @@
 /**
- * An entry as JSON: what `get --json` prints, and a line of `dump`.
+ * The JSON form of an entry, used by `get --json` and for each line of `dump`.
  *
  *      {"key":"user:42","text":"{}","bytes":2,"contentType":"application/json","version":"…","ttlMs":60000}
  *
- * JSON has text only, so bytes that are not UTF-8 go as base64.
+ * JSON cannot hold raw bytes, so a value that is not valid UTF-8 is written in a `base64` field instead of `text`.
  */
 import type { Entry } from '@ringhold/sdk'
 import { checkKey, checkTtlMs, defaultContentType, packTags, RingholdError } from '@ringhold/sdk/protocol'
 
-/** documentOf is a value with what the fleet knows of it. */
+/** Returns an entry's value and metadata as a JSON document. */
 export function documentOf({ value, contentType, version, ttlMs, tags }: Entry<Uint8Array>) {
   const text = asText(value)
   const content = text === undefined ? { base64: Buffer.from(value).toString('base64') } : { text }
   return { ...content, bytes: value.length, contentType, version, ttlMs, tags }
 }
 
-/** lineOf is an entry on one line, in ASCII: it survives whatever a file is saved as. */
+/** Formats an entry as one line of a dump. The line is pure ASCII, so it survives a change of the file's encoding. */
 export function lineOf(key: string, entry: Entry<Uint8Array>): string {
   return JSON.stringify({ key, ...documentOf(entry) }).replace(
     /[\u007f-\uffff]/g,
@@ -23,18 +23,21 @@ export function lineOf(key: string, entry: Entry<Uint8Array>): string {
   )
 }
 
-/** Restored is what a line says, to be stored again. */
+/** An entry parsed from a dump line, ready to be stored again. */
 export interface Restored {
   readonly key: string
   readonly value: Buffer
   readonly options: { readonly contentType: string; readonly ttlMs?: number; readonly tags?: readonly string[] }
 }
 
-/** entryOf reads a line. What it does not know it ignores: a later release may write more. Throws a RingholdError that says what is wrong. */
+/**
+ * Parses one line of a dump. Unknown fields are ignored, because a later version may add some. Throws a RingholdError
+ * if the line is invalid.
+ */
 export function entryOf(line: string): Restored {
   const { key, text, base64, contentType = defaultContentType, ttlMs, tags } = objectOf(line)
   checkKey(key)
-  if (typeof contentType !== 'string') throw badLine('`contentType` is no text')
+  if (typeof contentType !== 'string') throw badLine('`contentType` must be a string')
   if (ttlMs !== undefined) checkTtlMs(ttlMs)
   if (tags !== undefined) packTags(tags)
   const options = {
@@ -43,22 +46,23 @@ export function entryOf(line: string): Restored {
     ...(tags !== undefined && { tags: tags as string[] }),
   }
   if (typeof text === 'string') return { key: key as string, value: Buffer.from(text), options }
-  if (typeof base64 !== 'string') throw badLine('there is neither `text` nor `base64`')
+  if (typeof base64 !== 'string') throw badLine('the line needs a string field `text` or `base64`')
   const value = Buffer.from(base64, 'base64')
-  if (value.toString('base64') !== base64) throw badLine('`base64` is none')
+  if (value.toString('base64') !== base64) throw badLine('the `base64` field is not valid base64')
   return { key: key as string, value, options }
 }
 
 function objectOf(line: string): Record<string, unknown> {
-  // What a decoder puts in place of bytes that it cannot read.
-  if (line.includes('\ufffd')) throw badLine('it is neither UTF-8 nor UTF-16')
+  // The text decoder replaces invalid byte sequences with U+FFFD.
+  if (line.includes('\ufffd')) throw badLine('the line is not valid UTF-8 or UTF-16')
   let parsed: unknown
   try {
     parsed = JSON.parse(line)
   } catch (error) {
-    throw badLine(`it is no JSON: ${(error as Error).message}`)
+    throw badLine(`the line is not valid JSON: ${(error as Error).message}`)
   }
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw badLine('it is no JSON object')
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
+    throw badLine('the line is not a JSON object')
   return parsed as Record<string, unknown>
 }
 

@@ -1,6 +1,7 @@
 /**
- * A fill: many keys through few workers. Keys and values depend on nothing but the number of the entry, so that filling
- * again hits the same keys. A failure is counted by its code and never stops the others: the counts are the point.
+ * Writes the entries of `ringhold fill` with a fixed number of concurrent workers. Keys and values depend only on the
+ * entry's number, so repeated runs write the same keys. A failed write is counted by its error code and does not stop
+ * the run.
  */
 import { errorCodeOf } from '../exit-code.ts'
 
@@ -8,25 +9,25 @@ export interface FillPlan {
   readonly entries: number
   readonly prefix: string
   readonly valueBytes: number
-  /** How many writes are under way at once. */
+  /** Number of concurrent writes. */
   readonly concurrency: number
 }
 
 export interface FillResult {
   readonly stored: number
   readonly failed: number
-  /** Failures by code, the most frequent first. */
+  /** Number of failed writes by error code, most frequent first. */
   readonly failures: Readonly<Record<string, number>>
 }
 
 export interface FillTarget {
-  /** set stores one entry or rejects. */
+  /** Stores one entry, and rejects if the write fails. */
   readonly set: (key: string, value: Uint8Array) => Promise<unknown>
-  /** Called after each entry with the number of those done. */
+  /** Called after each write with the number of writes that have finished. */
   readonly onProgress?: ((done: number) => void) | undefined
 }
 
-/** fill writes the entries 1 to `entries`. It rejects only for errors without a code, which are faults of the program. */
+/** Writes entries 1 to `plan.entries`. Rejects only on an error without a Ringhold code, which indicates a bug. */
 export async function fill(plan: FillPlan, { set, onProgress }: FillTarget): Promise<FillResult> {
   const failures = new Map<string, number>()
   let next = 1
@@ -50,12 +51,12 @@ export async function fill(plan: FillPlan, { set, onProgress }: FillTarget): Pro
   return { stored: plan.entries - failed, failed, failures: Object.fromEntries(byCount) }
 }
 
-/** keyOf names an entry: the prefix and its number. */
+/** Returns the key of a numbered entry: the prefix followed by the number. */
 export function keyOf({ prefix }: Pick<FillPlan, 'prefix'>, number: number): string {
   return `${prefix}${number}`
 }
 
-/** contentOf repeats the key up to the size, so that a value tells which key it belongs to. */
+/** Returns a value of the given size that repeats the key, so that each value shows which key it belongs to. */
 export function contentOf(key: string, bytes: number): Uint8Array {
   const value = Buffer.alloc(bytes)
   if (bytes > 0) value.fill(`${key} `)

@@ -1,4 +1,4 @@
-/** The hottest keys of a fleet, of what each node says of the commands that clients send to it. */
+/** Combines the hot keys that each node reports for its own clients into one list for the fleet. */
 import { countText } from '../output/figures.ts'
 import { printable } from '../output/printable.ts'
 import { tableOf } from '../output/table.ts'
@@ -11,7 +11,7 @@ export interface HotKey {
 
 const hotKeysMax = 10
 
-/** hotKeysOf adds up what the nodes say. Nodes of older releases say nothing. */
+/** Adds up each key's request rate over all nodes, and returns the ten hottest keys. Older nodes report no hot keys. */
 export function hotKeysOf(
   nodes: readonly ({ readonly hotKeys?: readonly HotKey[] | undefined } | undefined)[],
 ): HotKey[] {
@@ -23,9 +23,9 @@ export function hotKeysOf(
   return [...sums.values()].sort((a, b) => b.perSecond - a.perSecond).slice(0, hotKeysMax)
 }
 
-const columns = [{ title: 'HOT KEY' }, { title: 'CACHE' }, { title: 'PER SECOND', align: 'right' }] as const
+const columns = [{ title: 'HOT KEY' }, { title: 'CACHE' }, { title: 'OPS/S', align: 'right' }] as const
 
-/** hotKeysText is a table of them, to go below another one; empty if there are none. */
+/** Renders the hot keys as a table to append below another table. Returns an empty string if there are none. */
 export function hotKeysText(hotKeys: readonly HotKey[]): string {
   if (hotKeys.length === 0) return ''
   const rows = hotKeys.map(({ cache, key, perSecond }) => [printable(key), cache, countText(perSecond)])

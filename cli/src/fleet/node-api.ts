@@ -1,28 +1,28 @@
-/** The read-only endpoints of one node. Nodes are asked over plain HTTP, so asking never changes any view. */
+/** A client for a node's read-only HTTP endpoints. It does not take part in gossip, so it never affects membership. */
 import { errorOf, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { AddressMap } from './address-map.ts'
 import type { HotKey } from './hot-keys.ts'
 import { fetchNode } from './tls.ts'
 import type { Load } from './totals.ts'
 
-/** NodeStats is the part of GET /v1/stats that commands show. */
+/** The fields of the `GET /v1/stats` response that the CLI uses. */
 export interface NodeStats {
   readonly node: string
   readonly entries: number
   readonly bytes: number
   readonly memoryBytesMax: number
-  /** Counted since the node was started. */
+  /** Cache hits since the node started. The other operation counters are cumulative too. */
   readonly hits: number
   readonly misses: number
   readonly sets: number
   readonly deletes: number
   readonly evictions: number
-  /** The largest ones. */
+  /** Statistics of the node's largest caches, by cache name. */
   readonly caches: Readonly<Record<string, Load & { readonly settings?: object }>>
-  /** How many there are; undefined: all are listed. */
+  /** Total number of caches on the node. Undefined if `caches` lists all of them. */
   readonly cacheCount?: number
   readonly hotKeys?: readonly HotKey[]
-  /** Version of the program; older ones do not tell. */
+  /** The node's Ringhold version. Older nodes do not report it. */
   readonly release?: string
   readonly gossip?: { readonly stretch: number }
   readonly copies: {
@@ -35,21 +35,23 @@ export interface NodeStats {
   }
 }
 
-/** Asking is how nodes are asked. */
+/** Options for HTTP requests to nodes. */
 export interface Asking {
   readonly timeoutMs: number
-  /** Default: none is shown. */
+  /** The access token to send. By default, requests are unauthenticated. */
   readonly token?: string | undefined
-  /** Where nodes are reached, if not where they say. */
+  /** Overrides the URLs that the nodes advertise. */
   readonly addressMap?: AddressMap | undefined
 }
 
-/** addressOf is where a node is asked. */
+/**
+ * Returns the URL for requests to a node: the one from the address map if there is a map, otherwise the advertised one.
+ */
 export function addressOf({ name, url }: { readonly name: string; readonly url: string }, asking: Asking): string {
   return asking.addressMap?.(name) ?? url
 }
 
-/** ownAsking asks by the token of the process, for what runs beside the commands. */
+/** Returns request options with the access token from RINGHOLD_TOKEN, for code that has no command context. */
 export function ownAsking(timeoutMs: number): Asking {
   return { timeoutMs, token: process.env.RINGHOLD_TOKEN || undefined }
 }
@@ -58,11 +60,14 @@ export async function fetchTopology(url: string, asking: Asking): Promise<Topolo
   return readTopology(await fetchBody(`${url}/v1/topology`, asking))
 }
 
-/** fetchStats returns the statistics of a node; `cache` is listed however small it is. Rejects with RINGHOLD_BAD_REPLY for anything that is not the statistics of a node. */
+/**
+ * Fetches a node's statistics. If `cache` is given, the result includes it even if it is not among the largest caches.
+ * Rejects with RINGHOLD_BAD_REPLY if the response does not look like a node's statistics.
+ */
 export async function fetchStats(url: string, asking: Asking, cache?: string): Promise<NodeStats> {
   const stats = await readStats(url, '', asking)
   const { caches, cacheCount = 0 } = stats
-  // Nodes of before list all caches, and refuse to be asked for one.
+  // Older nodes list all caches and reject the `cache` parameter, so send it only if the list was truncated.
   const isListed = cache === undefined || cache in caches || cacheCount <= Object.keys(caches).length
   return isListed ? stats : readStats(url, `?cache=${encodeURIComponent(cache)}`, asking)
 }
@@ -72,19 +77,22 @@ async function readStats(url: string, query: string, asking: Asking): Promise<No
   const stats = JSON.parse(new TextDecoder().decode(body)) as Partial<NodeStats> | null
   const isStats = typeof stats?.entries === 'number' && typeof stats.caches === 'object'
   if (isStats && typeof stats.copies === 'object') return stats as NodeStats
-  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: `what answers at ${url} is no node` })
+  throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: `the server at ${url} is not a Ringhold node` })
 }
 
-/** noAnswerInTime is what silenceOf says of a node that took too long: it may be slow, and not gone. */
-export const noAnswerInTime = 'no answer in time'
+/** The failure reason for a request that timed out. Such a node may be slow rather than down. */
+export const noAnswerInTime = 'timed out'
 
-/** NodeHealth is what a node says of itself. */
+/** A node's own health report, from `GET /readyz`. */
 export interface NodeHealth {
-  /** Why it does not serve now; undefined: it does. */
+  /** The reason why the node is not ready. Undefined if it is ready. */
   readonly unready: string | undefined
-  /** What is to be put right though it serves. */
+  /** Configuration problems that do not stop the node from serving requests. */
   readonly warnings: readonly string[]
-  /** By how much its clock is ahead of ours, to half a second; undefined: it was not asked. */
+  /**
+   * How far the node's clock is ahead of the local clock, accurate to about half a second. Undefined if it could not be
+   * measured.
+   */
   readonly clockLeadMs: number | undefined
 }
 
@@ -93,7 +101,7 @@ export async function fetchHealth(url: string, asking: Asking): Promise<NodeHeal
   try {
     const { headers, body } = await fetchReply(`${url}/readyz`, asking)
     const { warnings = [] } = JSON.parse(new TextDecoder().decode(body)) as { warnings?: string[] }
-    // Cut off to whole seconds, and said between the two times that we know.
+    // The `Date` header is truncated to seconds, so add 500 ms and compare it with the midpoint of the request.
     const clockLeadMs = Date.parse(headers.get('date') ?? '') + 500 - (begunMs + Date.now()) / 2
     return { unready: undefined, warnings, clockLeadMs: Number.isNaN(clockLeadMs) ? undefined : clockLeadMs }
   } catch (error) {
@@ -102,12 +110,12 @@ export async function fetchHealth(url: string, asking: Asking): Promise<NodeHeal
   }
 }
 
-/** silenceOf says in a word or two why a node did not answer. */
+/** Returns a short reason for a failed request to a node, such as "connection refused". */
 export function silenceOf(error: unknown): string {
   if (error instanceof RingholdError) return error.facts.detail ?? error.code
   if (error instanceof Error && error.name === 'TimeoutError') return noAnswerInTime
   const cause = error instanceof Error ? error.cause : undefined
-  const code = typeof cause === 'object' && cause !== null && 'code' in cause ? String(cause.code) : 'not reachable'
+  const code = typeof cause === 'object' && cause !== null && 'code' in cause ? String(cause.code) : 'unreachable'
   return code === 'ECONNREFUSED' ? 'connection refused' : code
 }
 

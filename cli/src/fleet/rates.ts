@@ -1,12 +1,15 @@
-/** What nodes do in a second, from what they have counted since their start. */
+/** Computes per-second rates from the nodes' cumulative counters. */
 import type { NodeStats } from './node-api.ts'
 
 const counted = ['hits', 'misses', 'sets', 'deletes', 'evictions'] as const
 
-/** Rates are per second. */
+/** Hits, misses, sets, deletes and evictions per second. */
 export type Rates = Readonly<Record<(typeof counted)[number], number>>
 
-/** ratesOf compares two statistics of one node. One that was started anew meanwhile has counted from 0. */
+/**
+ * Computes a node's rates from two readings taken `ms` apart. A counter that decreased means a restart, and counts from
+ * 0.
+ */
 export function ratesOf(before: NodeStats, now: NodeStats, ms: number): Rates {
   const rates = counted.map((name) => {
     const since = now[name] >= before[name] ? before[name] : 0
@@ -15,7 +18,7 @@ export function ratesOf(before: NodeStats, now: NodeStats, ms: number): Rates {
   return Object.fromEntries(rates) as Rates
 }
 
-/** sumOf adds the rates of nodes. */
+/** Adds up the rates of several nodes. */
 export function sumOf(all: readonly Rates[]): Rates {
   const sums = counted.map((name) => [name, all.reduce((sum, rates) => sum + rates[name], 0)])
   return Object.fromEntries(sums) as Rates

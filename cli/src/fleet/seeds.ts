@@ -1,42 +1,51 @@
-/** Where commands find the fleet: what the user says first, then the local fleet, then the default address. */
+/**
+ * Determines which nodes a command contacts: those that the user names, otherwise the local fleet, otherwise the
+ * default URL.
+ */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { StateFolder } from '../local-fleet/state-folder.ts'
 
-/** defaultSeed is the first node of a local fleet with default ports. */
+/** The URL of the first node of a local fleet with default ports. */
 export const defaultSeed = 'http://127.0.0.1:7001'
 
-/** seedsMax bounds how many addresses are asked at once. */
+/** Maximum number of seed URLs, because all of them are queried concurrently. */
 const seedsMax = 100
 
-/** findSeeds returns client URLs: `--seeds`, else RINGHOLD_NODES, else the nodes of the local fleet, else the default. */
+/**
+ * Returns the seed URLs from the first source that is set: `--seeds`, RINGHOLD_NODES, the local fleet, or the default
+ * URL.
+ */
 export function findSeeds(option: string | undefined, env: NodeJS.ProcessEnv): string[] {
   if (option !== undefined) return parseSeeds(option, '--seeds')
   if (env.RINGHOLD_NODES) return parseSeeds(env.RINGHOLD_NODES, 'RINGHOLD_NODES')
   const nodes = new StateFolder(env).read()?.nodes ?? []
-  // Nodes that run come first: the others are asked only because one may have been started meanwhile.
+  // Try running nodes first. Stopped nodes stay in the list, because one may have been restarted in the meantime.
   const sorted = [...nodes].sort((a, b) => Number(b.phase === 'running') - Number(a.phase === 'running'))
   return sorted.length > 0 ? sorted.map(({ url }) => url) : [defaultSeed]
 }
 
-/** parseSeeds reads a comma-separated list of URLs; `host:port` alone means http. Throws RINGHOLD_BAD_OPTION. */
+/**
+ * Parses a comma-separated list of URLs. A bare `host:port` means http. Throws RINGHOLD_BAD_OPTION if the list is
+ * invalid.
+ */
 export function parseSeeds(text: string, source: string): string[] {
   const parts = text
     .split(',')
     .map((part) => part.trim())
     .filter((part) => part !== '')
-  if (parts.length === 0) throw badSeeds(`${source} names no node`)
-  if (parts.length > seedsMax) throw badSeeds(`${source} names more than ${seedsMax} nodes`)
+  if (parts.length === 0) throw badSeeds(`${source} is empty`)
+  if (parts.length > seedsMax) throw badSeeds(`${source} lists more than ${seedsMax} nodes`)
   return parts.map((part) => {
     const text = part.includes('://') ? part : `http://${part}`
     const url = URL.canParse(text) ? new URL(text) : undefined
     if (!url || !/^https?:$/.test(url.protocol))
-      throw badSeeds(`${source} has ${JSON.stringify(part)}, which is no URL`)
+      throw badSeeds(`${source} contains ${JSON.stringify(part)}, which is not a valid http(s) URL`)
     return url.origin
   })
 }
 
 function badSeeds(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_OPTION', {
-    detail: `${detail}; it takes URLs like ${defaultSeed}, with commas`,
+    detail: `${detail}; expected comma-separated URLs such as ${defaultSeed}`,
   })
 }

@@ -1,10 +1,10 @@
-/** Waiting until the fleet has noticed: every node is asked for its own view until all say the same. */
+/** Waits for the fleet to converge after a membership change, by polling every node's topology until they all agree. */
 import type { Topology } from '@ringhold/sdk/protocol'
 import { isSettled, statusIn } from './agreement.ts'
 import { fetchTopology, ownAsking } from './node-api.ts'
 import { waitUntil } from './wait-until.ts'
 
-/** A node that takes longer to answer is asked again. */
+/** Timeout for one topology request. A node that takes longer is queried again in the next poll. */
 const answerMsMax = 1_000
 
 export interface NodeAddress {
@@ -17,14 +17,18 @@ export interface SettleOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** waitSettled returns the views once all nodes hold each other alive on one ring; undefined past the deadline. */
+/**
+ * Waits until all nodes report each other as alive and agree on the ring. Returns their topologies, or undefined on
+ * timeout.
+ */
 export function waitSettled(nodes: readonly NodeAddress[], options: SettleOptions): Promise<Topology[] | undefined> {
   return waitUntil(() => settledViews(nodes), options)
 }
 
 /**
- * settledViews asks once: the views of all nodes if they hold each other alive on one ring, else undefined. Nodes are asked in
- * turn up to the first that does not see them all: those that still start need the processor more.
+ * Polls the nodes once. Returns their topologies if all of them report each other as alive and agree on the ring,
+ * otherwise undefined. The nodes are queried one at a time, stopping at the first incomplete view, so that polling
+ * takes little CPU from nodes that are still starting.
  */
 export async function settledViews(nodes: readonly NodeAddress[]): Promise<Topology[] | undefined> {
   const names = nodes.map(({ name }) => name)
@@ -38,8 +42,9 @@ export async function settledViews(nodes: readonly NodeAddress[]): Promise<Topol
 }
 
 /**
- * waitGone returns the views once all survivors have taken a member off their ring for good; undefined past the
- * deadline. Who survives is asked each time: another node may go meanwhile, and sees nothing any more.
+ * Waits until all remaining nodes report the named member as dead, left or unknown. Returns their topologies, or
+ * undefined on timeout. The list of remaining nodes is fetched again for each poll, because another node may stop in
+ * the meantime.
  */
 export function waitGone(
   name: string,

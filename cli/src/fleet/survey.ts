@@ -1,35 +1,42 @@
 /**
- * The survey: what every node of the fleet says of the fleet, asked from outside.
+ * Surveys a fleet by fetching the topology from every member.
  *
- *      seeds ──► topologies ──► all members they name ──► topology of each member ──► survey
+ *      seeds ──► their topologies ──► all members listed there ──► each member's topology ──► survey
  *
- * It joins no view and trusts none: the same question goes to every node, and the answers are compared elsewhere.
+ * The survey does not rely on any single node's view. It collects all of them, and agreement.ts and audit.ts compare
+ * them.
  */
 import { type Status, statuses } from '@ringhold/sdk/membership'
 import { isOnRing, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
 import { type Asking, addressOf, fetchTopology, silenceOf } from './node-api.ts'
 
-/** What members that are held dead are given to answer: most refuse at once, a frozen one never answers. */
+/**
+ * Request timeout for members that are reported as dead. Most refuse the connection immediately, but a frozen one never
+ * responds.
+ */
 const deadAnswerMsMax = 1_000
 
 export interface SurveyedMember {
   readonly name: string
   readonly url: string
-  /** By the record that wins over all others. */
+  /** The member's status after merging the views of all seed nodes. */
   readonly status: Status
-  /** What the node itself says; undefined when it does not answer. */
+  /** The topology that the node itself reports. Undefined if it did not respond. */
   readonly view: Topology | undefined
-  /** Why it does not answer. */
+  /** The reason why the node did not respond, such as "connection refused". */
   readonly silence: string | undefined
 }
 
 export interface Survey {
   readonly fleet: string
-  /** In order of names; members that have left are included. */
+  /** All members, sorted by name, including those that have left. */
   readonly members: readonly SurveyedMember[]
 }
 
-/** surveyFleet rejects with RINGHOLD_NO_NODES when no seed answers. */
+/**
+ * Discovers the members through the seeds and fetches each one's topology. Rejects with RINGHOLD_NO_NODES if no seed
+ * responds.
+ */
 export async function surveyFleet(seeds: readonly string[], asking: Asking): Promise<Survey> {
   const answers = await Promise.all(seeds.map(async (url) => ({ url, ...(await ask(url, asking)) })))
   const first = answers.find(({ view }) => view !== undefined)?.view
@@ -44,13 +51,22 @@ export async function surveyFleet(seeds: readonly string[], asking: Asking): Pro
       if (status === 'left') return { name, url, status, view: undefined, silence: undefined }
       const answer = await ask(addressOf(member, asking), status === 'dead' ? deadAsking : asking)
       if (answer.view === undefined || answer.view.node === name) return { name, url, status, ...answer }
-      return { name, url, status, view: undefined, silence: `${answer.view.node} answers there` }
+      return {
+        name,
+        url,
+        status,
+        view: undefined,
+        silence: `a different node, ${answer.view.node}, responds at this URL`,
+      }
     }),
   )
   return { fleet: first.fleet, members }
 }
 
-/** mergeMembers joins what topologies say of each name: the higher incarnation wins, then the later status. */
+/**
+ * Merges the member lists of several topologies. For each name, the record with the higher incarnation wins, and on a
+ * tie the one with the later status.
+ */
 export function mergeMembers(views: readonly Topology[]): TopologyMember[] {
   const winners = new Map<string, TopologyMember>()
   for (const member of views.flatMap((view) => view.members)) {
@@ -60,22 +76,25 @@ export function mergeMembers(views: readonly Topology[]): TopologyMember[] {
   return [...winners.values()].sort((a, b) => byName(a.name, b.name))
 }
 
-/** byName orders names as people count: node-2 before node-10. */
+/** Compares node names in natural order, so that node-2 sorts before node-10. */
 export function byName(a: string, b: string): number {
   return a.localeCompare(b, 'en', { numeric: true })
 }
 
-/** viewsOf returns the topologies of the nodes that answered. */
+/** Returns the topologies of the nodes that responded. */
 export function viewsOf(survey: Survey): Topology[] {
   return survey.members.flatMap(({ view }) => (view ? [view] : []))
 }
 
-/** shownStatus is the status of a member, or `unreachable` where it should answer and does not. */
+/**
+ * Returns the status to display for a member: `unreachable` if it should respond but did not, otherwise its gossip
+ * status.
+ */
 export function shownStatus({ status, view }: SurveyedMember): Status | 'unreachable' {
   return view === undefined && (isOnRing(status) || status === 'joining') ? 'unreachable' : status
 }
 
-/** isWhole tells whether every member is there: none dead, none unreachable. Members that left are not missed. */
+/** Returns true if no member is dead or unreachable. Members that left gracefully do not count as missing. */
 export function isWhole(survey: Survey): boolean {
   return survey.members.every((member) => !['dead', 'unreachable'].includes(shownStatus(member)))
 }
@@ -95,6 +114,6 @@ function compare(a: TopologyMember, b: TopologyMember): number {
 function noNodes(answers: readonly { url: string; silence: string | undefined }[]): RingholdError {
   const reasons = answers.slice(0, 5).map(({ url, silence }) => `${url}: ${silence}`)
   return new RingholdError('RINGHOLD_NO_NODES', {
-    detail: `no node answers (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''}). Start a fleet with: npx ringhold up`,
+    detail: `no node responded (${reasons.join('; ')}${answers.length > 5 ? '; …' : ''}). To start a local fleet, run: npx ringhold up`,
   })
 }

@@ -1,18 +1,22 @@
-/** Lines of a text file as people really save them: UTF-8 or UTF-16, with or without a byte-order mark, with any line ends. */
+/**
+ * Reads a text file line by line. Accepts UTF-8 and UTF-16, with or without a byte-order mark, and LF, CRLF or CR line
+ * endings.
+ */
 
 import { TextDecoder } from 'node:util'
 
-/** TextLine is a line with its number, from 1. `text` is undefined where it was too long to keep. */
+/** A line of text and its 1-based line number. `text` is undefined if the line exceeded the length limit. */
 export interface TextLine {
   readonly number: number
   readonly text: string | undefined
 }
 
-/** textLinesOf returns the lines that are not empty. Of one with more than `charsMax` characters nothing is kept. */
+/** Yields the non-blank lines of a byte stream. A line longer than `charsMax` is yielded without its text. */
 export async function* textLinesOf(bytes: AsyncIterable<Uint8Array>, charsMax: number): AsyncGenerator<TextLine> {
   let decoder: TextDecoder | undefined
   let number = 1
-  // What there is of a line is not looked through again with each piece that comes: a large value is one line.
+  // Collect a line in parts and join them once. A large value is a single line, and rescanning it for each chunk would
+  // be slow.
   let parts: string[] = []
   let chars = 0
   let lastReturn = ''
@@ -30,7 +34,7 @@ export async function* textLinesOf(bytes: AsyncIterable<Uint8Array>, charsMax: n
   for await (const chunk of bytes) {
     decoder ??= new TextDecoder(encodingOf(chunk))
     const text = lastReturn + decoder.decode(chunk, { stream: true })
-    // A line feed behind it may belong to it.
+    // Hold back a trailing CR, because the next chunk may start with the LF of a CRLF pair.
     lastReturn = text.endsWith('\r') ? '\r' : ''
     const [first = '', ...others] = text.slice(0, text.length - lastReturn.length).split(/\r\n|\n|\r/)
     add(first)
@@ -46,7 +50,10 @@ export async function* textLinesOf(bytes: AsyncIterable<Uint8Array>, charsMax: n
   if (line !== undefined) yield line
 }
 
-/** Text in UTF-16 that is mostly ASCII has a zero in every second byte, mark or not. */
+/**
+ * Detects the encoding from the first two bytes. Even without a byte-order mark, ASCII text in UTF-16 has a zero in
+ * every other byte.
+ */
 function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be'

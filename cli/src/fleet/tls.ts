@@ -1,6 +1,7 @@
 /**
- * How this process asks nodes: as Node does by itself, or, where the fleet has a certificate authority of its own, by the files
- * that its nodes have. They stand in the environment, or in the record of the local fleet.
+ * TLS settings for the CLI's requests to nodes. Requests use the Node.js defaults, unless the fleet has its own
+ * certificate authority (CA). In that case, the certificate paths come from the environment or from the local fleet's
+ * fleet.json.
  */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -8,10 +9,10 @@ import type { TlsOptions } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { RequestInit as RequestOfUndici } from 'undici'
 
-/** TlsFiles are whole paths, for a process may run in any folder. */
+/** Paths of the TLS files. They are absolute, because commands may run in any directory. */
 export interface TlsFiles {
   readonly ca: string
-  /** What nodes are shown that want a certificate of clients. */
+  /** The client certificate and key, for nodes that require mutual TLS. */
   readonly own?: { readonly cert: string; readonly key: string } | undefined
 }
 
@@ -21,7 +22,7 @@ export function tlsFilesOf(env: NodeJS.ProcessEnv): TlsFiles | undefined {
   return { ca: resolve(ca), own: cert && key ? { cert: resolve(cert), key: resolve(key) } : undefined }
 }
 
-/** readTls returns the options for the SDK. Throws RINGHOLD_BAD_OPTION, naming the file that cannot be read. */
+/** Reads the TLS files into options for the SDK. Throws RINGHOLD_BAD_OPTION, naming the file, if one cannot be read. */
 export function readTls({ ca, own }: TlsFiles): TlsOptions {
   return { ca: read(ca), ...(own && { cert: read(own.cert), key: read(own.key) }) }
 }
@@ -29,13 +30,13 @@ export function readTls({ ca, own }: TlsFiles): TlsOptions {
 let optionsNow: () => TlsOptions | undefined = () => undefined
 let asking: Promise<typeof fetch> | undefined
 
-/** useTls has fetchNode ask with these options from now on; they are looked for when the first node is asked. */
+/** Sets the source of TLS options for `fetchNode`. The function is called lazily, on the first request to a node. */
 export function useTls(options: () => TlsOptions | undefined): void {
   optionsNow = options
   asking = undefined
 }
 
-/** fetchNode is `fetch` for nodes. */
+/** Sends a request to a node like `fetch`, with the TLS options set by `useTls`. */
 export async function fetchNode(url: string, init: RequestInit): Promise<Response> {
   asking ??= fetchWith(optionsNow())
   return (await asking)(url, init)
@@ -43,7 +44,7 @@ export async function fetchNode(url: string, init: RequestInit): Promise<Respons
 
 async function fetchWith(options: TlsOptions | undefined): Promise<typeof fetch> {
   if (options === undefined) return fetch
-  // Node's own `fetch` cannot be given an authority, and this one takes a while to load.
+  // The built-in `fetch` does not accept a custom CA, so use undici. It is imported lazily, because it is slow to load.
   const undici = await import('undici')
   const dispatcher = new undici.Agent({ connect: options })
   const secured = (url: string, init: RequestOfUndici) => undici.fetch(url, { ...init, dispatcher })
@@ -55,6 +56,6 @@ function read(path: string): Buffer {
     return readFileSync(path)
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: `the file ${path} for TLS cannot be read (${code})` })
+    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: `cannot read the TLS file ${path} (${code})` })
   }
 }

@@ -1,28 +1,31 @@
-/** What nodes hold in sum, and how even it is spread: pure. */
+/** Pure functions that add up the nodes' statistics and measure how evenly the entries are distributed. */
 
 export interface Load {
-  /** Entries that the node coordinates: each key is counted once in a fleet. */
+  /** Number of entries that the node coordinates. Summed over the fleet, this counts each key once. */
   readonly entries: number
-  /** Entries that it holds besides. */
+  /** Number of entries that the node holds but does not coordinate. */
   readonly replicas: number
   readonly bytes: number
 }
 
-/** Moves is what is on its way to a node. */
+/** Progress of the rebalancing towards one node. */
 export interface Moves {
-  /** Tokens that it takes over, or whose entries it pulls. */
+  /** Number of ring tokens that the node is taking over or pulling entries for. */
   readonly tokens: number
-  /** Entries that are still to be pulled. */
+  /** Number of entries that the node still has to pull. */
   readonly entries: number
   readonly bytesPerSecond: number
 }
 
 export interface Total extends Load {
-  /** Entries of each node over the mean, in the order of the loads; undefined for a node without a load, or no entries. */
+  /**
+   * Each node's entry count divided by the mean, in input order. Undefined for a node that did not respond, or if the
+   * fleet is empty.
+   */
   readonly ofMean: readonly (number | undefined)[]
 }
 
-/** totalOf sums the loads of the nodes that answered; the mean is over those alone. */
+/** Adds up the entries and bytes of the nodes that responded. The mean covers only those nodes. */
 export function totalOf(loads: readonly (Load | undefined)[]): Total {
   const known = loads.filter((load) => load !== undefined)
   const entries = sumOf(known, (load) => load.entries)
@@ -35,7 +38,7 @@ export function totalOf(loads: readonly (Load | undefined)[]): Total {
   }
 }
 
-/** movesOf sums what is on its way to the nodes that answered. */
+/** Adds up the rebalancing progress of the nodes that responded. */
 export function movesOf(moves: readonly (Moves | undefined)[]): Moves {
   const known = moves.filter((each) => each !== undefined)
   return {

@@ -1,10 +1,15 @@
-/** waitUntil asks a question again and again until the answer is there, or the deadline passed. */
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** Between two questions: short against gossip (500 ms), long against an answer over loopback (2 ms). */
+/**
+ * The polling interval. It is much shorter than the gossip interval (500 ms) and much longer than a loopback request (2
+ * ms).
+ */
 const askEveryMs = 40
 
-/** waitUntil returns the first answer that is not undefined; undefined when the deadline or the abort came first. */
+/**
+ * Polls a function until it returns a value other than undefined, and returns that value. Returns undefined on timeout
+ * or abort.
+ */
 export async function waitUntil<T>(
   ask: () => Promise<T | undefined>,
   { deadlineMs, signal }: { deadlineMs: number; signal?: AbortSignal | undefined },

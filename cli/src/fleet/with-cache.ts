@@ -1,10 +1,10 @@
-/** withCache gives a command one cache of the fleet through the SDK, and closes the client behind it. */
+/** Connects an SDK client, passes the named cache to `use`, and closes the client afterwards. */
 import type { Cache } from '@ringhold/sdk'
 import { highestLimits } from '@ringhold/sdk/protocol'
 import type { Context } from '../context.ts'
 
 export async function withCache<T>(context: Context, name: string, use: (cache: Cache) => Promise<T>): Promise<T> {
-  // Loaded here: the HTTP client takes longer to load than the commands that do without it take in all.
+  // Import the SDK client lazily: loading it takes longer than running the commands that do not need it.
   const { Ringhold } = await import('@ringhold/sdk')
   const { timeoutMs, token, addressMap } = context.asking
   const client = await Ringhold.connect({
@@ -13,7 +13,7 @@ export async function withCache<T>(context: Context, name: string, use: (cache: 
     connectTimeoutMs: timeoutMs,
     token,
     tls: context.tls,
-    // Nodes decide how large values may be.
+    // Use the highest possible limit in the client, and leave it to the nodes to enforce their own limit on value size.
     valueBytesMax: highestLimits.valueBytesMax,
     addressMap: addressMap && (({ name }) => addressMap(name)),
   })

@@ -1,13 +1,19 @@
-/** The commands' end of the control socket. */
+/** The client side of the control socket, which commands use to talk to the local fleet's supervisor. */
 import { createConnection } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type ControlReply, type ControlRequest, type ControlResult, messageBytesMax } from './control-protocol.ts'
 import type { StateFolder } from './state-folder.ts'
 
-/** Longer than the supervisor waits for a process to end, unless somebody gave nodes more than 30 s to leave. */
+/**
+ * Timeout for the supervisor's reply. It exceeds the time that the supervisor waits for a node to exit, unless
+ * RINGHOLD_LEAVE_TIMEOUT_MS is raised above 30 s.
+ */
 const replyWithinMs = 45_000
 
-/** askSupervisor sends one request. Rejects with RINGHOLD_NO_LOCAL_FLEET when no supervisor listens, else with its error. */
+/**
+ * Sends one request to the supervisor and returns the result. Rejects with RINGHOLD_NO_LOCAL_FLEET if no supervisor is
+ * listening, or with the error that the supervisor returns.
+ */
 export async function askSupervisor<R extends ControlRequest>(
   folder: StateFolder,
   request: R,
@@ -17,7 +23,7 @@ export async function askSupervisor<R extends ControlRequest>(
   throw new RingholdError(reply.code, { detail: reply.detail })
 }
 
-/** isSupervised tells whether a supervisor listens in the folder. */
+/** Returns true if a supervisor is listening on the state directory's control socket. */
 export function isSupervised(folder: StateFolder): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createConnection(folder.socketPath)
@@ -39,19 +45,32 @@ function exchange(folder: StateFolder, line: string): Promise<string> {
     }
     socket.setEncoding('utf8')
     socket.setTimeout(replyWithinMs, () =>
-      fail(new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the supervisor of the local fleet does not answer' })),
+      fail(
+        new RingholdError('RINGHOLD_TIMEOUT', {
+          detail: `the local fleet's supervisor did not respond within ${replyWithinMs / 1000} s`,
+        }),
+      ),
     )
     socket.on('data', (chunk: string) => {
       text += chunk
       if (text.length > messageBytesMax)
-        fail(new RingholdError('RINGHOLD_BAD_REPLY', { detail: 'the reply is too long' }))
+        fail(
+          new RingholdError('RINGHOLD_BAD_REPLY', {
+            detail: `the supervisor's reply is larger than ${messageBytesMax} bytes`,
+          }),
+        )
     })
     socket.on('error', (cause) =>
-      fail(new RingholdError('RINGHOLD_NO_LOCAL_FLEET', { detail: `no local fleet runs in ${folder.path}`, cause })),
+      fail(
+        new RingholdError('RINGHOLD_NO_LOCAL_FLEET', {
+          detail: `no local fleet is running (state directory: ${folder.path})`,
+          cause,
+        }),
+      ),
     )
     socket.on('end', () => {
       if (text.endsWith('\n')) resolve(text)
-      else fail(new RingholdError('RINGHOLD_NO_LOCAL_FLEET', { detail: 'the local fleet ended meanwhile' }))
+      else fail(new RingholdError('RINGHOLD_NO_LOCAL_FLEET', { detail: 'the local fleet stopped before it replied' }))
     })
   })
 }

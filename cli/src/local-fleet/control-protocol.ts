@@ -1,12 +1,13 @@
 /**
- * What commands say to the supervisor over its control socket: one JSON line there, one JSON line back, then the
- * connection closes. The socket is the user's own (mode 0700), so there is nobody to authenticate.
+ * The protocol of the supervisor's control socket. A command sends one JSON line, the supervisor replies with one JSON
+ * line, and the connection closes. There is no authentication, because only the owner can enter the socket's directory
+ * (mode 0700).
  */
 import type { ErrorCode } from '@ringhold/sdk/protocol'
 import type { NodeRecord } from './state-folder.ts'
 import type { Change, KillSignal } from './supervised-node.ts'
 
-/** messageBytesMax bounds a line in either direction: a status of a hundred nodes takes a tenth of it. */
+/** Maximum size of a request or reply line. The status of 100 nodes takes about a tenth of it. */
 export const messageBytesMax = 256 * 1024
 
 export type ControlRequest =
@@ -15,7 +16,7 @@ export type ControlRequest =
   | { readonly action: 'start'; readonly node: string }
   | { readonly action: 'kill'; readonly node: string; readonly signal: KillSignal }
 
-/** ControlResult is the answer to each action. */
+/** The result type of each control action. */
 export interface ControlResult {
   readonly status: NodeRecord[]
   readonly add: Change

@@ -1,4 +1,4 @@
-/** The supervisor's end of the control socket. */
+/** The server side of the control socket, which passes requests from commands to the supervisor. */
 import { chmodSync } from 'node:fs'
 import { createServer, type Server, type Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -77,5 +77,7 @@ function parse(line: string): ControlRequest {
   if (action === 'start' && isNode) return { action, node }
   const known = killSignals.find((candidate) => candidate === signal)
   if (action === 'kill' && isNode && known !== undefined) return { action, node, signal: known }
-  throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: `the supervisor does not understand ${line.trim()}` })
+  throw new RingholdError('RINGHOLD_BAD_OPTION', {
+    detail: `the supervisor received an invalid request: ${line.trim()}`,
+  })
 }

@@ -1,11 +1,11 @@
 /**
- * A local fleet: the supervisor, its control socket and its state folder, from the first check to the last trace.
+ * Manages the lifecycle of a local fleet: its supervisor, control socket and state directory.
  *
- *      open      the folder is ours, nobody else supervises here, the ports are free; the console listens
- *      start     socket, processes, then wait until all nodes agree on one ring
- *      close     processes end in good order, socket and record disappear
+ *      open      checks the state directory and the ports, and that no other supervisor is running; starts the console
+ *      start     opens the control socket, spawns the nodes, and waits until they agree on the ring
+ *      close     stops the nodes gracefully, and removes the socket and fleet.json
  *
- * Until `close` is done something may be left behind, so it belongs in a `finally`.
+ * Always call `close` in a `finally` block, or processes and files may be left behind.
  */
 import { rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -26,22 +26,22 @@ import { isAlive, makeFolder, type NodeRecord, type StateFolder } from './state-
 import type { NodeEvent } from './supervised-node.ts'
 import { Supervisor } from './supervisor.ts'
 
-/** Nodes whose supervisor was killed end by themselves; a new one gives them this long. */
+/** How long a new supervisor waits for the nodes of a killed supervisor to exit by themselves. */
 const orphansEndWithinMs = 8_000
 
 export interface LocalFleetOptions {
   readonly nodes: number
   readonly range: PortRange
   readonly settings: NodeSettings
-  /** Where the logs of the nodes go; undefined: into the state folder. */
+  /** Directory for the node logs. If undefined, the logs go into the state directory. */
   readonly logDir: string | undefined
-  /** Where the console is looked for; undefined: there is none. */
+  /** First port to try for the web console. If undefined, the console is disabled. */
   readonly consolePort: number | undefined
   readonly onEvent: (event: NodeEvent) => void
 }
 
 export class LocalFleet {
-  /** The console; undefined where none was wanted, or no port was free for it. */
+  /** The web console. Undefined if it is disabled or no port was free. */
   readonly console: ConsoleServer | undefined
   readonly #folder: StateFolder
   readonly #plans: readonly NodePlan[]
@@ -70,19 +70,19 @@ export class LocalFleet {
     this.#control = new ControlServer(this.#supervisor)
   }
 
-  /** open checks everything that can be checked before a process is started. */
+  /** Runs all checks that are possible before spawning a node, and starts the web console. */
   static async open(folder: StateFolder, options: LocalFleetOptions): Promise<LocalFleet> {
     const { RINGHOLD_TOKENS: tokens, RINGHOLD_TOKEN: token } = options.settings.env
     if (tokens && !token) {
       const detail =
-        'with RINGHOLD_TOKENS the launcher needs a token too, to see when the nodes are ready: set RINGHOLD_TOKEN'
+        'RINGHOLD_TOKENS is set, so `ringhold up` needs an access token to check that the nodes are ready; set RINGHOLD_TOKEN'
       throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
     }
     folder.create()
     if (await isSupervised(folder)) {
       const pid = folder.readStale()?.supervisor
       throw new RingholdError('RINGHOLD_FLEET_RUNNING', {
-        detail: `a local fleet runs in ${folder.path} already${pid === undefined ? '' : ` (process ${pid})`}`,
+        detail: `a local fleet is already running in ${folder.path}${pid === undefined ? '' : ` (pid ${pid})`}`,
       })
     }
     await orphansEnd(folder)
@@ -101,11 +101,11 @@ export class LocalFleet {
   }
 
   /**
-   * start returns the views of all nodes once they agree, and undefined when `signal` came first. Rejects with
-   * RINGHOLD_NODE_FAILED when a node does not stay up, with RINGHOLD_RING_UNSETTLED past the deadline.
+   * Starts the nodes and returns their topologies once they agree, or undefined if `signal` aborts first. Rejects with
+   * RINGHOLD_NODE_FAILED if a node keeps crashing, and with RINGHOLD_RING_UNSETTLED on timeout.
    */
   async start(options: { deadlineMs: number; signal: AbortSignal }): Promise<Topology[] | undefined> {
-    makeFolder(this.#logDir, 'folder for logs')
+    makeFolder(this.#logDir, 'log directory')
     for (const { name } of this.#plans) rmSync(this.logPath(name), { force: true })
     await this.#control.listen(this.#folder.socketPath)
     this.#supervisor.startAll(this.#plans)
@@ -115,11 +115,11 @@ export class LocalFleet {
     const failed = this.nodes.find(({ phase }) => phase === 'failed')
     if (failed) throw nodeFailure(failed)
     throw new RingholdError('RINGHOLD_RING_UNSETTLED', {
-      detail: `the nodes did not agree on one ring within ${options.deadlineMs / 1000} s; their logs are in ${this.#logDir}`,
+      detail: `the nodes did not agree on the ring within ${options.deadlineMs / 1000} s; their logs are in ${this.#logDir}`,
     })
   }
 
-  /** close ends all processes and removes what tells of them. */
+  /** Stops all nodes and removes the control socket and fleet.json. */
   async close(): Promise<void> {
     this.console?.close()
     this.#control.close()
@@ -127,7 +127,7 @@ export class LocalFleet {
     this.#folder.clear()
   }
 
-  /** killAll ends all processes at once; `close` then has nothing left to wait for. */
+  /** Kills all nodes immediately, so that `close` does not have to wait for them. */
   killAll(): void {
     this.#supervisor.killAll()
   }
@@ -137,7 +137,10 @@ interface Opened {
   readonly console: ConsoleServer | undefined
 }
 
-/** Nodes are told where the console is, so it comes first. That it finds no port keeps no fleet from starting. */
+/**
+ * Starts the web console. It starts before the nodes, because they are configured with its URL. If no port is free, the
+ * fleet runs without a console.
+ */
 async function openConsole(folder: StateFolder, plans: readonly NodePlan[], options: LocalFleetOptions) {
   const { consolePort: port, settings } = options
   if (port === undefined) return undefined
@@ -156,7 +159,7 @@ async function openConsole(folder: StateFolder, plans: readonly NodePlan[], opti
   }
 }
 
-/** The nodes of a supervisor that was killed hold the ports for a moment yet. */
+/** Waits for the nodes of a previously killed supervisor to exit, because they still hold their ports for a moment. */
 async function orphansEnd(folder: StateFolder): Promise<void> {
   const pids = folder.readStale()?.nodes.flatMap(({ pid }) => pid ?? []) ?? []
   await waitUntil(async () => pids.every((pid) => !isAlive(pid)) || undefined, { deadlineMs: orphansEndWithinMs })

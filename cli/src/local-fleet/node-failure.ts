@@ -1,15 +1,15 @@
-/** What is said of a node that does not stay up: its own last words, since they say what to do. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { lastLines } from './node-process.ts'
 import type { NodeRecord } from './state-folder.ts'
 
-/** How far up the log the node's own message is looked for: stack traces may follow it. */
+/** Number of trailing log lines to search for a node's error message, which may be followed by stack traces. */
 const linesSearched = 50
 
+/** Returns the error for a node that keeps crashing. It quotes the node's own error message, which says what to fix. */
 export function nodeFailure({ name, log }: Pick<NodeRecord, 'name' | 'log'>): RingholdError {
   const lines = lastLines(log, linesSearched)
   const said = lines.findLast((line) => line.startsWith('ringhold: ')) ?? lines.at(-1) ?? 'nothing'
   return new RingholdError('RINGHOLD_NODE_FAILED', {
-    detail: `${name} does not stay up. Its log ${log} ends with: ${said.replace(/\.$/, '')}`,
+    detail: `${name} failed to stay running. Its log ${log} ends with: ${said.replace(/\.$/, '')}`,
   })
 }

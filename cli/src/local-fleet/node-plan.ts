@@ -1,18 +1,18 @@
-/** Which nodes a local fleet has: their names and ports, counted up from the first of each. */
+/** Assigns names and consecutive ports to the nodes of a local fleet. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 
 /** The host that every node of a local fleet listens on. */
 export const localHost = '127.0.0.1'
 
-/** nodesMax bounds a local fleet: processes on one machine. */
+/** Maximum number of nodes in a local fleet, all of which are processes on one machine. */
 export const nodesMax = 100
 
 const portMax = 65_535
 
-/** What a node takes as its name; checked here too, since the name becomes a file name. */
+/** Valid node names. The node checks its name too, but the CLI uses the name as a log file name first. */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
-/** Scheme is that of all URLs of a fleet. */
+/** The URL scheme, which is the same for all nodes of a local fleet. */
 export type Scheme = 'http' | 'https'
 
 export interface NodePlan {
@@ -21,33 +21,41 @@ export interface NodePlan {
   readonly peerPort: number
 }
 
-/** PortRange is where the ports of a local fleet begin. */
+/** The first client port and the first peer port of a local fleet. */
 export interface PortRange {
-  /** Of the first node, for clients. */
+  /** Client port of the first node. */
   readonly port: number
-  /** Of the first node, for peers. */
+  /** Peer port of the first node. */
   readonly peerPort: number
 }
 
-/** planFleet names node-1 to node-N. Throws RINGHOLD_BAD_OPTION when ports overlap or run out. */
+/**
+ * Assigns names and ports to node-1 through node-N. Throws RINGHOLD_BAD_OPTION if the port ranges overlap or exceed
+ * 65535.
+ */
 export function planFleet(nodes: number, range: PortRange): NodePlan[] {
-  if (nodes > nodesMax) throw badOption(`a local fleet has at most ${nodesMax} nodes`)
+  if (nodes > nodesMax) throw badOption(`a local fleet can have at most ${nodesMax} nodes`)
   if (Math.abs(range.port - range.peerPort) < nodes) {
-    throw badOption(`${nodes} nodes need ${nodes} ports from each of --port and --peer-port on: these overlap`)
+    throw badOption(
+      `the port ranges of --port ${range.port} and --peer-port ${range.peerPort} overlap; ${nodes} nodes need them at least ${nodes} apart`,
+    )
   }
   return Array.from({ length: nodes }, (_, at) => planNode(`node-${at + 1}`, at, range))
 }
 
 /**
- * planNext plans one node more: the lowest free node-N above all others, on the first pair of ports that no plan has.
- * `skip` passes over as many pairs, for ports that something else listens on.
+ * Assigns a name and ports to one additional node. The default name is node-N with the next higher number, and the
+ * ports are the first pair that no other node uses. `skip` skips that many pairs, for when another program is using
+ * them.
  */
 export function planNext(plans: readonly NodePlan[], range: PortRange, choice: { name?: string; skip?: number } = {}) {
-  if (plans.length >= nodesMax) throw badOption(`a local fleet has at most ${nodesMax} nodes`)
+  if (plans.length >= nodesMax) throw badOption(`a local fleet can have at most ${nodesMax} nodes`)
   const name = choice.name ?? `node-${Math.max(0, ...plans.map((plan) => numberOf(plan.name))) + 1}`
   if (!namePattern.test(name))
-    throw badOption(`${JSON.stringify(name)} is no name for a node: use letters, digits, . _ -`)
-  if (plans.some((plan) => plan.name === name)) throw badOption(`the fleet has a node ${name} already`)
+    throw badOption(
+      `invalid node name ${JSON.stringify(name)}: use up to 64 letters, digits, ".", "_" or "-", starting with a letter or digit`,
+    )
+  if (plans.some((plan) => plan.name === name)) throw badOption(`the fleet already has a node named ${name}`)
   const taken = new Set(plans.flatMap(({ port, peerPort }) => [port, peerPort]))
   let skip = choice.skip ?? 0
   for (let at = 0; ; at++) {
@@ -57,12 +65,15 @@ export function planNext(plans: readonly NodePlan[], range: PortRange, choice: {
   }
 }
 
-/** resolveName finds the node that a person means: its name, or the N of node-N. Throws RINGHOLD_NODE_UNKNOWN. */
+/**
+ * Resolves user input to a node name. Accepts the full name, or N for node-N. Throws RINGHOLD_NODE_UNKNOWN if there is
+ * no match.
+ */
 export function resolveName(names: readonly string[], text: string): string {
   const name = names.find((candidate) => candidate === text) ?? names.find((candidate) => candidate === `node-${text}`)
   if (name !== undefined) return name
   throw new RingholdError('RINGHOLD_NODE_UNKNOWN', {
-    detail: `the local fleet has no node ${JSON.stringify(text)}, only ${names.join(', ')}`,
+    detail: `the local fleet has no node ${JSON.stringify(text)}; its nodes are ${names.join(', ')}`,
   })
 }
 
@@ -77,7 +88,7 @@ export function peerUrlOf({ peerPort }: NodePlan, scheme: Scheme): string {
 function planNode(name: string, at: number, range: PortRange): NodePlan {
   const plan = { name, port: range.port + at, peerPort: range.peerPort + at }
   if (plan.port > portMax || plan.peerPort > portMax) {
-    throw badOption(`the ports of ${name} would be above ${portMax}; choose a lower --port or --peer-port`)
+    throw badOption(`the ports of ${name} would exceed ${portMax}; choose a lower --port or --peer-port`)
   }
   return plan
 }

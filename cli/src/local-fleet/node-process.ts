@@ -1,14 +1,14 @@
-/** One node process: how it is started, what it is told, how it ends. */
+/** Spawns one node process of a local fleet, and manages its environment and log file. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, renameSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
 
-/** A log that is longer when its node is started again is put aside as `.1`, so that restarts cannot fill the disk. */
+/** A log larger than this is rotated to `.1` when its node restarts, so that repeated restarts cannot fill the disk. */
 const logBytesMax = 10 * 1024 * 1024
 
-/** sharedVariables are those of the launcher's own environment that mean the same to every node and are passed on. */
+/** The fleet-wide RINGHOLD_* variables, which every node inherits from the environment of `ringhold up`. */
 export const sharedVariables = [
   'RINGHOLD_COPIES',
   'RINGHOLD_MEMORY',
@@ -30,7 +30,7 @@ export const sharedVariables = [
   'RINGHOLD_LEAVE_TIMEOUT_MS',
 ]
 
-/** What the node has as default of RINGHOLD_LEAVE_TIMEOUT_MS, and what a stop may take besides. */
+/** The node's default for RINGHOLD_LEAVE_TIMEOUT_MS, and the extra time that it gets to exit after leaving. */
 const defaultLeaveMs = 10_000
 const closesWithinMs = 10_000
 
@@ -38,14 +38,14 @@ const guard = new URL('dist/local-fleet/parent-guard.js', home).href
 
 export interface NodeSettings {
   readonly fleet: string
-  /** As RINGHOLD_MEMORY; undefined leaves it to the node. */
+  /** The value for RINGHOLD_MEMORY. If undefined, the node uses the inherited value or its default. */
   readonly memory?: string | undefined
-  /** Where a node sends browsers that open it. */
+  /** The web console's URL, to which a node redirects browsers. */
   readonly consoleUrl?: string | undefined
   readonly env: NodeJS.ProcessEnv
 }
 
-/** Exit tells how a process ended: by itself with a code, or by a signal. */
+/** How a process exited: with an exit code, or because of a signal. */
 export interface Exit {
   readonly code: number | undefined
   readonly signal: NodeJS.Signals | undefined
@@ -55,10 +55,11 @@ export class NodeProcess {
   readonly exited: Promise<Exit>
   readonly #child: ChildProcess
 
-  /** Starts the process; one that cannot be started ends with code 1. */
+  /** Spawns the node process. If spawning fails, `exited` resolves with exit code 1. */
   constructor(options: { entry: string; env: NodeJS.ProcessEnv; logPath: string }) {
     const log = openLog(options.logPath)
-    // A group of its own, so that Ctrl-C in the terminal reaches the supervisor alone and nodes end in good order.
+    // Give the node its own process group, so that Ctrl-C reaches only the supervisor, which then stops the nodes
+    // gracefully.
     this.#child = spawn(process.execPath, ['--import', guard, options.entry], {
       env: options.env,
       stdio: ['pipe', log, log],
@@ -81,12 +82,15 @@ export class NodeProcess {
   }
 }
 
-/** nodeEntry is the main module of the node, as the package of the node names it. */
+/** Returns the path of the node's entry point, as exported by the @ringhold/cache-node package. */
 export function nodeEntry(): string {
   return fileURLToPath(import.meta.resolve('@ringhold/cache-node/main'))
 }
 
-/** envOf is the whole configuration of a node: its environment, without the launcher's own variables. */
+/**
+ * Returns the environment that configures a node. Of the parent's RINGHOLD_* variables, only the fleet-wide ones are
+ * inherited.
+ */
 export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: NodeSettings): NodeJS.ProcessEnv {
   const inherited = Object.entries(settings.env).filter(
     ([name]) => !name.startsWith('RINGHOLD_') || sharedVariables.includes(name),
@@ -104,18 +108,18 @@ export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: Node
   }
 }
 
-/** schemeOf is that of the URLs which nodes of this environment advertise. */
+/** Returns the scheme of the URLs that nodes with this environment advertise. */
 export function schemeOf({ RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_OPTIONAL: isOptional }: NodeJS.ProcessEnv): Scheme {
   return cert && isOptional !== '1' ? 'https' : 'http'
 }
 
-/** endsWithinMs is how long a node of this environment may take to end after it was asked to. */
+/** Returns how long a node with this environment may take to exit after SIGTERM, in milliseconds. */
 export function endsWithinMs({ RINGHOLD_LEAVE_TIMEOUT_MS: leaveMs }: NodeJS.ProcessEnv): number {
   const chosen = Number.parseInt(leaveMs ?? '', 10)
   return (Number.isNaN(chosen) ? defaultLeaveMs : chosen) + closesWithinMs
 }
 
-/** lastLines returns the end of a log for a message about its node. */
+/** Returns the last `count` lines of a log file, or an empty array if the file cannot be read. */
 export function lastLines(logPath: string, count: number): string[] {
   try {
     return readFileSync(logPath, 'utf8').trimEnd().split('\n').slice(-count)

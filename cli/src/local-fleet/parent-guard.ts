@@ -1,9 +1,9 @@
 /**
- * Loaded into every node process of a local fleet (`node --import`): ends the node when its supervisor is gone.
+ * Stops a node when its supervisor dies. Every node of a local fleet preloads this file with `node --import`.
  *
- * The supervisor holds the other end of the node's standard input and never writes to it. However the supervisor ends,
- * SIGKILL included, the system closes that end, and the node reads the end of its input: it leaves as on SIGTERM, and
- * ends at once when that takes too long. Nodes started without a launcher never load this file.
+ * The supervisor holds the other end of the node's stdin and never writes to it. When the supervisor exits for any
+ * reason, including SIGKILL, the operating system closes the pipe. The node then shuts down as it does on SIGTERM, and
+ * kills itself if that takes too long. Nodes that are not started by `ringhold up` never load this file.
  */
 const leaveWithinMs = 5_000
 
@@ -15,5 +15,5 @@ function leave(): void {
 process.stdin.once('end', leave)
 process.stdin.once('error', leave)
 process.stdin.resume()
-// The guard alone must not keep a node running that has nothing else to do.
+// Watching stdin must not keep an otherwise finished node process alive.
 if ('unref' in process.stdin && typeof process.stdin.unref === 'function') process.stdin.unref()

@@ -1,24 +1,27 @@
-/** Whether ports are free, asked before anything is started, so that the answer is one line and not five logs. */
+/**
+ * Checks that ports are free before any node starts, so that a conflict produces one clear error instead of several
+ * crash logs.
+ */
 import { createServer } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { localHost, type NodePlan } from './node-plan.ts'
 
-/** checkPorts rejects with RINGHOLD_PORT_IN_USE naming the first port of the plans that something listens on. */
+/** Checks all planned ports, and rejects with RINGHOLD_PORT_IN_USE for the first one that is in use. */
 export async function checkPorts(plans: readonly NodePlan[]): Promise<void> {
   for (const { name, port, peerPort } of plans) {
     for (const [wanted, use] of [
-      [port, 'clients'],
-      [peerPort, 'peers'],
+      [port, 'client'],
+      [peerPort, 'peer'],
     ] as const) {
       if (await isFree(wanted)) continue
       throw new RingholdError('RINGHOLD_PORT_IN_USE', {
-        detail: `port ${wanted} on ${localHost}, meant for the ${use} of ${name}, is in use (--port and --peer-port set where the ports begin)`,
+        detail: `port ${wanted} on ${localHost} is already in use; it is the ${use} port of ${name} (choose other ports with --port and --peer-port)`,
       })
     }
   }
 }
 
-/** isFree tells whether a process could listen on the port now. */
+/** Returns true if a process could listen on the port right now. */
 export function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer()

@@ -1,19 +1,19 @@
 /**
- * When a node that died without being asked to is started again: at once nearly, then ever later, and not for ever.
+ * Decides when to restart a crashed node, using exponential backoff with a limited number of attempts.
  *
- *      death after a short run:   250 ms   500 ms   1 s   2 s   4 s   gives up
- *      death after a long run:    counting begins anew
+ *      crashes after short runs:   250 ms   500 ms   1 s   2 s   4 s   give up
+ *      a crash after a long run:   the backoff starts again at 250 ms
  *
- * A node that refuses its configuration gives the same answer every time, so that is the end at once.
+ * A node that rejects its configuration is not restarted, because it would fail the same way every time.
  */
 
 export interface RestartOptions {
-  /** The first delay; each further one is twice as long. */
+  /** Delay before the first restart. It doubles with each further restart. */
   readonly delayMsMin: number
   readonly delayMsMax: number
-  /** A node that ran this long ran well: its earlier deaths no longer count. */
+  /** A node that has run for this long is considered stable, and its restart count is reset. */
   readonly ranWellMs: number
-  /** Restarts in a row without a good run between them. */
+  /** Maximum number of consecutive restarts without a stable run in between. */
   readonly restartsMax: number
 }
 
@@ -28,7 +28,7 @@ export type RestartDecision =
   | { readonly type: 'restart'; readonly delayMs: number }
   | { readonly type: 'give-up'; readonly reason: string }
 
-/** Exit code of a node whose configuration is wrong. */
+/** The exit code of a node whose configuration is invalid. */
 const exitBadConfig = 2
 
 export class RestartPolicy {
@@ -44,13 +44,16 @@ export class RestartPolicy {
     this.#startedAt = now
   }
 
-  /** died decides about a process that ended at `now`; `exitCode` is undefined when a signal ended it. */
+  /**
+   * Decides whether and when to restart a process that exited at `now`. `exitCode` is undefined if a signal terminated
+   * it.
+   */
   died(now: number, exitCode: number | undefined): RestartDecision {
     const { delayMsMin, delayMsMax, ranWellMs, restartsMax } = this.#options
-    if (exitCode === exitBadConfig) return { type: 'give-up', reason: 'it refuses its configuration' }
+    if (exitCode === exitBadConfig) return { type: 'give-up', reason: 'its configuration is invalid' }
     if (now - this.#startedAt >= ranWellMs) this.#restarts = 0
     if (this.#restarts >= restartsMax) {
-      return { type: 'give-up', reason: `it died ${restartsMax + 1} times in a row soon after its start` }
+      return { type: 'give-up', reason: `it crashed ${restartsMax + 1} times in a row shortly after starting` }
     }
     const delayMs = Math.min(delayMsMin * 2 ** this.#restarts, delayMsMax)
     this.#restarts++

@@ -1,12 +1,13 @@
 /**
- * The state folder of a local fleet: how the other commands find the supervisor, and nobody else does.
+ * The state directory of a local fleet. Commands use it to find the supervisor, and other users cannot access it.
  *
  *      ${RINGHOLD_STATE_DIR:-<tmp>/ringhold-<uid>}/      mode 0700, owned by the user
- *        control.sock                                    the supervisor listens; there while it lives
- *        fleet.json                                      who the nodes are, rewritten as a whole on every change
- *        logs/node-1.log                                 stdout and stderr of each node; kept until its next start
+ *        control.sock                                    the supervisor's socket; exists while it runs
+ *        fleet.json                                      the list of nodes, replaced atomically on every change
+ *        logs/node-1.log                                 stdout and stderr of each node; kept until the next `up`
  *
- * A supervisor that was killed leaves the first two behind; its process id tells that they are stale.
+ * A killed supervisor leaves control.sock and fleet.json behind. The process ID in fleet.json shows that they are
+ * stale.
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
@@ -14,22 +15,22 @@ import { dirname, join, resolve } from 'node:path'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { TlsFiles } from '../fleet/tls.ts'
 
-/** The longest path that every system takes for a socket (macOS: 104 bytes with the terminating zero). */
+/** The longest Unix socket path that works on every system. macOS allows 104 bytes, including the terminating zero. */
 const socketPathBytesMax = 103
 
-/** FleetRecord is the content of fleet.json. */
+/** The content of fleet.json, which describes the running local fleet. */
 export interface FleetRecord {
-  /** Process id of the supervisor. */
+  /** Process ID of the supervisor. */
   readonly supervisor: number
   readonly fleet: string
   readonly nodes: readonly NodeRecord[]
-  /** By which its nodes are asked; undefined: they have no certificate authority of their own. */
+  /** The TLS files needed to connect to the nodes. Undefined if the fleet has no certificate authority of its own. */
   readonly tls?: TlsFiles | undefined
 }
 
 /**
- * Phase of a node process in the eyes of its supervisor: `waiting` to be started again after it died by itself,
- * `stopped` or `frozen` on purpose, `failed` for good.
+ * The state of a node process as the supervisor sees it. `waiting` means that it crashed and will be restarted.
+ * `stopped` and `frozen` were requested by the user. `failed` means that the supervisor has given up restarting it.
  */
 export type Phase = 'running' | 'waiting' | 'stopped' | 'frozen' | 'failed'
 
@@ -37,10 +38,10 @@ export interface NodeRecord {
   readonly name: string
   readonly url: string
   readonly peerUrl: string
-  /** Path of its log. */
+  /** Path of the node's log file. */
   readonly log: string
   readonly phase: Phase
-  /** undefined while no process runs. */
+  /** The node's process ID. Undefined while it has no process. */
   readonly pid?: number
 }
 
@@ -63,30 +64,35 @@ export class StateFolder {
     return join(this.path, 'logs')
   }
 
-  /** create makes the folder, or checks the one that is there: in a shared folder for temporary files others could plant one. */
+  /**
+   * Creates the state directory, and verifies its owner and permissions. The check is needed because another user could
+   * have created the directory in the shared temporary directory.
+   */
   create(): void {
     if (Buffer.byteLength(this.socketPath) > socketPathBytesMax) {
       throw unusable(
-        `the state folder ${this.path} has too long a path for a socket; choose another RINGHOLD_STATE_DIR`,
+        `the path of the state directory ${this.path} is too long for a Unix socket; set RINGHOLD_STATE_DIR to a shorter path`,
       )
     }
-    makeFolder(this.path, 'state folder')
+    makeFolder(this.path, 'state directory')
     const stat = lstatSync(this.path)
     if (!stat.isDirectory() || stat.uid !== userInfo().uid) {
-      throw unusable(`the state folder ${this.path} is not a folder of this user; choose another RINGHOLD_STATE_DIR`)
+      throw unusable(
+        `the state directory ${this.path} is not a directory owned by the current user; choose another RINGHOLD_STATE_DIR`,
+      )
     }
     if ((stat.mode & 0o077) !== 0) {
-      throw unusable(`the state folder ${this.path} is open to other users; run: chmod 700 ${this.path}`)
+      throw unusable(`the state directory ${this.path} is accessible to other users; run: chmod 700 ${this.path}`)
     }
   }
 
-  /** read returns the record of the fleet that a living supervisor keeps here; undefined where there is none. */
+  /** Returns the content of fleet.json, or undefined if the file is missing or its supervisor is no longer running. */
   read(): FleetRecord | undefined {
     const record = this.readStale()
     return record !== undefined && isAlive(record.supervisor) ? record : undefined
   }
 
-  /** readStale returns what the last supervisor wrote, dead or alive. */
+  /** Returns the content of fleet.json, even if the supervisor that wrote it is no longer running. */
   readStale(): FleetRecord | undefined {
     try {
       return JSON.parse(readFileSync(this.#recordPath, 'utf8')) as FleetRecord
@@ -95,30 +101,36 @@ export class StateFolder {
     }
   }
 
-  /** write replaces the record in one step: readers see the old one or the new one. */
+  /** Replaces fleet.json atomically, so that readers see either the old or the new content. */
   write(record: FleetRecord): void {
     const draft = `${this.#recordPath}.new`
     writeFileSync(draft, `${JSON.stringify(record, undefined, 2)}\n`, { mode: 0o600 })
     renameSync(draft, this.#recordPath)
   }
 
-  /** clear removes what tells of a running supervisor. The logs stay, for whoever asks why it ended. */
+  /** Removes fleet.json and the control socket. The logs are kept for troubleshooting. */
   clear(): void {
     rmSync(this.#recordPath, { force: true })
     rmSync(this.socketPath, { force: true })
   }
 }
 
-/** makeFolder makes a folder for this user unless it is there. Throws RINGHOLD_BAD_OPTION, calling it `what`, where that cannot be. */
+/**
+ * Creates a private directory unless it exists. On failure, throws RINGHOLD_BAD_OPTION with `what` as the directory's
+ * description.
+ */
 export function makeFolder(path: string, what: string): void {
   try {
     makeFolders(resolve(path))
   } catch (cause) {
-    throw unusable(`the ${what} ${path} cannot be made (${(cause as NodeJS.ErrnoException).code})`)
+    throw unusable(`cannot create the ${what} ${path} (${(cause as NodeJS.ErrnoException).code})`)
   }
 }
 
-/** One folder at a time: Node's own recursive mkdir never ends in a file system like /proc, which has no room for folders. */
+/**
+ * Creates a directory and its parents one at a time. The recursive `mkdir` of Node.js loops forever on file systems
+ * such as /proc, where directories cannot be created.
+ */
 function makeFolders(path: string): void {
   if (isFolder(path)) return
   const parent = dirname(path)
@@ -126,7 +138,7 @@ function makeFolders(path: string): void {
   try {
     mkdirSync(path, { mode: 0o700 })
   } catch (error) {
-    // Another process may have made it in the meantime.
+    // Another process may have created the directory in the meantime.
     if (!isFolder(path)) throw error
   }
 }
@@ -135,7 +147,7 @@ function isFolder(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false
 }
 
-/** isAlive tells whether a process of this id runs. */
+/** Returns true if a process with this ID exists. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)

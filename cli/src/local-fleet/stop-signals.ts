@@ -1,15 +1,16 @@
 /**
- * Ctrl-C and its relatives: the first asks for an orderly end, a second one for an end at once.
+ * Handles SIGINT, SIGTERM and SIGHUP. The first signal requests a graceful shutdown, and a second one forces an
+ * immediate exit.
  *
- * Under npm one Ctrl-C arrives twice, from the terminal and passed on by npm, so a second signal counts only after a
- * moment in which a person could have pressed again.
+ * Under npm, one Ctrl-C arrives twice: once from the terminal and once forwarded by npm. A second signal therefore
+ * counts only if it comes at least this many milliseconds after the first.
  */
 const againAfterMs = 400
 
 const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export class StopSignals {
-  /** Aborted by the first signal. */
+  /** An abort signal that fires when the first stop signal arrives. */
   readonly signal: AbortSignal
   readonly #abort = new AbortController()
   readonly #onAgain: () => void
@@ -21,7 +22,7 @@ export class StopSignals {
     for (const name of signals) process.on(name, this.#receive)
   }
 
-  /** received resolves with the first signal. */
+  /** Resolves when the first stop signal arrives. */
   received(): Promise<void> {
     if (this.signal.aborted) return Promise.resolve()
     return new Promise((resolve) => this.signal.addEventListener('abort', () => resolve(), { once: true }))

@@ -1,14 +1,14 @@
 /**
- * One node of a local fleet, kept as it is wanted.
+ * Supervises one node process of a local fleet.
  *
  *        run, start                          kill
  *      ────────────► running ─────────────────────────► stopped ──── start ───► running
  *                     │    ▲                              (SIGSTOP: frozen)
- *        dies by itself    └── after a delay ──┐
+ *               crash │    └── after a delay ──┐
  *                     └──────► waiting ────────┘
- *                                 └── again and again ──► failed ──── start ───► running
+ *                                 └── too many crashes ──► failed ──── start ───► running
  *
- * A node that is down on purpose stays down; one that died otherwise is restarted, by the policy.
+ * A node that the user stopped stays down. A node that crashed is restarted according to the restart policy.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { clientUrlOf, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
@@ -17,14 +17,14 @@ import { RestartPolicy } from './restart-policy.ts'
 import type { NodeRecord, Phase } from './state-folder.ts'
 import { withDeadline } from './with-deadline.ts'
 
-/** Lines of a log that a message shows. */
+/** Number of log lines included in the event for a failed node. */
 const logLinesShown = 5
 
-/** Signals that `kill` takes. */
+/** The signals that `ringhold kill` accepts. */
 export const killSignals = ['SIGKILL', 'SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGABRT', 'SIGSTOP'] as const
 export type KillSignal = (typeof killSignals)[number]
 
-/** NodeEvent is what happens to a node without anybody asking for it. */
+/** An event that the user did not request: a node crashed, was restarted, or failed permanently. */
 export type NodeEvent =
   | { readonly event: 'died'; readonly node: string; readonly exit: Exit; readonly restartInMs: number }
   | { readonly event: 'restarted'; readonly node: string; readonly pid: number | undefined }
@@ -36,7 +36,7 @@ export type NodeEvent =
       readonly log: string[]
     }
 
-/** Change is the answer to a wish: the node as it is now, and whether that took anything. */
+/** The result of a start, add or kill request: the node's current state, and whether the request changed it. */
 export interface Change {
   readonly node: NodeRecord
   readonly changed: boolean
@@ -47,10 +47,10 @@ export interface SupervisedNodeOptions {
   readonly scheme: Scheme
   readonly entry: string
   readonly log: string
-  /** Asked at each start: the seeds depend on who runs then. */
+  /** Returns the node's environment. Called on every start, because the seeds depend on which nodes are running. */
   readonly env: () => NodeJS.ProcessEnv
   readonly onEvent: (event: NodeEvent) => void
-  /** Called after every change of phase or process. */
+  /** Called whenever the node's phase or process changes. */
   readonly onChange: () => void
 }
 
@@ -80,7 +80,7 @@ export class SupervisedNode {
     return { name: plan.name, ...urls, log: this.#options.log, phase: this.#phase, ...(pid !== undefined && { pid }) }
   }
 
-  /** run starts the process, for the first time or anew. */
+  /** Spawns the node's process, for the first start or for a restart. */
   run(): void {
     const { entry, log, env, onChange } = this.#options
     const process = new NodeProcess({ entry, env: env(), logPath: log })
@@ -91,9 +91,9 @@ export class SupervisedNode {
     onChange()
   }
 
-  /** start runs a node again that is down, and thaws a frozen one. */
+  /** Restarts the node if it is down, or resumes it if it is frozen. */
   async start(): Promise<Change> {
-    // A node that is still on its way down holds its ports.
+    // Wait for a node that is still shutting down, because it holds its ports until it exits.
     if (this.#phase === 'stopped' && this.#process) await this.#ended(this.#process)
     if (this.#phase === 'running') return { node: this.record, changed: false }
     if (this.#phase === 'frozen') {
@@ -108,7 +108,9 @@ export class SupervisedNode {
     return { node: this.record, changed: true }
   }
 
-  /** kill sends a signal and returns when the process has ended (SIGSTOP: at once). The node stays down. */
+  /**
+   * Sends a signal to the node and waits for it to exit, except for SIGSTOP. The node is not restarted automatically.
+   */
   async kill(signal: KillSignal): Promise<Change> {
     clearTimeout(this.#restart)
     const process = this.#process
@@ -120,7 +122,7 @@ export class SupervisedNode {
     return { node: this.record, changed }
   }
 
-  /** close ends the process in good order, or by force when that takes too long. */
+  /** Stops the node with SIGTERM, and falls back to SIGKILL if it does not exit in time. */
   async close(): Promise<void> {
     this.#isClosing = true
     clearTimeout(this.#restart)
@@ -133,7 +135,7 @@ export class SupervisedNode {
     await process.exited
   }
 
-  /** killForGood ends the process at once; nothing starts it again. */
+  /** Kills the node with SIGKILL and prevents any automatic restart. */
   killForGood(): void {
     this.#isClosing = true
     clearTimeout(this.#restart)
@@ -169,7 +171,7 @@ export class SupervisedNode {
     const withinMs = endsWithinMs(this.#options.env())
     if ((await withDeadline(process.exited, withinMs)) !== undefined) return
     throw new RingholdError('RINGHOLD_TIMEOUT', {
-      detail: `${this.plan.name} still runs ${withinMs / 1000} s after the signal; SIGKILL ends it`,
+      detail: `${this.plan.name} is still running ${withinMs / 1000} s after the signal; use SIGKILL to terminate it`,
     })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The supervisor: all nodes of a local fleet, and who is told of whom. It knows processes only, nothing of rings and
- * views: whether the fleet has noticed a change is asked over HTTP by the commands.
+ * The supervisor manages all node processes of a local fleet and chooses their seeds. It knows nothing about the ring
+ * or membership: commands query the nodes over HTTP to find out whether the fleet has noticed a change.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
@@ -9,7 +9,7 @@ import { isFree } from './port-check.ts'
 import type { NodeRecord } from './state-folder.ts'
 import { type Change, type KillSignal, type NodeEvent, SupervisedNode } from './supervised-node.ts'
 
-/** How many pairs of ports are tried for one more node. */
+/** Maximum number of port pairs to try when adding a node. */
 const portTriesMax = 100
 
 export interface SupervisorOptions {
@@ -18,7 +18,7 @@ export interface SupervisorOptions {
   readonly range: PortRange
   readonly logPathOf: (node: string) => string
   readonly onEvent: (event: NodeEvent) => void
-  /** Called after every change of a node's phase or process. */
+  /** Called whenever a node's phase or process changes. */
   readonly onChange: (nodes: NodeRecord[]) => void
 }
 
@@ -34,43 +34,45 @@ export class Supervisor {
     return [...this.#nodes.values()].map(({ record }) => record)
   }
 
-  /** startAll starts the planned nodes, each with all others as seeds. */
+  /** Starts the planned nodes, each with all the others as its seeds. */
   startAll(plans: readonly NodePlan[]): void {
     const nodes = plans.map((plan) => this.#supervise(plan))
     for (const node of nodes) node.run()
   }
 
-  /** add starts one node more, on the next ports that are free. */
+  /** Starts an additional node on the next free pair of ports. */
   async add(name: string | undefined): Promise<Change> {
     for (let skip = 0; skip < portTriesMax; skip++) {
       const plans = [...this.#nodes.values()].map(({ plan }) => plan)
       const plan = planNext(plans, this.#options.range, name === undefined ? { skip } : { name, skip })
       if (!(await isFree(plan.port)) || !(await isFree(plan.peerPort))) continue
-      // Another request may have planned the same node while the ports were looked at.
+      // A concurrent request may have added a node with the same name while the ports were being checked.
       if (this.#nodes.has(plan.name)) continue
       const node = this.#supervise(plan)
       node.run()
       return { node: node.record, changed: true }
     }
-    throw new RingholdError('RINGHOLD_PORT_IN_USE', { detail: `${portTriesMax} pairs of ports in a row are in use` })
+    throw new RingholdError('RINGHOLD_PORT_IN_USE', {
+      detail: `no free ports for a new node: ${portTriesMax} consecutive port pairs are in use`,
+    })
   }
 
-  /** start runs a node again that is down or frozen. */
+  /** Restarts a node that is down, or resumes one that is frozen. */
   async start(name: string): Promise<Change> {
     return this.#nodeOf(name).start()
   }
 
-  /** kill sends a signal to a node, which then stays down. */
+  /** Sends a signal to a node, which then stays down. */
   async kill(name: string, signal: KillSignal): Promise<Change> {
     return this.#nodeOf(name).kill(signal)
   }
 
-  /** close ends all nodes in good order, and by force those that take too long. */
+  /** Stops all nodes gracefully, and kills those that do not exit in time. */
   async close(): Promise<void> {
     await Promise.all([...this.#nodes.values()].map((node) => node.close()))
   }
 
-  /** killAll ends all nodes at once. */
+  /** Kills all nodes immediately. */
   killAll(): void {
     for (const node of this.#nodes.values()) node.killForGood()
   }
@@ -90,7 +92,10 @@ export class Supervisor {
     return node
   }
 
-  /** Only nodes that run are seeds: one whose seeds are all down would wait for them in vain. */
+  /**
+   * Returns the other running nodes as seeds. Stopped nodes are excluded, because a node whose seeds are all down would
+   * keep waiting for them.
+   */
   #seedsOf(plan: NodePlan): NodePlan[] {
     return [...this.#nodes.values()]
       .filter((other) => other.plan !== plan && other.phase === 'running')

@@ -1,4 +1,6 @@
-/** withDeadline waits for a promise that never rejects, but not for ever: undefined when the deadline came first. */
+/**
+ * Returns the promise's value, or undefined if it does not resolve within `deadlineMs`. The promise must not reject.
+ */
 export async function withDeadline<T extends object>(promise: Promise<T>, deadlineMs: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined
   const deadline = new Promise<undefined>((resolve) => {
