@@ -1,11 +1,11 @@
 /**
- * The console's server: the page, its feed, and two ways to act.
+ * The web console's HTTP server.
  *
- *      GET /, /style.css, …        the page                           page-files.ts
- *      GET /feed                   server-sent events                 fleet-feed.ts
- *      /v1/caches…, /v1/events     goes on to a node                  relay.ts
- *      POST /supervisor            goes on to the supervisor, where the launcher runs the fleet
- *      POST /token                 what the nodes are to know the console by
+ *      GET /, /style.css, …        static files of the page                    page-files.ts
+ *      GET /feed                   fleet status as server-sent events          fleet-feed.ts
+ *      /v1/caches…, /v1/events     proxied to a node                           proxy.ts
+ *      POST /supervisor            forwarded to the supervisor (local fleets only)
+ *      POST /token                 sets the access token that the console sends to the nodes
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { batchBytesMax, problemOf, RingholdError } from '@ringhold/sdk/protocol'
@@ -15,23 +15,26 @@ import { Gate } from './gate.ts'
 import { pageFile } from './page-files.ts'
 import { isReading, isRelayed, relay, relayEvents } from './relay.ts'
 
-/** firstPort is where the console is looked for. */
+/** The console's default port. If it is in use, the following ports are tried. */
 export const firstPort = 7070
 
 const loopback = '127.0.0.1'
 const connectionsMax = 256
-/** Streams of pages: nodes have 64 followers at most, too. */
+/** Maximum number of open event streams to browsers. It matches a node's limit of 64 event subscribers. */
 const streamsMax = 64
-/** Ports that are tried one after the other. */
+/** Maximum number of consecutive ports to try. */
 const triesMax = 100
 
 export interface ConsoleOptions extends FeedOptions {
-  /** Where it listens (default: 127.0.0.1). Browsers must come by 127.0.0.1 or localhost all the same. */
+  /**
+   * The address to listen on (default: 127.0.0.1). With any address, browsers must still connect through 127.0.0.1 or
+   * localhost.
+   */
   readonly host?: string | undefined
   readonly port: number
-  /** Ports that are left to others though nothing listens there yet. */
+  /** Ports to skip because they are reserved for nodes that have not started yet. */
   readonly reserved?: readonly number[]
-  /** Passes a request on to the supervisor of a local fleet; undefined: it is no local fleet. */
+  /** Forwards a request to the local fleet's supervisor. Undefined if the fleet is not local. */
   readonly askSupervisor?: ((request: unknown) => Promise<unknown>) | undefined
 }
 
@@ -50,7 +53,10 @@ export class ConsoleServer {
     this.#server.maxConnections = connectionsMax
   }
 
-  /** open listens on the port, or on the next one that is free. Rejects with RINGHOLD_PORT_IN_USE where none is, and with RINGHOLD_BAD_OPTION for a host that is not here. */
+  /**
+   * Starts the console on the given port, or on the next free one. Rejects with RINGHOLD_PORT_IN_USE if none is free,
+   * and with RINGHOLD_BAD_OPTION if the host is not an address of this machine.
+   */
   static async open(options: ConsoleOptions): Promise<ConsoleServer> {
     const console = new ConsoleServer(options)
     let port = options.port
@@ -62,7 +68,7 @@ export class ConsoleServer {
         tries++
       }
       throw new RingholdError('RINGHOLD_PORT_IN_USE', {
-        detail: `no port from ${options.port} on is free for the console`,
+        detail: `no free port for the console at or above ${options.port}`,
       })
     } catch (error) {
       console.close()
@@ -70,12 +76,15 @@ export class ConsoleServer {
     }
   }
 
-  /** url is where the page is; who comes without the key may only look. */
+  /** The console's URL without the console key, which gives read-only access. */
   get url(): string {
     return `http://${loopback}:${this.#port}`
   }
 
-  /** urlWithKey is for the person who started it. The key stands where browsers keep it to themselves. */
+  /**
+   * The console's URL with the key that allows changes. The key is in the URL fragment, which browsers do not send to
+   * servers.
+   */
   get urlWithKey(): string {
     return `${this.url}/#key=${this.#gate.key}`
   }
@@ -91,7 +100,7 @@ export class ConsoleServer {
     return new Promise((resolve, reject) => {
       const fail = ({ code = '' }: NodeJS.ErrnoException) => {
         if (['EADDRINUSE', 'EACCES'].includes(code)) return resolve(false)
-        const detail = `the console cannot listen on ${host} (${code}): it takes an address of this machine`
+        const detail = `the console cannot listen on ${host} (${code}); use an address of this machine`
         reject(new RingholdError('RINGHOLD_BAD_OPTION', { detail }))
       }
       this.#server.once('error', fail)
@@ -125,7 +134,7 @@ export class ConsoleServer {
     const { method = 'GET', url = '/' } = request
     const body = await bodyOf(request)
     const question = { method, path: url, body, token: this.#feed.token }
-    // Where nodes want a token, the console does not show their keys to whoever comes.
+    // If the nodes require an access token, reading cache data through the console requires the console key too.
     const isOpen = isRelayed(path) ? isReading(question) && question.token === undefined : method === 'GET'
     this.#gate.check(request, !isOpen)
     if (isRelayed(path)) {
@@ -143,7 +152,7 @@ export class ConsoleServer {
     }
     const file = method === 'GET' ? await pageFile(path) : undefined
     if (file) return file
-    throw new RingholdError('RINGHOLD_ROUTE_NOT_FOUND', { detail: `the console has nothing at ${path}` })
+    throw new RingholdError('RINGHOLD_ROUTE_NOT_FOUND', { detail: `the console has no route for ${path}` })
   }
 
   #keep(response: ServerResponse): void {
@@ -152,7 +161,10 @@ export class ConsoleServer {
     response.on('close', () => this.#streams.delete(response))
   }
 
-  /** A page that reads too slowly misses pictures: the next one says it all. */
+  /**
+   * Streams the feed to a browser. Events are dropped for a slow reader, because the next snapshot contains the full
+   * state.
+   */
   #feedTo(response: ServerResponse): void {
     response.writeHead(200, { ...fixedHeaders, 'content-type': 'text/event-stream' })
     const isLocal = this.#options.askSupervisor !== undefined
@@ -209,5 +221,5 @@ function objectOf(body: Buffer): object {
     const value: unknown = JSON.parse(body.toString())
     if (typeof value === 'object' && value !== null) return value
   } catch {}
-  throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the body is no JSON object' })
+  throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail: 'the request body must be a JSON object' })
 }

@@ -1,9 +1,9 @@
 /**
- * The feed of the console: asks all nodes again and again, and tells whoever looks. What it has seen of the last 15 minutes is
- * kept, so that charts are there when a page opens.
+ * The console's feed polls all nodes and pushes the results to the open pages. It keeps 15 minutes of samples, so that
+ * the charts already have data when a page opens.
  *
- *      nodes ◄── survey, statistics ── feed ──► picture, each second        to each page
- *                                       └─────► sample, every 5 s           kept: 180 of them
+ *      nodes ◄── survey, statistics ── feed ──► snapshot, every second      sent to each page
+ *                                       └─────► sample, every 5 s           the last 180 are kept
  */
 
 import type { Topology } from '@ringhold/sdk/protocol'
@@ -14,42 +14,47 @@ import { type Rates, ratesOf } from '../fleet/rates.ts'
 import { type Survey, surveyFleet } from '../fleet/survey.ts'
 import { type Figures, type FleetPicture, figuresOf, pictureOf } from './fleet-picture.ts'
 
-/** Between two rounds while somebody looks. Without anybody it is a sample's time. */
+/** The polling interval while a page is open. With no page open, the feed polls only once per sample. */
 const roundMs = 1_000
-/** While something is wrong or changes, more is to be seen. */
+/** The shorter polling interval that applies while the fleet is degraded or changing. */
 const busyRoundMs = 500
 const sampleMs = 5_000
 const samplesMax = 180
-/** How long a round waits for a node. */
+/** Timeout for each request to a node during a poll. */
 const answerMsMax = 1_000
-/** A node that took longer than that is slow at first: what it said before counts until then. */
+/**
+ * After a request to a node times out, its last topology is reused until it is this old, so that a slow node is not
+ * immediately shown as unreachable.
+ */
 const patienceMs = 5_000
-/** A round of a large fleet takes time: the feed rests at least this many times as long. */
+/**
+ * Polling a large fleet takes time, so the feed waits at least this multiple of a poll's duration before the next poll.
+ */
 const restPerWork = 1
-/** Rates are those of the last seconds: of one alone they would jump. */
+/** Rates are averaged over this window, because rates over a single second fluctuate too much. */
 const ratesOverMs = 4_500
-/** Addresses that are asked for members. */
+/** Maximum number of seed URLs that one poll queries for the member list. */
 const seedsMax = 100
 
 export interface FeedOptions extends Pick<Asking, 'token' | 'addressMap'> {
-  /** Nodes to begin with. */
+  /** Returns the URLs of the nodes from which the rest of the fleet is discovered. */
   readonly seeds: () => readonly string[]
 }
 
-/** Sample is what the charts show, of each node that answered. */
+/** One data point for the charts, with the statistics of each node that responded. */
 export interface Sample {
-  /** Milliseconds since 1970. */
+  /** The time of the sample, in milliseconds since the Unix epoch. */
   readonly at: number
   readonly nodes: Readonly<Record<string, Pick<Figures, 'hits' | 'misses' | 'sets' | 'deletes' | 'entries' | 'bytes'>>>
 }
 
-/** Loss is why no node answers; perhaps only since they want to know who asks. */
+/** The reason why no node responded. `wantsToken` is true if the nodes require a valid access token. */
 export interface Loss {
   readonly reason: string
   readonly wantsToken: boolean
 }
 
-/** FeedEvent is what a page is told. */
+/** An event that the feed sends to the page. */
 export type FeedEvent =
   | { readonly type: 'history'; readonly data: readonly Sample[] }
   | { readonly type: 'sample'; readonly data: Sample }
@@ -68,7 +73,7 @@ export class FleetFeed {
   readonly #addressMap: AddressMap | undefined
   readonly #listeners = new Set<Listener>()
   readonly #samples: Sample[] = []
-  /** Of each node, the oldest first. */
+  /** Recent statistics by node name, oldest first. */
   #readings = new Map<string, readonly Reading[]>()
   #token: string | undefined
   #views = new Map<string, { readonly at: number; readonly view: Topology }>()
@@ -82,16 +87,16 @@ export class FleetFeed {
     this.#seeds = seeds
     this.#token = token
     this.#addressMap = addressMap
-    // Nodes that are being started have better to do than to answer.
+    // Delay the first poll, so that it does not take CPU from nodes that are still starting.
     this.#plan(sampleMs)
   }
 
-  /** urls are those of nodes that answered lately, or where to begin. */
+  /** The URLs of the nodes that responded to the last poll, or the seed URLs if none did. */
   get urls(): readonly string[] {
     return this.#urls.length > 0 ? this.#urls : this.#seeds()
   }
 
-  /** token is what nodes know the console by. A new one is tried at once. */
+  /** The access token that the console sends to the nodes. Setting it triggers an immediate poll. */
   get token(): string | undefined {
     return this.#token
   }
@@ -101,7 +106,10 @@ export class FleetFeed {
     if (!this.#isWorking) this.#plan(0)
   }
 
-  /** subscribe tells a listener what is known, and then what comes. Returns how to end it. */
+  /**
+   * Sends the sample history and the latest state to a listener, followed by all future events. Returns an unsubscribe
+   * function.
+   */
   subscribe(listener: Listener): () => void {
     listener({ type: 'history', data: this.#samples })
     if (this.#last) listener(this.#last)
@@ -183,7 +191,7 @@ export class FleetFeed {
       const known = this.#readings.get(name) ?? []
       const last = stats ? { at, stats } : known.at(-1)
       if (!last) continue
-      // The oldest of the last seconds, or what there is.
+      // Compute rates from the oldest reading in the window, or from the latest reading if the window is empty.
       const lately = known.filter((reading) => at - reading.at < ratesOverMs)
       const before = lately[0] ?? known.at(-1)
       readings.set(name, stats ? [...lately, last] : known)
@@ -196,7 +204,7 @@ export class FleetFeed {
 
   #sample(figures: ReadonlyMap<string, Figures>): void {
     const at = Date.now()
-    // Rounds are not exactly a second apart.
+    // Allow half a polling interval of slack, because polls are not exactly one second apart.
     if (at - (this.#samples.at(-1)?.at ?? 0) < sampleMs - roundMs / 2) return
     const nodes = [...figures].map(([name, { hits, misses, sets, deletes, entries, bytes }]) => {
       return [name, { hits, misses, sets, deletes, entries, bytes }]

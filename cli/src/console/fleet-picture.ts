@@ -1,4 +1,4 @@
-/** The picture of a fleet: what its nodes say, put together for the page. Pure. */
+/** Pure functions that combine the nodes' responses into the fleet snapshot that the console displays. */
 import type { Status } from '@ringhold/sdk/membership'
 import { isOnRing, type Topology } from '@ringhold/sdk/protocol'
 import { agreementOf } from '../fleet/agreement.ts'
@@ -8,15 +8,15 @@ import type { Rates } from '../fleet/rates.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/figures.ts'
 
-/** Figures are those of one node; rates are per second. */
+/** The statistics of one node. Rates are per second. */
 export interface Figures extends Rates {
   readonly entries: number
   readonly replicas: number
   readonly bytes: number
   readonly memoryBytesMax: number
-  /** Tokens of which not all owners are known to hold the same. */
+  /** Number of under-replicated ring tokens, whose owners are not all known to hold the same entries. */
   readonly missing: number
-  /** Tokens that it takes over, or whose entries it pulls. */
+  /** Number of ring tokens that the node is taking over or pulling entries for. */
   readonly moving: number
   readonly hotKeys: readonly HotKey[]
 }
@@ -27,9 +27,9 @@ export interface NodePicture {
   readonly zone: string
   readonly weight: number
   readonly status: Status | 'unreachable'
-  /** Whether it owns tokens: one that died does until the others have noticed. */
+  /** Whether the node owns ring tokens. A crashed node still does until the other nodes declare it dead. */
   readonly isOnRing: boolean
-  /** Why it does not answer. */
+  /** The reason why the node did not respond, such as "connection refused". */
   readonly silence?: string
   readonly figures?: Figures
 }
@@ -38,21 +38,21 @@ export interface FleetPicture {
   readonly fleet: string
   readonly ringSeed: number
   readonly copies: number
-  /** The checksum that all nodes share; absent when they do not. */
+  /** The ring checksum that all nodes report. Absent if they disagree. */
   readonly ring?: string
-  /** In order of names. */
+  /** All nodes, sorted by name. */
   readonly nodes: readonly NodePicture[]
   readonly hotKeys: readonly HotKey[]
   readonly condition: Condition
 }
 
-/** Condition is how the fleet is: one sentence, and whether somebody should look. */
+/** The fleet's overall health, as a severity level and a one-line summary. */
 export interface Condition {
   readonly level: 'good' | 'busy' | 'bad'
   readonly text: string
 }
 
-/** figuresOf takes what a node counted, and what it did in a second. */
+/** Combines a node's statistics and its per-second rates into the metrics that the console displays. */
 export function figuresOf({ entries, bytes, memoryBytesMax, copies, hotKeys = [] }: NodeStats, rates: Rates): Figures {
   return {
     ...rates,
@@ -66,7 +66,7 @@ export function figuresOf({ entries, bytes, memoryBytesMax, copies, hotKeys = []
   }
 }
 
-/** pictureOf puts a survey and the figures of its nodes together. */
+/** Builds a fleet snapshot from a survey and the metrics of each node. */
 export function pictureOf(survey: Survey, figures: ReadonlyMap<string, Figures>): FleetPicture {
   const views = viewsOf(survey)
   const { ringSeed, copies } = views[0] as Topology
@@ -87,7 +87,10 @@ export function pictureOf(survey: Survey, figures: ReadonlyMap<string, Figures>)
   return { fleet: survey.fleet, ringSeed, copies, ...(ring !== undefined && { ring }), nodes, hotKeys, condition }
 }
 
-/** conditionOf says in one sentence what is wrong, the worst first. It has no figures that change all the time: it is read aloud. */
+/**
+ * Summarizes the fleet's health by describing its most severe condition. The text avoids numbers that change
+ * constantly, because screen readers announce every change.
+ */
 export function conditionOf(nodes: readonly NodePicture[], copies: number, differences: readonly string[]): Condition {
   const withStatus = (...statuses: NodePicture['status'][]) => nodes.filter(({ status }) => statuses.includes(status))
   const present = withStatus('alive', 'suspect')
@@ -95,29 +98,31 @@ export function conditionOf(nodes: readonly NodePicture[], copies: number, diffe
     present.filter(({ figures }) => (figures?.[name] ?? 0) > 0)
   const [silent, dead, full] = [withStatus('unreachable'), withStatus('dead'), having('evictions')]
   const isMissing = having('missing').length > 0
-  if (silent.length > 0) return { level: 'bad', text: `${subject(silent, 'does', 'do')} not answer.` }
+  if (silent.length > 0) return { level: 'bad', text: `${subject(silent, 'is', 'are')} not responding.` }
   if (dead.length > 0) {
-    const rest = isMissing ? 'the others are making new copies of what it held' : 'the others have all that it held'
+    const rest = isMissing
+      ? 'the other nodes are re-replicating the affected keys'
+      : 'the remaining keys are fully replicated'
     return { level: 'bad', text: `${subject(dead, 'is', 'are')} dead; ${rest}.` }
   }
-  if (present.length === 0) return { level: 'busy', text: 'No node serves yet.' }
-  if (differences.length > 0) return { level: 'busy', text: `The nodes do not agree yet: ${differences[0]}.` }
+  if (present.length === 0) return { level: 'busy', text: 'No node is ready yet.' }
+  if (differences.length > 0) return { level: 'busy', text: `The nodes have not converged yet: ${differences[0]}.` }
   if (having('moving').length > 0) {
-    return { level: 'busy', text: 'Entries are moving to their new owners. All keys stay readable.' }
+    return { level: 'busy', text: 'Rebalancing: entries are moving to their new owners. All keys remain readable.' }
   }
-  if (isMissing) return { level: 'busy', text: 'Some keys lack a copy. The nodes are making it.' }
+  if (isMissing)
+    return { level: 'busy', text: 'Some keys are under-replicated. The nodes are creating the missing copies.' }
   if (full.length > 0)
-    return { level: 'busy', text: `${subject(full, 'evicts', 'evict')} old entries: the memory is full.` }
-  if (present.length === 1)
-    return { level: 'good', text: 'One node is up. With a second one every key would have a copy.' }
+    return { level: 'busy', text: `${subject(full, 'is', 'are')} out of memory and evicting entries.` }
+  if (present.length === 1) return { level: 'good', text: 'One node is up. Add a second node to replicate the keys.' }
   const places = Math.min(copies, present.length)
   return {
     level: 'good',
-    text: `All is well: ${plural(present.length, 'node')} agree on one ring, and every key is on ${places} of them.`,
+    text: `Healthy: ${plural(present.length, 'node')} agree on the ring, and every key is stored on ${places} of them.`,
   }
 }
 
-/** How many names a sentence has room for. */
+/** Maximum number of node names in the health summary. Further nodes are only counted. */
 const namesMax = 3
 
 function subject(nodes: readonly NodePicture[], one: string, many: string): string {

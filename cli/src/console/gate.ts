@@ -1,13 +1,14 @@
 /**
- * Who may ask the console. It listens on this machine only, but so does every page that a browser has open: a page of others may send
- * requests here, and a name of theirs may lead here. So the name that was asked for and the page that asks must be our own, and
- * changes take a key that stands only in the address that was printed.
+ * Access control for the console. The console listens only on this machine, but any website that is open in the user's
+ * browser can still send requests to it. The guard therefore checks the `Host` header against DNS rebinding, and the
+ * `Origin` header against cross-site requests. Changes also require a random key, which appears only in the URL printed
+ * at startup.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 
-/** keyHeader is where the page sends the key. */
+/** The request header in which the page sends the console key. */
 export const keyHeader = 'ringhold-console-key'
 
 const ownHosts = new Set(['127.0.0.1', 'localhost', '[::1]'])
@@ -16,15 +17,20 @@ const keyBytes = 18
 export class Gate {
   readonly key = randomBytes(keyBytes).toString('base64url')
 
-  /** check throws for a request that does not come from a page of ours, or lacks the key where it needs one. */
+  /**
+   * Throws if a request has a foreign `Host` or `Origin` header, or if it needs the console key and does not have it.
+   */
   check({ headers }: IncomingMessage, needsKey: boolean): void {
     const { host = '', origin } = headers
     if (!ownHosts.has(host.replace(/:\d+$/, ''))) {
-      throw new RingholdError('RINGHOLD_WRONG_HOST', { detail: 'the console is at 127.0.0.1 only' })
+      throw new RingholdError('RINGHOLD_WRONG_HOST', {
+        detail: 'the console accepts only 127.0.0.1, localhost or [::1] in the Host header',
+      })
     }
-    if (origin !== undefined && origin !== `http://${host}`) throw refused('a page of another site asks')
+    if (origin !== undefined && origin !== `http://${host}`)
+      throw refused('the console does not accept cross-origin requests')
     if (needsKey && !this.#isKey(headers[keyHeader])) {
-      throw refused('this needs the key: open the address that was printed when the console was started')
+      throw refused('this action requires the console key; open the full URL that was printed when the console started')
     }
   }
 

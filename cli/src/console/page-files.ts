@@ -1,10 +1,11 @@
 /**
- * The files of the page, as they lie on the disk: modules that `tsc` has made, and what stands beside their sources.
+ * Serves the console's static files from disk: the modules compiled by `tsc`, and the HTML, CSS and icon beside their
+ * sources.
  *
- *      /                             index.html, which names the modules
- *      /console/browser/ring.js      cli/dist/console/browser/ring.js
- *      /output/figures.js            the one module that page and commands share
- *      /sdk/ring/index.js            the ring, as applications compute it
+ *      /                             index.html, which loads the modules
+ *      /console/browser/main.js      cli/dist/console/browser/main.js
+ *      /output/format.js             the only module that the page shares with the commands
+ *      /sdk/ring/index.js            the SDK's ring, so that the page computes owners as applications do
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -27,7 +28,7 @@ export interface PageFile {
   readonly body: Buffer
 }
 
-/** pageFile returns what stands at a path; undefined: nothing does. */
+/** Returns the static file for a URL path, or undefined if there is none. */
 export async function pageFile(path: string): Promise<PageFile | undefined> {
   const asked = path === '/' ? '/index.html' : path
   for (const [pattern, folder, type] of places) {
@@ -41,7 +42,10 @@ export async function pageFile(path: string): Promise<PageFile | undefined> {
   return undefined
 }
 
-/** Nothing but our own files, and no text becomes code. The map of imports stands in the page, so it is named by its hash. */
+/**
+ * Returns the page's Content Security Policy, which allows only the console's own files and forbids turning strings
+ * into code. The inline import map is allowed by its hash.
+ */
 function policyOf(html: string): string {
   const map = /<script type="importmap">(.*?)<\/script>/s.exec(html)?.[1] ?? ''
   const hash = createHash('sha256').update(map).digest('base64')

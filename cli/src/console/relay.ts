@@ -1,31 +1,33 @@
-/** What the page asks of the fleet goes to a node as it is: the console has no commands of its own. */
+/** Proxies the page's API requests to a node unchanged. The console implements no cache commands itself. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { pipeline } from 'node:stream/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { silenceOf } from '../fleet/node-api.ts'
 import { fetchNode } from '../fleet/tls.ts'
 
-/** Counting and clearing take as long as there is much. */
+/** Timeout for a proxied request. It is long because counting or clearing a large cache takes time. */
 const answerMsMax = 60_000
 
-/** Routes that answer with JSON, never with a value as it was stored: that might be a page. */
+/**
+ * The routes that are proxied. They all return JSON and never a raw stored value, which a browser might render as HTML.
+ */
 const routes = /^\/v1\/caches(\/[^/]+\/(keys|count|batch|tags\/[^/]+\/invalidate))?$/
 
 export interface Question {
   readonly method: string
-  /** With its query. */
+  /** The request path, including the query string. */
   readonly path: string
   readonly body: Buffer
-  /** What the node knows the console by. */
+  /** The access token to send to the node. */
   readonly token: string | undefined
 }
 
-/** isRelayed tells whether a path is one that nodes are asked for. */
+/** Returns true if requests for this path are proxied to a node. */
 export function isRelayed(path: string): boolean {
   return routes.test(path)
 }
 
-/** isReading tells whether a question leaves everything as it is: a batch may, if it only gets. */
+/** Returns true if a request changes nothing: it is a GET, or a batch that contains only `get` commands. */
 export function isReading({ method, path, body }: Question): boolean {
   if (method === 'GET') return true
   if (method !== 'POST' || !path.endsWith('/batch')) return false
@@ -37,7 +39,9 @@ export function isReading({ method, path, body }: Question): boolean {
   }
 }
 
-/** relay asks the first node that can be reached. Rejects with RINGHOLD_NO_NODES when there is none. */
+/**
+ * Sends a request to the first node that accepts the connection. Rejects with RINGHOLD_NO_NODES if no node responds.
+ */
 export async function relay(question: Question, urls: readonly string[]): Promise<Response> {
   const { method, path, body, token } = question
   const silences: string[] = []
@@ -53,14 +57,18 @@ export async function relay(question: Question, urls: readonly string[]): Promis
     } catch (error) {
       const silence = silenceOf(error)
       silences.push(`${url}: ${silence}`)
-      // Any other node may be asked only if this one has not heard it.
+      // Try the next node only if this one refused the connection. After any other failure, it may have executed the
+      // request.
       if (silence !== 'connection refused') break
     }
   }
-  throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node answers (${silences.join('; ')})` })
+  throw new RingholdError('RINGHOLD_NO_NODES', { detail: `no node responded (${silences.join('; ')})` })
 }
 
-/** relayEvents hands a node's events on for as long as the page listens. Browsers come back by themselves, with the last one they heard. */
+/**
+ * Proxies a node's event stream to the page until the page disconnects. Browsers reconnect automatically, and their
+ * `Last-Event-ID` header is forwarded.
+ */
 export async function relayEvents(
   page: IncomingMessage,
   response: ServerResponse,

@@ -1,11 +1,14 @@
-/** A chart of the last minutes: one line, its latest and its highest value. */
+/** A line chart of the last few minutes, labelled with its latest and its highest value. */
 import { el, say } from './elements.ts'
 
-/** Of the drawing. Whole numbers are written much sooner than fractions, and there may be hundreds of charts. */
+/**
+ * The size of the SVG viewBox. It is large enough for integer coordinates, which are much faster to format than
+ * fractions. That matters on a page with hundreds of charts.
+ */
 const width = 1800
 const height = 400
 const sampleMs = 5_000
-/** A longer silence is a gap in the line. */
+/** Points that are further apart than this are drawn with a gap in the line. */
 const gapMs = 3 * sampleMs
 const svg = 'http://www.w3.org/2000/svg'
 
@@ -14,7 +17,7 @@ export interface Point {
   readonly value: number
 }
 
-/** Span is the time that charts show, in milliseconds since 1970. */
+/** The time range that a chart shows, in milliseconds since the Unix epoch. */
 export interface Span {
   readonly from: number
   readonly to: number
@@ -23,7 +26,7 @@ export interface Span {
 export interface ChartOptions {
   readonly title: string
   readonly format: (value: number) => string
-  /** The line's top; without it the highest value. */
+  /** The maximum of the y-axis. Defaults to the highest value. */
   readonly top?: number
 }
 
@@ -50,7 +53,7 @@ export class Chart {
     this.element = el('figure', { class: 'chart' }, caption, this.#drawing, axis)
   }
 
-  /** update draws the points, the oldest first. */
+  /** Redraws the chart. The points must be ordered oldest first. */
   update(points: readonly Point[], { from, to }: Span): void {
     const { title, format, top } = this.#options
     const highest = Math.max(0, ...points.map(({ value }) => value))
@@ -59,10 +62,10 @@ export class Chart {
     const minutes = Math.round((to - from) / 60_000)
     say(this.#now, latest)
     say(this.#beginning, `${minutes} min ago`)
-    say(this.#highest, points.length === 0 ? '' : `highest ${format(highest)}`)
+    say(this.#highest, points.length === 0 ? '' : `max ${format(highest)}`)
     this.#drawing.setAttribute(
       'aria-label',
-      `${title} in the last ${minutes} minutes: ${latest} now, ${format(highest)} at most`,
+      `${title} over the last ${minutes} minutes: currently ${latest}, maximum ${format(highest)}`,
     )
     const runs = runsOf(points)
     const xOf = ({ at }: Point) => Math.round((width * (at - from)) / (to - from))
@@ -77,7 +80,7 @@ export class Chart {
   }
 }
 
-/** runsOf parts points where none came for a while. */
+/** Splits a series of points into continuous runs, breaking wherever samples are missing. */
 function runsOf(points: readonly Point[]): Point[][] {
   const runs: Point[][] = []
   let before = Number.NEGATIVE_INFINITY

@@ -1,13 +1,14 @@
 /**
- * Colours of nodes. Paul Tol's "bright" scheme, whose colours stay apart for people with any common colour-blindness, on light and on dark
- * ground. More nodes than colours get the same ones lighter and darker; their names always stand beside them.
+ * Node colours, from Paul Tol's "bright" scheme. They remain distinguishable with all common forms of colour blindness,
+ * on light and dark backgrounds. Larger fleets reuse the colours in lighter and darker shades, and a node's name is
+ * always shown next to its colour.
  */
 
 const bright = ['#4477aa', '#ee6677', '#228833', '#ccbb44', '#66ccee', '#aa3377'] as const
-/** How much white (or, below 0, black) is mixed in, round by round. */
+/** How much white (positive) or black (negative) is mixed in on each pass through the palette. */
 const shades = [0, 0.45, -0.4, 0.25, -0.2] as const
 
-/** colourAt is the colour of the node that was seen as the n-th. */
+/** Returns the colour of the n-th node, counted in the order in which the page first saw the nodes. */
 export function colourAt(index: number): string {
   const colour = bright[index % bright.length] as string
   const shade = shades[Math.floor(index / bright.length) % shades.length] as number
@@ -18,11 +19,11 @@ export function colourAt(index: number): string {
   return `#${channels.map((value) => value.toString(16).padStart(2, '0')).join('')}`
 }
 
-/** Colours remembers who has which: a node that comes or goes changes no other. */
+/** Assigns each node a stable colour, which does not change when other nodes join or leave. */
 export class Colours {
   readonly #places = new Map<string, number>()
 
-  /** place is where a node stands among all that were seen. */
+  /** Returns a node's position in the palette, and assigns the next position to a new node. */
   place(name: string): number {
     const place = this.#places.get(name) ?? this.#places.size
     this.#places.set(name, place)

@@ -1,8 +1,11 @@
-/** Elements, made and kept. Text is only ever set as text, so what users stored cannot become part of the page. */
+/**
+ * Helpers for creating and updating DOM elements. Strings are always inserted as text, so cached data cannot inject
+ * HTML.
+ */
 
 type Attributes = Readonly<Record<string, string | ((event: Event) => void)>>
 
-/** el makes an element. Functions among its attributes are listeners. */
+/** Creates a DOM element. Attributes whose value is a function are added as event listeners. */
 export function el<K extends keyof HTMLElementTagNameMap>(
   tag: K,
   attributes: Attributes = {},
@@ -17,25 +20,28 @@ export function el<K extends keyof HTMLElementTagNameMap>(
   return element
 }
 
-/** say sets the text of an element, if it is another one. */
+/** Sets an element's text, but leaves the DOM untouched if the text has not changed. */
 export function say(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text
 }
 
-/** headOf is the first row of a table. */
+/** Creates the header row of a table. */
 export function headOf(...titles: readonly string[]): HTMLElement {
   return el('tr', {}, ...titles.map((title) => el('th', { scope: 'col' }, title)))
 }
 
-/** Part is an element that shows something of one kind. */
+/** A DOM element together with the function that updates it from new data. */
 export interface Part<T> {
   readonly element: HTMLElement
   update(item: T): void
-  /** Called when it is shown no more, where there is something to end. */
+  /** Releases the component's resources when its view is closed. */
   close?(): void
 }
 
-/** Parts keeps an element for each item, by its key, so that focus and selection stay where they are. */
+/**
+ * Renders a list with one component per key. Updates reuse the existing elements, which preserves focus and text
+ * selection.
+ */
 export class Parts<T> {
   readonly #parent: Element
   readonly #keyOf: (item: T) => string

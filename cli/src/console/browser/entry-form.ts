@@ -1,12 +1,12 @@
-/** One entry, open: its value, version and time to live, to be read, changed or deleted. */
+/** The form for viewing, editing and deleting one entry. It shows the value, version and TTL. */
 import { el } from './elements.ts'
 import type { Live } from './live.ts'
 
-/** Entry is an outcome of a batch, with its key. */
+/** The result of one command in a batch, together with its key. */
 export interface Entry {
   readonly key: string
   readonly status: number
-  /** Why there is no value. */
+  /** The error message, if the command failed. */
   readonly detail?: string
   readonly etag?: string
   readonly ttlMs?: number
@@ -18,17 +18,17 @@ export interface Entry {
 export interface EntryFormOptions {
   readonly pathOf: (what: string) => string
   readonly read: (keys: readonly string[]) => Promise<Entry[]>
-  /** Called when something was stored or deleted. */
+  /** Called after the form has stored or deleted an entry. */
   readonly onChange: () => void
 }
 
-/** textOf is a value as people read it; bytes that are no text are shown in base64. */
+/** Returns an entry's value for display. Binary values are shown in base64. */
 export function textOf({ value, base64 }: Entry): string {
   if (base64 !== undefined) return plainText(base64) ?? base64
   return typeof value === 'string' ? value : JSON.stringify(value, undefined, 2)
 }
 
-/** Many a text is stored without saying that it is one. */
+/** Decodes a base64 value if it is printable UTF-8, because text is often stored without a text content type. */
 function plainText(base64: string): string | undefined {
   try {
     const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0))
@@ -43,9 +43,9 @@ function isShownAsText({ base64 }: Entry): boolean {
   return base64 === undefined || plainText(base64) !== undefined
 }
 
-/** timeText is what is left to live. */
+/** Formats an entry's remaining TTL. */
 export function timeText(ms: number | undefined): string {
-  if (ms === undefined) return 'for ever'
+  if (ms === undefined) return 'none'
   for (const [unit, size] of units) if (ms >= 2 * size) return `${Math.round(ms / size)} ${unit}`
   return `${Math.ceil(ms / 1000)} s`
 }
@@ -63,7 +63,7 @@ export class EntryForm {
   readonly #key = el('input', { id: 'entry-key', required: '', autocomplete: 'off', spellcheck: 'false' })
   readonly #value = el('textarea', { id: 'entry-value', rows: '6', spellcheck: 'false' })
   readonly #type = el('input', { id: 'entry-type', placeholder: 'text/plain', autocomplete: 'off' })
-  readonly #ttl = el('input', { id: 'entry-ttl', type: 'number', min: '1', placeholder: 'for ever' })
+  readonly #ttl = el('input', { id: 'entry-ttl', type: 'number', min: '1', placeholder: 'none' })
   readonly #note = el('p', { role: 'status', class: 'quiet' })
   readonly #delete = el('button', { type: 'button', click: () => this.#run(() => this.#remove()) }, 'Delete')
   #opened: Entry | undefined
@@ -71,7 +71,7 @@ export class EntryForm {
   constructor(live: Live, options: EntryFormOptions) {
     this.#live = live
     this.#options = options
-    const store = el('button', { class: 'main' }, 'Store')
+    const store = el('button', { class: 'main' }, 'Save')
     if (!live.canChange) for (const button of [store, this.#delete]) button.disabled = true
     const field = (title: string, input: HTMLElement) => el('div', {}, el('label', { for: input.id }, title), input)
     this.element = el(
@@ -79,7 +79,7 @@ export class EntryForm {
       { class: 'entry', hidden: '', submit: (event) => this.#submit(event) },
       field('Key', this.#key),
       field('Value', this.#value),
-      el('div', { class: 'row' }, field('Content type', this.#type), field('Seconds to live', this.#ttl)),
+      el('div', { class: 'row' }, field('Content type', this.#type), field('TTL in seconds', this.#ttl)),
       this.#note,
       el(
         'div',
@@ -91,7 +91,7 @@ export class EntryForm {
     )
   }
 
-  /** open shows an entry as it is now; undefined: an empty form for a new one. */
+  /** Opens the form with a key's current value, or with empty fields for a new entry if `key` is undefined. */
   async open(key: string | undefined): Promise<void> {
     this.element.hidden = false
     this.#opened = undefined
@@ -110,7 +110,7 @@ export class EntryForm {
 
   async #load(key: string): Promise<string> {
     const [entry] = (await this.#options.read([key])) as [Entry]
-    if (entry.status !== 200) throw new Error(entry.detail ?? 'The key is gone.')
+    if (entry.status !== 200) throw new Error(entry.detail ?? 'The key no longer exists.')
     this.#opened = entry
     this.#key.readOnly = true
     this.#delete.hidden = false
@@ -118,8 +118,8 @@ export class EntryForm {
     this.#type.value = entry.contentType ?? ''
     this.#ttl.value = entry.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000))
     this.#value.focus()
-    const coding = isShownAsText(entry) ? '' : ' The value is no text: it is shown in base64.'
-    return `Version ${entry.etag?.replaceAll('"', '')}, lives ${timeText(entry.ttlMs)}.${coding}`
+    const coding = isShownAsText(entry) ? '' : ' The value is binary, so it is shown in base64.'
+    return `Version ${entry.etag?.replaceAll('"', '')}, TTL: ${timeText(entry.ttlMs)}.${coding}`
   }
 
   #submit(event: Event): void {
@@ -135,12 +135,12 @@ export class EntryForm {
       ...(isText ? { value: text } : { base64: text }),
       ...(contentType !== '' && { contentType }),
       ...(this.#ttl.value !== '' && { ttlMs: Number(this.#ttl.value) * 1000 }),
-      // What somebody else has written meanwhile is not overwritten unseen.
+      // Write conditionally, so that a concurrent change by another client is not silently overwritten.
       ...(this.#opened?.etag !== undefined ? { ifMatch: this.#opened.etag } : { ifNoneMatch: '*' }),
     })
     this.#options.onChange()
     await this.#load(this.#key.value)
-    return 'Stored.'
+    return 'Saved.'
   }
 
   async #remove(): Promise<string> {
@@ -156,7 +156,8 @@ export class EntryForm {
       commands,
     })
     const [{ status, detail }] = outcomes
-    if (status === 412) throw new Error('Not stored: the key has a value from somebody else. Open it from the list.')
+    if (status === 412)
+      throw new Error('Not saved: another client has written this key. Open it from the list to see its current value.')
     if (status >= 400) throw new Error(detail)
   }
 

@@ -1,9 +1,9 @@
-/** What happens to the fleet, as one of its nodes tells it. */
+/** The Events view: a log of fleet events, as reported by one node. */
 import { countText, plural, secondsText } from '../../output/figures.ts'
 import type { FleetPicture } from '../fleet-picture.ts'
 import { el, type Part, say } from './elements.ts'
 
-/** The newest ones; a node that is asked first tells as many of each type. */
+/** Maximum number of events shown. On a new connection, a node replays up to this many events of each type. */
 const linesMax = 500
 
 interface Burst {
@@ -12,27 +12,28 @@ interface Burst {
   readonly ms: number
 }
 
-/** What an event says, by its type. A later release may have others. */
+/** Formats each known event type as a sentence. Types added by later versions are ignored. */
 const sentences: Readonly<Record<string, (event: never) => string>> = {
   member: ({ name, status }: { name: string; status: string }) =>
-    status === 'left' ? `${name} has left.` : `${name} is ${status}.`,
+    status === 'left' ? `${name} left the fleet.` : `${name} is ${status}.`,
   ring: ({ members, node, tokens }: { members: number; node: string; tokens: number }) =>
-    `The ring has ${plural(members, 'node')}; ${countText(tokens)} tokens are those of ${node}.`,
+    `The ring has ${plural(members, 'node')}; ${node} owns ${countText(tokens)} tokens.`,
   move: ({ state, node, entries, ms }: Burst & { node: string }) =>
     state === 'begun'
-      ? `Entries move to ${node}.`
+      ? `Rebalancing to ${node} started.`
       : `${plural(entries, 'entry', 'entries')} moved to ${node} in ${secondsText(ms)}.`,
   evictions: ({ state, node, entries, ms }: Burst & { node: string }) =>
     state === 'begun'
-      ? `${node} is full and evicts entries.`
+      ? `${node} is out of memory and started evicting entries.`
       : `${node} evicted ${plural(entries, 'entry', 'entries')} in ${secondsText(ms)}.`,
   cut: ({ cache, tags }: { cache: string; tags?: number }) =>
-    tags === undefined
-      ? `The cache ${cache} was cleared.`
-      : `${plural(tags, 'tag')} of the cache ${cache} were invalidated.`,
+    tags === undefined ? `Cache “${cache}” was cleared.` : `Invalidated ${plural(tags, 'tag')} in cache “${cache}”.`,
 }
 
-/** Between two tries to be told again. The browser makes its own, until the console says that no node tells. */
+/**
+ * Minimum time between attempts to reopen the event stream. The browser reconnects by itself, but gives up once the
+ * console responds with an error because no node is streaming events.
+ */
 const retryMs = 5_000
 
 export function events(): Part<FleetPicture> {
@@ -44,11 +45,11 @@ export function events(): Part<FleetPicture> {
 
   const take = (sentenceOf: (event: never) => string, data: string) => {
     const event = JSON.parse(data) as { id: string; time: string; node: string }
-    // Another node, or the same one after its start, begins with all that it knows.
+    // A different or restarted node replays its whole history, so clear the list when the source changes.
     const [told] = event.id.split('-')
     if (told !== teller) lines.replaceChildren()
     teller = told
-    say(note, `As ${event.node} tells it.`)
+    say(note, `Reported by ${event.node}.`)
     const time = el('time', { datetime: event.time }, new Date(event.time).toTimeString().slice(0, 8))
     lines.prepend(el('li', {}, time, sentenceOf(event as never)))
     while (lines.children.length > linesMax) lines.lastChild?.remove()
@@ -61,11 +62,11 @@ export function events(): Part<FleetPicture> {
     }
     feed.addEventListener('error', () => {
       if (feed?.readyState === EventSource.CLOSED)
-        say(note, 'No node tells what happens: those of early releases do not.')
+        say(note, 'No node is streaming events. Older Ringhold versions do not support this.')
     })
   }
   return {
-    element: el('section', {}, el('h2', {}, 'What happened, the newest first'), note, lines),
+    element: el('section', {}, el('h2', {}, 'Events, newest first'), note, lines),
     update: () => {
       const isClosed = feed === undefined || feed.readyState === EventSource.CLOSED
       if (isClosed && performance.now() - openedAt > retryMs) open()

@@ -1,4 +1,7 @@
-/** The classic experiment: fill the fleet, kill a node, watch, bring it back, add a sixth. */
+/**
+ * The Experiment view, for trying out failover on a local fleet: fill it, kill a node, restart the node, and add
+ * another.
+ */
 import { countText, secondsText } from '../../output/figures.ts'
 import type { FleetPicture, NodePicture } from '../fleet-picture.ts'
 import { el, headOf, type Part, Parts, say } from './elements.ts'
@@ -10,7 +13,7 @@ const entriesToFill = 5_000
 const entriesAtOnce = 500
 const linesMax = 30
 
-/** Awaited is something that will be seen in a picture, and what is said then. */
+/** A condition to wait for in later fleet snapshots, and the message to log once it holds. */
 interface Awaited {
   readonly since: number
   readonly isSeen: (fleet: FleetPicture) => boolean
@@ -20,7 +23,7 @@ interface Awaited {
 export function experiment(live: Live): Part<FleetPicture> {
   const total = el('p', { class: 'total' })
   const rows = el('tbody')
-  const log = el('ol', { class: 'log', 'aria-live': 'polite', 'aria-label': 'What happened' })
+  const log = el('ol', { class: 'log', 'aria-live': 'polite', 'aria-label': 'Experiment log' })
   let awaited: readonly Awaited[] = []
 
   const tell = (text: string) => {
@@ -36,7 +39,7 @@ export function experiment(live: Live): Part<FleetPicture> {
     button.disabled = !live.canChange
   }
   const supervise = (request: object) => live.ask<{ node: { name: string } }>('POST', '/supervisor', request)
-  const whole = 'Every key has all its copies'
+  const whole = 'All keys are fully replicated'
 
   const fill = async () => {
     const startedAt = performance.now()
@@ -52,14 +55,14 @@ export function experiment(live: Live): Part<FleetPicture> {
       failed += outcomes.filter(({ status }) => status >= 400).length
     }
     tell(
-      `${countText(entriesToFill - failed)} keys are stored after ${secondsText(performance.now() - startedAt)}, ${failed} failed.`,
+      `Stored ${countText(entriesToFill - failed)} keys in ${secondsText(performance.now() - startedAt)}; ${failed} failed.`,
     )
   }
   const kill = async (node: string) => {
-    tell(`${node} is killed (SIGKILL).`)
+    tell(`Killed ${node} with SIGKILL.`)
     expect(
       ({ nodes }) => nodes.some(({ name, status }) => name === node && status === 'dead'),
-      (after) => `The others hold ${node} dead after ${after}.`,
+      (after) => `The other nodes detected that ${node} is down after ${after}.`,
     )
     expect(
       (fleet) => fleet.nodes.some(({ name, status }) => name === node && status === 'dead') && isWhole(fleet),
@@ -69,13 +72,13 @@ export function experiment(live: Live): Part<FleetPicture> {
   }
   const start = async (request: object) => {
     const { node } = await supervise(request)
-    tell(`${node.name} is started.`)
+    tell(`Started ${node.name}.`)
     const isAlive = ({ nodes }: FleetPicture) =>
       nodes.some(({ name, status }) => name === node.name && status === 'alive')
-    expect(isAlive, (after) => `${node.name} is a member after ${after}.`)
+    expect(isAlive, (after) => `${node.name} joined the fleet after ${after}.`)
     expect(
       (fleet) => isAlive(fleet) && isWhole(fleet),
-      (after) => `${whole}, and ${node.name} has its share after ${after}.`,
+      (after) => `${whole}, and rebalancing to ${node.name} finished after ${after}.`,
     )
   }
 
@@ -121,23 +124,23 @@ export function experiment(live: Live): Part<FleetPicture> {
     element: el(
       'section',
       { class: 'experiment' },
-      el('h2', {}, 'Break it'),
+      el('h2', {}, 'Try a failover'),
       el(
         'p',
         {},
-        'Fill the fleet, kill a node, and see what becomes of its keys. Then bring it back, or add another one.',
+        'Write some keys, kill a node, and watch the other nodes take over its keys. Then restart it, or add another node.',
       ),
       el(
         'div',
         { class: 'row' },
-        act(`Fill ${countText(entriesToFill)} keys`, fill, { class: 'main' }),
+        act(`Write ${countText(entriesToFill)} keys`, fill, { class: 'main' }),
         act('Add a node', () => start({ action: 'add' })),
       ),
       total,
       el(
         'table',
         { class: 'worded' },
-        el('thead', {}, headOf('Node', 'Status', 'Keys', 'Spread', 'Copies', 'Action')),
+        el('thead', {}, headOf('Node', 'Status', 'Keys', 'Distribution', 'Replicas', 'Action')),
         rows,
       ),
       log,
@@ -146,7 +149,7 @@ export function experiment(live: Live): Part<FleetPicture> {
       fullest = Math.max(...fleet.nodes.map(({ figures }) => figures?.entries ?? 0))
       const keys = sumOf(fleet.nodes, ({ entries }) => entries)
       const copies = sumOf(fleet.nodes, ({ replicas }) => replicas)
-      say(total, `${countText(keys)} keys, and ${countText(copies)} copies of them on other nodes`)
+      say(total, `${countText(keys)} keys, plus ${countText(copies)} replicas on other nodes`)
       nodes.update(fleet.nodes)
       const seen = awaited.filter(({ isSeen }) => isSeen(fleet))
       awaited = awaited.filter((each) => !seen.includes(each))

@@ -1,4 +1,4 @@
-/** The keys of a cache: found by their beginning, shown, changed and deleted. */
+/** The Keys view: search a cache by key prefix, and view, edit or delete its entries. */
 import { Ring } from '@ringhold/sdk/ring'
 import { countText } from '../../output/figures.ts'
 import type { FleetPicture } from '../fleet-picture.ts'
@@ -9,7 +9,7 @@ import { nodeName } from './node-name.ts'
 import { ringInputOf } from './sums.ts'
 
 const keysPerPage = 50
-/** Of a value, what a row shows. */
+/** Number of characters of a value that a table row shows. */
 const previewChars = 80
 
 interface Page {
@@ -20,7 +20,7 @@ interface Page {
 export function keys(live: Live): Part<FleetPicture> {
   const cache = el('input', { id: 'cache', value: 'default', autocomplete: 'off', spellcheck: 'false', list: 'caches' })
   const caches = el('datalist', { id: 'caches' })
-  const prefix = el('input', { id: 'prefix', autocomplete: 'off', spellcheck: 'false', placeholder: 'all' })
+  const prefix = el('input', { id: 'prefix', autocomplete: 'off', spellcheck: 'false', placeholder: 'all keys' })
   const tag = el('input', { id: 'tag', autocomplete: 'off', spellcheck: 'false', placeholder: 'product:1' })
   const note = el('p', { role: 'status', class: 'quiet' })
   const rows = el('tbody')
@@ -30,7 +30,7 @@ export function keys(live: Live): Part<FleetPicture> {
   let shown = 0
 
   const pathOf = (what: string) => `/v1/caches/${encodeURIComponent(cache.value)}/${what}`
-  /** What is wrong is said where the answer would be. */
+  /** Runs a task and shows its result, or its error message, in the status line. */
   const run = async (task: () => Promise<string>) => {
     try {
       note.textContent = await task()
@@ -62,13 +62,13 @@ export function keys(live: Live): Part<FleetPicture> {
     shown += entries.length
     cursor = page.cursor
     more.hidden = cursor === undefined
-    if (shown === 0) return prefix.value === '' ? 'There are no keys in this cache.' : 'No key begins like this.'
-    return `${countText(shown)} ${shown === 1 ? 'key' : 'keys'}${cursor === undefined ? '' : ', and there are more'}.`
+    if (shown === 0) return prefix.value === '' ? 'This cache is empty.' : 'No keys match this prefix.'
+    return `Showing ${countText(shown)} ${shown === 1 ? 'key' : 'keys'}${cursor === undefined ? '' : '; more are available'}.`
   }
   const form = new EntryForm(live, { pathOf, read, onChange: () => run(list) })
   const rowOf = (entry: Entry, owners: readonly string[]) => {
     const open = el('button', { class: 'plain key', click: () => form.open(entry.key) }, entry.key)
-    const preview = entry.status === 200 ? textOf(entry).slice(0, previewChars) : (entry.detail ?? 'gone')
+    const preview = entry.status === 200 ? textOf(entry).slice(0, previewChars) : (entry.detail ?? 'not found')
     const places = owners.map((name) => nodeName(live, name))
     return el(
       'tr',
@@ -88,12 +88,12 @@ export function keys(live: Live): Part<FleetPicture> {
     const query = chosen === '' ? '' : `?${new URLSearchParams({ prefix: chosen })}`
     const what =
       chosen === ''
-        ? `everything in the cache “${cache.value}”`
-        : `all keys of “${cache.value}” that begin with “${chosen}”`
+        ? `all keys in cache “${cache.value}”`
+        : `all keys that start with “${chosen}” in cache “${cache.value}”`
     return change(`Delete ${what}?`, () => live.ask('DELETE', `${pathOf('keys')}${query}`))(event)
   }
   const invalidate = (event: Event) =>
-    change(`Delete all in “${cache.value}” that has the tag “${tag.value}”?`, () =>
+    change(`Delete all keys tagged “${tag.value}” in cache “${cache.value}”?`, () =>
       live.ask('POST', pathOf(`tags/${encodeURIComponent(tag.value)}/invalidate`)),
     )(event)
   const find = (event: Event) => {
@@ -116,14 +116,14 @@ export function keys(live: Live): Part<FleetPicture> {
         'form',
         { class: 'row', submit: find },
         el('div', {}, el('label', { for: 'cache' }, 'Cache'), cache, caches),
-        el('div', {}, el('label', { for: 'prefix' }, 'Keys that begin with'), prefix),
+        el('div', {}, el('label', { for: 'prefix' }, 'Key prefix'), prefix),
         el('button', { class: 'main' }, 'Find'),
         el('button', { type: 'button', ...whereAllowed, click: () => form.open(undefined) }, 'New key'),
-        el('button', { type: 'button', ...whereAllowed, click: clear }, 'Delete these'),
+        el('button', { type: 'button', ...whereAllowed, click: clear }, 'Delete matching keys'),
       ),
       note,
       form.element,
-      el('table', { class: 'worded' }, el('thead', {}, headOf('Key', 'Value', 'Lives', 'Owners')), rows),
+      el('table', { class: 'worded' }, el('thead', {}, headOf('Key', 'Value', 'TTL', 'Owners')), rows),
       more,
       el(
         'form',

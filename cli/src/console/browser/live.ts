@@ -1,10 +1,12 @@
-/** What the page knows of the fleet, as it comes, and how it asks and acts. */
+/**
+ * The page's connection to the console server: it holds the latest fleet state from the feed, and sends API requests.
+ */
 import type { HotKey } from '../../fleet/hot-keys.ts'
 import type { FeedEvent, Sample } from '../fleet-feed.ts'
 import type { FleetPicture } from '../fleet-picture.ts'
 import { Colours } from './colours.ts'
 
-/** As many as the console keeps: 15 minutes. */
+/** Number of chart samples to keep. Like the console server, the page keeps 15 minutes. */
 export const samplesMax = 180
 
 const keyName = 'ringhold-console-key'
@@ -14,13 +16,13 @@ type DataOf<Type extends FeedEvent['type']> = Extract<FeedEvent, { type: Type }>
 export class Live {
   picture: FleetPicture | undefined
   samples: readonly Sample[] = []
-  /** Whether the launcher runs the fleet, and so can end and start its nodes. */
+  /** Whether the fleet was started by `ringhold up`, which lets the console kill and start its nodes. */
   isLocal = false
-  /** Why nothing comes any more. */
+  /** The message to show while the page receives no fleet data. Undefined while it is connected. */
   silence: string | undefined
-  /** Whether nodes would answer if they knew who asks. */
+  /** Whether the nodes reject the console's requests because it lacks a valid access token. */
   wantsToken = false
-  /** A key that the next view of keys is to open. */
+  /** A key to open the next time the Keys view is shown. */
   wanted: Pick<HotKey, 'cache' | 'key'> | undefined
   readonly colours = new Colours()
 
@@ -48,21 +50,24 @@ export class Live {
       for (const { name } of picture.nodes) this.colours.place(name)
     })
     on('lost', ({ reason, wantsToken }) => {
-      this.silence = wantsToken ? 'The nodes want to know who asks: this fleet needs a token.' : reason
+      this.silence = wantsToken ? 'Authentication required: enter an access token for this fleet.' : reason
       this.wantsToken = wantsToken
     })
     feed.addEventListener('error', () => {
-      this.silence = 'The console does not answer. This page tries again until it does.'
+      this.silence = 'Lost the connection to the console. Reconnecting …'
       onChange()
     })
   }
 
-  /** canChange tells whether this page was opened with the key. */
+  /** Whether the page was opened with the console key, which is required for changes. */
   get canChange(): boolean {
     return sessionStorage.getItem(keyName) !== null
   }
 
-  /** ask sends a request to the console, which passes it on. Rejects with what is wrong, as a sentence. */
+  /**
+   * Sends an API request through the console server and returns the parsed response. Rejects with the server's error
+   * message.
+   */
   async ask<T>(method: string, path: string, body?: unknown): Promise<T> {
     const response = await fetch(path, {
       method,
@@ -76,7 +81,7 @@ export class Live {
   }
 }
 
-/** takeKey keeps the key that the address came with, and takes it out of sight. */
+/** Moves the console key from the URL fragment into session storage, so that it disappears from the address bar. */
 export function takeKey(): void {
   const key = /^#key=([\w-]+)$/.exec(location.hash)?.[1]
   if (key === undefined) return

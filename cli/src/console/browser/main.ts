@@ -1,4 +1,7 @@
-/** The page: one view at a time, by the address, drawn anew whenever something comes. */
+/**
+ * Entry point of the console's page. It shows the view named in the URL fragment, and redraws it whenever new data
+ * arrives.
+ */
 import type { FleetPicture } from '../fleet-picture.ts'
 import { el, type Part, say } from './elements.ts'
 import { events } from './events.ts'
@@ -45,7 +48,7 @@ addEventListener('hashchange', () => {
   main.focus()
 })
 
-/** However much comes at once, the page is drawn once. */
+/** Schedules a redraw for the next animation frame, so that a burst of updates is drawn only once. */
 function plan(): void {
   if (isPlanned) return
   isPlanned = true

@@ -1,23 +1,23 @@
-/** How nodes are named everywhere: with their colour, and their status in a word and a shape. */
+/** Renders a node's name, colour and status in the same way in all views. */
 import type { NodePicture } from '../fleet-picture.ts'
 import { el } from './elements.ts'
 import type { Live } from './live.ts'
 
-/** nodeName is a node's colour and name. */
+/** Creates an element with a node's colour dot and name. */
 export function nodeName(live: Live, name: string): HTMLElement {
   const dot = el('i', { class: 'dot', 'aria-hidden': 'true' })
   dot.style.background = live.colours.of(name)
   return el('span', { class: 'node' }, dot, name)
 }
 
-/** chip is the same within a sentence. */
+/** Creates a node label with a border, for use inside a sentence. */
 export function chip(live: Live, name: string): HTMLElement {
   const element = nodeName(live, name)
   element.classList.add('chip')
   return element
 }
 
-/** showStatus writes a status into a cell. */
+/** Shows a node's status in a table cell, with the reason for a failed request as its tooltip. */
 export function showStatus(cell: HTMLElement, { status, silence }: NodePicture): void {
   if (cell.textContent !== status) cell.replaceChildren(el('span', { class: 'status', 'data-status': status }, status))
   cell.title = silence ?? ''

@@ -1,4 +1,4 @@
-/** Each node by itself, with its last 15 minutes. */
+/** The Nodes view: one card per node, with charts of the last 15 minutes. */
 import { bytesText, countText } from '../../output/figures.ts'
 import type { FleetPicture, NodePicture } from '../fleet-picture.ts'
 import { Chart } from './chart.ts'
@@ -10,10 +10,10 @@ import { hitRatioOf, operationsOf, pointsOf, presentOf, spanOf } from './sums.ts
 
 const lines: readonly (readonly [title: string, of: (node: NodePicture) => string])[] = [
   ['Keys', ({ figures }) => (figures ? countText(figures.entries) : '–')],
-  ['Copies of others', ({ figures }) => (figures ? countText(figures.replicas) : '–')],
+  ['Replicas', ({ figures }) => (figures ? countText(figures.replicas) : '–')],
   ['Hit ratio', (node) => ratioText(hitRatioOf([node]))],
-  ['Evictions a second', ({ figures }) => (figures ? countText(figures.evictions) : '–')],
-  ['Copies missing', ({ figures }) => (figures ? `${countText(figures.missing)} tokens` : '–')],
+  ['Evictions per second', ({ figures }) => (figures ? countText(figures.evictions) : '–')],
+  ['Under-replicated', ({ figures }) => (figures ? `${countText(figures.missing)} tokens` : '–')],
   ['Zone, weight', ({ zone, weight }) => `${zone || 'none'}, ${weight}`],
 ]
 
@@ -34,10 +34,10 @@ function nodeCard(live: Live, name: string): Part<NodePicture> {
   const status = el('span')
   const address = el('p', { class: 'quiet' })
   const values = lines.map(([title, of]) => ({ title, of, element: el('dd') }))
-  const operations = new Chart({ title: 'Operations a second', format: countText })
+  const operations = new Chart({ title: 'Operations per second', format: countText })
   const memory = new Chart({ title: 'Memory', format: bytesText })
   let drawn: unknown
-  // Of a hundred cards some ten are in sight. The others are drawn when they come there.
+  // Only about ten of 100 cards fit on the screen, so update a card only while it is visible.
   let isInSight = !('oncontentvisibilityautostatechange' in document.body)
   const onSight = (event: Event) => {
     isInSight = !(event as ContentVisibilityAutoStateChangeEvent).skipped

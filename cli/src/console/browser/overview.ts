@@ -1,4 +1,4 @@
-/** The overview: the figures of the whole fleet, and who is in it. */
+/** The Overview view: fleet-wide statistics, the member list and the hot keys. */
 
 import type { HotKey } from '../../fleet/hot-keys.ts'
 import { bytesText, countText, percentText } from '../../output/figures.ts'
@@ -9,21 +9,22 @@ import type { Live } from './live.ts'
 import { nodeName, showStatus } from './node-name.ts'
 import { hitRatioOf, operationsOf, pointsOfAll, presentOf, spanOf, sumOf } from './sums.ts'
 
-/** What stands large, and the words beside it. */
+/** A headline statistic: the value in large type, and the caption below it. */
 type Figure = readonly [large: string, small: string]
 
 const figures: readonly (readonly [title: string, of: (fleet: FleetPicture) => Figure])[] = [
   ['Nodes', (fleet) => [countText(fleet.nodes.filter(isUp).length), `of ${countText(presentOf(fleet).length)} up`]],
   [
     'Ring',
-    ({ ring }) => (ring === undefined ? ['differs', 'nodes do not agree'] : ['one', `checksum ${ring.slice(0, 8)}`]),
+    ({ ring }) =>
+      ring === undefined ? ['inconsistent', 'the nodes disagree'] : ['consistent', `checksum ${ring.slice(0, 8)}`],
   ],
-  ['Operations', ({ nodes }) => [countText(sumOf(nodes, operationsOf)), 'a second']],
+  ['Operations', ({ nodes }) => [countText(sumOf(nodes, operationsOf)), 'per second']],
   [
     'Hit ratio',
     ({ nodes }) => {
       const ratio = hitRatioOf(nodes)
-      return [ratioText(ratio), ratio === undefined ? 'nothing is read' : 'of reads']
+      return [ratioText(ratio), ratio === undefined ? 'no reads' : 'of reads']
     },
   ],
   ['Keys', ({ nodes }) => [countText(sumOf(nodes, ({ entries }) => entries)), 'in all caches']],
@@ -34,8 +35,8 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetPicture) => F
       `of ${bytesText(sumOf(nodes, ({ memoryBytesMax }) => memoryBytesMax))}`,
     ],
   ],
-  ['Copies missing', ({ nodes }) => [countText(sumOf(nodes, ({ missing }) => missing)), 'tokens']],
-  ['Moving', ({ nodes }) => [countText(sumOf(nodes, ({ moving }) => moving)), 'tokens']],
+  ['Under-replicated', ({ nodes }) => [countText(sumOf(nodes, ({ missing }) => missing)), 'tokens']],
+  ['Rebalancing', ({ nodes }) => [countText(sumOf(nodes, ({ moving }) => moving)), 'tokens']],
 ]
 
 export function overview(live: Live): Part<FleetPicture> {
@@ -43,7 +44,7 @@ export function overview(live: Live): Part<FleetPicture> {
     const [large, small] = [el('strong'), el('span')]
     return { of, large, small, element: el('div', {}, el('dt', {}, title), el('dd', {}, large, ' ', small)) }
   })
-  const operations = new Chart({ title: 'Operations a second', format: countText })
+  const operations = new Chart({ title: 'Operations per second', format: countText })
   const keys = new Chart({ title: 'Keys', format: countText })
   const rows = el('tbody')
   const nodes = new Parts<NodePicture>(
@@ -61,7 +62,7 @@ export function overview(live: Live): Part<FleetPicture> {
     'div',
     {},
     el('h2', {}, 'Hot keys'),
-    el('table', { class: 'worded keys' }, el('thead', {}, headOf('Key', 'Cache', 'Operations a second')), hotRows),
+    el('table', { class: 'worded keys' }, el('thead', {}, headOf('Key', 'Cache', 'Operations per second')), hotRows),
   )
   let drawn: unknown
   return {
@@ -71,7 +72,7 @@ export function overview(live: Live): Part<FleetPicture> {
       el('h2', { class: 'unseen' }, 'Overview'),
       el('dl', { class: 'figures' }, ...cells.map(({ element }) => element)),
       el('div', { class: 'charts' }, operations.element, keys.element),
-      el('table', { class: 'worded' }, el('thead', {}, headOf('Node', 'Status', 'Keys', 'Operations', 'Memory')), rows),
+      el('table', { class: 'worded' }, el('thead', {}, headOf('Node', 'Status', 'Keys', 'Ops/s', 'Memory')), rows),
       hot,
     ),
     update: (fleet) => {

@@ -1,25 +1,26 @@
 /**
- * The ring as a picture. Its 16,384 tokens lie clockwise in 128 sectors; within a sector they are sorted by their owners, from the inside out:
+ * Draws the ring on a canvas. The 16,384 tokens are laid out clockwise in 128 sectors. Within a sector, they are sorted
+ * by coordinator from the inside out:
  *
- *          ╭──── node-3           A node's tokens lie scattered over the whole ring. Sorted like this they make bands, and a band is as broad
- *        ╭─┼──── node-2           as the node's share. A node that dies gets thin while the others take its tokens over.
- *      ╭─┼─┼──── node-1
+ *          ╭──── node-3      A node's tokens are scattered over the whole ring. Sorting turns them into a band
+ *        ╭─┼──── node-2      whose width shows the node's share. When a node dies, its band shrinks as the other
+ *      ╭─┼─┼──── node-1      nodes take over its tokens.
  *
- * Each pixel knows the place in the ring that it shows, and looks up whose that is. That takes the same few milliseconds for three nodes and for a
- * hundred, where drawing as many shapes does not.
+ * Each pixel maps to a precomputed position in the ring, and takes its colour from a lookup table. Unlike drawing a
+ * shape per node and sector, this takes the same few milliseconds for 3 nodes as for 100.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Colours } from './colours.ts'
 
 const sectors = 128
 const tokensPerSector = tokenCount / sectors
-/** Steps from the inside out, finer than tokens, so that changes run smoothly. */
+/** Number of radial steps in a sector. There are more steps than tokens, so that animations are smooth. */
 const steps = 4 * tokensPerSector
-/** Of the radius, what is left free in the middle. */
+/** The ring's inner radius, as a fraction of the canvas radius. */
 const hole = 0.52
-/** Of the radius, room for the mark of a key. */
+/** The ring's outer radius, as a fraction of the canvas radius. The margin leaves space for the key marker. */
 const outside = 0.95
-/** The picture is drawn twice as fine as it is shown, which makes its edges smooth. */
+/** The canvas is drawn at twice its display resolution, which smooths the edges. */
 const fineness = 2
 const pixelsMax = 1_200
 const changeMs = 700
@@ -28,16 +29,16 @@ const pale = 60
 
 interface Band {
   readonly name: string
-  /** Tokens in each sector. */
+  /** The number of tokens that the node coordinates in each sector. */
   readonly widths: Float32Array
 }
 
-/** Emphasis is what stands out. */
+/** The parts of the ring drawing to highlight or dim. */
 export interface Emphasis {
-  /** A node whose tokens are shown alone. */
+  /** The node to highlight. The tokens of all other nodes are dimmed. */
   readonly node: string | undefined
   readonly token: number | undefined
-  /** Nodes that do not answer though they still own tokens. */
+  /** Unreachable nodes that still own tokens. They are drawn dimmed. */
   readonly silent: ReadonlySet<string>
 }
 
@@ -45,7 +46,7 @@ export class RingPicture {
   readonly canvas = document.createElement('canvas')
   readonly #colours: Colours
   readonly #isCalm = matchMedia('(prefers-reduced-motion: reduce)')
-  /** Of each pixel, its place in `#shades`; the last one is for those outside of the ring. */
+  /** For each pixel, its index in the colour table `#shades`. The last index is for pixels outside the ring. */
   #places = new Uint32Array(0)
   readonly #shades = new Uint32Array(sectors * steps + 1)
   #ring: Ring | undefined
@@ -78,7 +79,7 @@ export class RingPicture {
     this.#plan()
   }
 
-  /** The bands as they are drawn, also in the middle of a change. */
+  /** Returns the nodes' bands as they should be drawn now, interpolated if an animation is running. */
   #bandsNow(): readonly Band[] {
     const part = Math.min(1, (performance.now() - this.#changedAt) / changeMs)
     const eased = 1 - (1 - part) ** 3
@@ -132,7 +133,7 @@ export class RingPicture {
     }
   }
 
-  /** A key's token: a spoke to where it lies among the tokens of its sector. */
+  /** Draws the marker for a key's token: a radial line, with a dot at the token's position within its sector. */
   #drawMark(context: CanvasRenderingContext2D, token: number): void {
     const half = this.canvas.width / 2
     const angle = ((token + 0.5) / tokenCount) * 2 * Math.PI - Math.PI / 2
@@ -153,7 +154,7 @@ export class RingPicture {
     context.resetTransform()
   }
 
-  /** How many tokens of its sector lie further in. */
+  /** Returns how many tokens in the same sector are drawn closer to the centre than this token. */
   #rankOf(token: number): number {
     const ring = this.#ring as Ring
     const places = new Map(this.#to.map(({ name }, place) => [name, place]))
@@ -169,7 +170,9 @@ export class RingPicture {
   }
 }
 
-/** radiusAt is how far out a part of a sector's tokens ends: each takes the same area. */
+/**
+ * Returns the radius that encloses the given fraction of a sector's tokens, such that every token covers the same area.
+ */
 function radiusAt(part: number): number {
   return Math.sqrt(hole ** 2 + part * (outside ** 2 - hole ** 2))
 }
@@ -182,7 +185,7 @@ function placesOf(size: number): Uint32Array<ArrayBuffer> {
       const [x, y] = [(column + 0.5 - half) / half, (row + 0.5 - half) / half]
       const part = (x * x + y * y - hole ** 2) / (outside ** 2 - hole ** 2)
       if (part < 0 || part >= 1) continue
-      // Clockwise from the top.
+      // The pixel's angle as a fraction of a full turn, clockwise from the top.
       const turn = (Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1
       places[row * size + column] = Math.floor(turn * sectors) * steps + Math.floor(part * steps)
     }
@@ -190,7 +193,10 @@ function placesOf(size: number): Uint32Array<ArrayBuffer> {
   return places
 }
 
-/** pixelOf is a colour as image data has it in memory, on processors that put the lowest byte first, as all with a browser do. */
+/**
+ * Converts a hex colour to a 32-bit ImageData pixel. Assumes a little-endian CPU, which all browsers run on in
+ * practice.
+ */
 function pixelOf(colour: string, alpha: number): number {
   const value = Number.parseInt(colour.slice(1), 16)
   return ((alpha << 24) | ((value & 255) << 16) | (value & 0xff00) | (value >> 16)) >>> 0

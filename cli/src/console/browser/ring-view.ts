@@ -1,4 +1,4 @@
-/** The ring: who owns what, where a key belongs, and what changed last. */
+/** The Ring view: token ownership, the route of a given key, and the most recent ring change. */
 import { hash32, moves, Ring, tokenCount } from '@ringhold/sdk/ring'
 import { countText, percentText, plural } from '../../output/figures.ts'
 import type { FleetPicture } from '../fleet-picture.ts'
@@ -13,7 +13,7 @@ interface Share {
   readonly tokens: number
 }
 
-/** ringView shows the ring that the page computes from the members, as every node and every application does. */
+/** Creates the Ring view. The page computes the ring from the member list, as every node and client does. */
 export function ringView(live: Live): Part<FleetPicture> {
   const picture = new RingPicture(live.colours)
   const middle = el('p', { class: 'middle', 'aria-hidden': 'true' })
@@ -70,11 +70,11 @@ export function ringView(live: Live): Part<FleetPicture> {
       el(
         'div',
         {},
-        el('h2', {}, 'Where is a key?'),
+        el('h2', {}, 'Locate a key'),
         el('label', { for: 'ring-key' }, 'Key'),
         input,
         way,
-        el('h2', {}, 'Who owns what'),
+        el('h2', {}, 'Token ownership'),
         el('table', {}, el('thead', {}, headOf('Node', 'Tokens', 'Share')), rows),
         lastChange,
       ),
@@ -92,7 +92,7 @@ export function ringView(live: Live): Part<FleetPicture> {
         shares.update(input.members.map(({ name }) => ({ name, tokens: counts.get(name) ?? 0 })))
         picture.canvas.setAttribute(
           'aria-label',
-          `The ring: ${plural(input.members.length, 'node')} own ${countText(tokenCount)} tokens. The table has their shares.`,
+          `Ring diagram: ${countText(tokenCount)} tokens on ${plural(input.members.length, 'node')}. The table lists each node's share.`,
         )
         if (before) say(lastChange, changeText(before, ring))
       }
@@ -101,20 +101,27 @@ export function ringView(live: Live): Part<FleetPicture> {
   }
 }
 
-/** The way of a request, step by step. */
+/** Returns list items that explain, step by step, how a request for the key is routed. */
 function wayOf(live: Live, ring: Ring, key: string): Node[] {
   const token = ring.token(key)
   const [coordinator = '', ...replicas] = ring.owners(token)
   const hash = hash32(key, ring.seed).toString(16).padStart(8, '0')
   const step = (...children: (Node | string)[]) => el('li', {}, ...children)
   const steps = [
-    step('The key hashes to ', el('code', {}, hash), `, which is token ${countText(token)}.`),
-    step('An application with the SDK asks ', chip(live, coordinator), ' straight away.'),
-    step('Any other node that is asked passes the request on to ', chip(live, coordinator), ', once.'),
+    step('The key hashes to ', el('code', {}, hash), `, which maps to ring token ${countText(token)}.`),
+    step('The SDK sends requests directly to the coordinator, ', chip(live, coordinator), '.'),
+    step('Any other node forwards the request to ', chip(live, coordinator), ' in one hop.'),
   ]
   if (replicas.length === 0) return steps
   const copies = replicas.flatMap((name, index) => (index === 0 ? [chip(live, name)] : [' and ', chip(live, name)]))
-  return [...steps, step('A write is answered when ', ...copies, ' has it too. It takes over if the first one dies.')]
+  return [
+    ...steps,
+    step(
+      'A write is acknowledged once it is replicated to ',
+      ...copies,
+      '. If the coordinator fails, a replica takes over.',
+    ),
+  ]
 }
 
 function changeText(before: Ring, after: Ring): string {
@@ -127,7 +134,7 @@ function changeText(before: Ring, after: Ring): string {
     (sum, { to, tokens }) => sum + tokens.filter((token) => before.owners(token).includes(to ?? '')).length,
     0,
   )
-  const what = [...come.map((name) => `${name} came`), ...gone.map((name) => `${name} went`)].join(', ')
-  const where = gone.length > 0 ? ` ${countText(ready)} of them went to a node that had the copies already.` : ''
-  return `Last change: ${what || 'weights or zones'}. ${countText(count)} tokens, ${percentText(count / tokenCount)}, have another owner.${where}`
+  const what = [...come.map((name) => `${name} joined`), ...gone.map((name) => `${name} was removed`)].join(', ')
+  const where = gone.length > 0 ? ` ${countText(ready)} of them moved to a node that was already their replica.` : ''
+  return `Last change: ${what || 'weights or zones changed'}. ${countText(count)} tokens (${percentText(count / tokenCount)}) changed owner.${where}`
 }

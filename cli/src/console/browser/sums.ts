@@ -1,4 +1,4 @@
-/** What nodes do and hold together: pure. */
+/** Pure functions that aggregate node statistics for the console's views and charts. */
 import type { RingInput } from '@ringhold/sdk/ring'
 import type { Sample } from '../fleet-feed.ts'
 import type { Figures, FleetPicture, NodePicture } from '../fleet-picture.ts'
@@ -6,37 +6,40 @@ import type { Point, Span } from './chart.ts'
 
 type Counted = Pick<Figures, 'hits' | 'misses' | 'sets' | 'deletes'>
 
-/** operationsOf sums what a node does in a second. */
+/** Returns a node's total operations per second: hits, misses, sets and deletes. */
 export function operationsOf({ hits, misses, sets, deletes }: Counted): number {
   return hits + misses + sets + deletes
 }
 
-/** sumOf adds a figure of all nodes that gave theirs. */
+/** Adds up one metric over all nodes that reported statistics. */
 export function sumOf(nodes: readonly NodePicture[], figure: (figures: Figures) => number): number {
   return nodes.reduce((sum, { figures }) => sum + (figures ? figure(figures) : 0), 0)
 }
 
-/** hitRatioOf is undefined where nothing was read. */
+/** Returns the combined hit ratio of the nodes, or undefined if there were no reads. */
 export function hitRatioOf(nodes: readonly NodePicture[]): number | undefined {
   const hits = sumOf(nodes, (figures) => figures.hits)
   const reads = hits + sumOf(nodes, (figures) => figures.misses)
   return reads === 0 ? undefined : hits / reads
 }
 
-/** ringInputOf is what the ring of a fleet follows from. */
+/** Returns the members, seed and replication factor from which the fleet's ring is computed. */
 export function ringInputOf({ nodes, ringSeed, copies }: FleetPicture): RingInput {
   const members = nodes.filter(({ isOnRing }) => isOnRing).map(({ name, zone, weight }) => ({ name, zone, weight }))
   return { members, seed: ringSeed, copies }
 }
 
-/** presentOf are the nodes that belong to the fleet: who left is not missed. */
+/** Returns the fleet's nodes, excluding those that left gracefully. */
 export function presentOf({ nodes }: FleetPicture): readonly NodePicture[] {
   return nodes.filter(({ status }) => status !== 'left')
 }
 
 const spanMsMin = 120_000
 
-/** spanOf is the time that is known, so that a fleet that was just started fills its charts too. */
+/**
+ * Returns the time range of the samples, extended to at least two minutes. A newly started fleet thus fills its charts
+ * quickly.
+ */
 export function spanOf(samples: readonly Sample[]): Span {
   const to = samples.at(-1)?.at ?? 0
   return { from: Math.min(samples[0]?.at ?? 0, to - spanMsMin), to }
@@ -44,7 +47,7 @@ export function spanOf(samples: readonly Sample[]): Span {
 
 type Measured = Sample['nodes'][string]
 
-/** pointsOf makes a line of one node's samples. */
+/** Returns the chart points for one metric of one node. */
 export function pointsOf(samples: readonly Sample[], node: string, figure: (measured: Measured) => number): Point[] {
   return samples.flatMap(({ at, nodes }) => {
     const measured = nodes[node]
@@ -52,7 +55,7 @@ export function pointsOf(samples: readonly Sample[], node: string, figure: (meas
   })
 }
 
-/** pointsOfAll makes a line of all nodes together. */
+/** Returns the chart points for one metric, summed over all nodes. */
 export function pointsOfAll(samples: readonly Sample[], figure: (measured: Measured) => number): Point[] {
   return samples.map(({ at, nodes }) => ({
     at,
