@@ -1,7 +1,7 @@
 /** The stores that are compared, each from request bytes to response bytes in the way that suits it best. */
 import { LRUCache } from 'lru-cache'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
-import type { Reading } from '#node/store/store.js'
+import type { ReadTarget } from '#node/store/store.js'
 import type { Request } from './requests.ts'
 import { keyBytes, valueBytes } from './requests.ts'
 
@@ -27,7 +27,7 @@ const entryBytes = keyBytes + valueBytes + 21 + 16
 
 class ByteStoreContestant implements Contestant {
   readonly #store: ByteStore
-  readonly #reading: Reading = {
+  readonly #reading: ReadTarget = {
     target: new Uint8Array(0),
     at: 0,
     length: 0,
@@ -53,7 +53,7 @@ class ByteStoreContestant implements Contestant {
   }
 
   prepare(requests: readonly Request[]): void {
-    for (const request of requests) this.#store.expect(request.token, request, false)
+    for (const request of requests) this.#store.queuePrefetch(request.token, request, false)
     this.#store.prefetch()
   }
 }

@@ -4,7 +4,7 @@
  */
 import { ByteStore } from '#node/store/byte-store.js'
 import { rangeOf } from '#node/store/key-range.js'
-import type { Place, Reading } from '#node/store/store.js'
+import type { KeyLocation, ReadTarget } from '#node/store/store.js'
 import { random } from './random.ts'
 
 const seconds = 1_000
@@ -36,7 +36,7 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
   const versions = new Float64Array(keysMax)
   const value = new Uint8Array(bigValueBytes)
   // One buffer for all reads, as a stream has: arrays that are thrown away would be counted with the store.
-  const reading: Reading = {
+  const reading: ReadTarget = {
     target: new Uint8Array(bigValueBytes),
     at: 0,
     length: 0,
@@ -85,7 +85,7 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
   return { operations, hits, evictions, compactedBytes, fragmentation, rssMaxBytes: rssMax }
 }
 
-function placeOf(key: number): Place {
+function placeOf(key: number): KeyLocation {
   return { token: (key * 7_919) & 16_383, cache: 'default', key: Buffer.from(`key:${key}`) }
 }
 

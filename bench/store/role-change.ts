@@ -36,11 +36,11 @@ export function roleChange({ bytesMax }: { bytesMax: number }): RoleChangeResult
     store.write(place, { value: bytes, contentType: 'a/b', version, expiresAt: undefined }, 0)
   }
   const { entries, compactedBytes: before } = store.stats(0)
-  store.coordinate((token) => token % isMovedEvery !== 0)
+  store.setCoordinatedTokens((token) => token % isMovedEvery !== 0)
   const slices: number[] = []
   for (let isMore = true; isMore; ) {
     const begun = process.cpuUsage()
-    isMore = store.settle()
+    isMore = store.cleanUp()
     const { user, system } = process.cpuUsage(begun)
     slices.push((user + system) / 1_000)
   }

@@ -316,7 +316,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'membership/settings': ['healthMax', 'investigationsMax'],
   'node-process': ['stopMsMax'],
   'peers/gossiper': ['announceMsMax'],
-  'store/hybrid-clock': ['acceptedMax', 'marksMax'],
+  'store/hybrid-clock': ['acceptedMax', 'nodeIdsMax'],
   'peers/peer-link': ['idleLooksMax', 'numberMax'],
   'peers/peer-server': ['outdatedMsMax'],
   'peers/seal': ['shortBytesMax'],

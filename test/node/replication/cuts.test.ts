@@ -55,7 +55,7 @@ test('when a clear is done no node has anything of the cache, and what is writte
   net.node('b').set('key-7', 'new')
   net.run(500)
   t.strictSame(left(net, 'a'), ['key-7'])
-  for (const { store } of net.nodes.values()) while (store.settle());
+  for (const { store } of net.nodes.values()) while (store.cleanUp());
   const entries = [...net.nodes.values()].map(({ store }) => store.stats(net.now).caches.get('default')?.entries ?? 0)
   t.equal(
     entries.reduce((sum, count) => sum + count),
@@ -230,7 +230,7 @@ test('invalidations beyond the rounds in flight wait and share a round, and none
     2 * (invalidationRoundsMax + 1),
   )
   t.match(abandoned, { executed: 'no' })
-  t.ok(store.cutOf('other') < 0, 'a waiting request whose caller has gone is not executed')
+  t.ok(store.clearedVersion('other') < 0, 'a waiting request whose caller has gone is not executed')
 })
 
 test('a node that joins is sent the invalidations that a member missed once, and no others', async (t) => {
@@ -245,7 +245,7 @@ test('a node that joins is sent the invalidations that a member missed once, and
   const { store } = net.add('d')
   net.tell({ ...net.all, c: 'dead' }, ['a', 'b', 'd'])
   net.run(1_000)
-  const knows = (tag: string) => store.tagCutOf('default', tagHash(encodeTag(tag))) !== undefined
+  const knows = (tag: string) => store.tagInvalidationOf('default', tagHash(encodeTag(tag))) !== undefined
   t.strictSame([knows('delivered-0'), knows('missed-4999')], [false, true])
   const pages = net.sent.filter(({ from, request }) => from === 'd' && request.type === 'missed-cuts')
   t.equal(pages.length, 4, 'two pages from each of two peers')
@@ -278,7 +278,7 @@ test('an invalidation reaches a node that has joined without the knowledge of th
   net.tell(net.all, ['a'])
   for (let ms = 0; ms < 100 && invalidated.error === undefined; ms++) net.run(1)
   t.equal(invalidated.error, 'none')
-  t.ok(net.node('c').store.tagCutOf('default', tagHash(encodeTag('list'))))
+  t.ok(net.node('c').store.tagInvalidationOf('default', tagHash(encodeTag('list'))))
   t.strictSame(left(net, 'c'), [])
 })
 

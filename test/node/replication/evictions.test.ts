@@ -69,7 +69,7 @@ test('what a coordinator evicted and had no room to list is evicted by its repli
   core.clock.accept(3)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'welcomeFrom', () => undefined)
+  t.capture(store, 'evictionFloor', () => undefined)
   peers.run(15_000)
   t.equal(peers.version('b', key), undefined)
   t.equal(peers.version('a', key), undefined)
@@ -88,7 +88,7 @@ test('a replica to which a late copy brings back what it was told to evict is to
   core.clock.accept(3)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'welcomeFrom', () => undefined)
+  t.capture(store, 'evictionFloor', () => undefined)
   t.ok(
     peers.runUntil(() => peers.version('b', key) === undefined, 30_000),
     'once',
@@ -110,7 +110,7 @@ test('a delete that only a replica has comes to its coordinator, also where that
   core.clock.accept(9)
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
-  t.capture(store, 'welcomeFrom', () => undefined)
+  t.capture(store, 'evictionFloor', () => undefined)
   peers.bury('b', key, 5)
   peers.run(15_000)
   t.equal(peers.version('a', key), -5)

@@ -85,7 +85,7 @@ test('an old value does not return during a sync when the table of fetched keys 
   peers.put('b', key, { version: 20 })
   store.evict(place, 20, peers.now)
   // The store remembers evicted versions only until later evictions displace them.
-  t.capture(store, 'welcomeFrom', () => undefined)
+  t.capture(store, 'evictionFloor', () => undefined)
   t.notOk(parts.sync.isSettled(place.token))
   fetch()
   t.equal(peers.version('b', key), undefined, 'a second fetch does not restore it')

@@ -14,7 +14,7 @@ import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, TokenDigest } from '#node/replication/wire/messages.js'
 import { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
-import type { Change, Place } from '#node/store/store.js'
+import type { Change, KeyLocation } from '#node/store/store.js'
 import { lent } from '../../sim/copies/messages.ts'
 
 export const seed = 7
@@ -150,7 +150,7 @@ export class Peers {
     parts.sync.claimed(tokens, digests)
   }
 
-  place(key: string): Place {
+  place(key: string): KeyLocation {
     const bytes = new TextEncoder().encode(key)
     return {
       token: this.node([...this.nodes.keys()][0] as string).core.ring.tokenOfBytes(bytes),
@@ -244,7 +244,7 @@ export class Peers {
       node.parts.sync.ringChanged()
       node.parts.repair.ringChanged()
       const { core, holder } = node
-      node.store.coordinate((token) => holder.holds(token) || core.ring.coordinator(token) === core.self)
+      node.store.setCoordinatedTokens((token) => holder.holds(token) || core.ring.coordinator(token) === core.self)
     }
     this.#flush()
   }

@@ -135,7 +135,7 @@ test('a token stays under-replicated when the replica refuses its hint', async (
   const { net, send, a, b } = fleet(['a', 'b'])
   net.fate = () => 'lost'
   send(a, set, 1)
-  b.store.supersede = () => 'full'
+  b.store.writeIfNewer = () => 'full'
   net.fate = () => 1
   while (a.copies.status.hints > 0) net.run(1)
   t.equal(a.copies.status.underReplicatedTokens, 1)

@@ -12,7 +12,7 @@ test('upkeep rests three times as long as its slices take, however much there is
     const upkeep = new Upkeep(
       {
         sweep: () => 0,
-        settle: () => {
+        cleanUp: () => {
           const until = performance.now() + sliceMs
           while (performance.now() < until);
           slices++
@@ -41,7 +41,7 @@ test('what is left to do goes on before the next look, and ends with compaction'
     const upkeep = new Upkeep(
       {
         sweep: (_, budget) => (done.push('sweep') === 1 ? budget : 0),
-        settle: () => done.push('settle') < 4,
+        cleanUp: () => done.push('settle') < 4,
         compact: () => {
           done.push('compact')
           upkeep.stop()
@@ -74,7 +74,7 @@ test('a look that comes while it rests does nothing', (t) => {
     slices++
     return false
   }
-  const upkeep = new Upkeep({ sweep: () => 0, settle: () => false, compact, isFragmented: true }, timer, performance)
+  const upkeep = new Upkeep({ sweep: () => 0, cleanUp: () => false, compact, isFragmented: true }, timer, performance)
   t.teardown(() => upkeep.stop())
   upkeep.start()
   look()

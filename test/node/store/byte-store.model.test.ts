@@ -8,7 +8,7 @@ import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
 import type { KeyRange } from '#node/store/key-range.js'
 import { restBytes } from '#node/store/memory/segments.js'
-import type { Change, Entry, Evicted, Place, Reading } from '#node/store/store.js'
+import type { Change, Entry, EvictedEntry, KeyLocation, ReadTarget } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 import { tokenCount } from '#sdk/ring/index.js'
@@ -90,7 +90,7 @@ function operations(keys: number, size: fc.Arbitrary<number>): fc.Arbitrary<Oper
   return fc.array(operation, { minLength: 1_500, maxLength: 2_500, size: 'max' })
 }
 
-function placeOf(key: number): Place {
+function placeOf(key: number): KeyLocation {
   const bytes = Buffer.from(`key:${key}`.padEnd(4 + (key % 90), '.'))
   // Half of the keys share two tables of the index, so that tables grow and shrink.
   const token = (key * 7_919) % (key % 2 === 0 ? 32 : tokenCount)
@@ -102,7 +102,7 @@ function tagOf(size: number): string {
   return `tag-${size % 7}`
 }
 
-function nameOf({ cache, key }: Place): string {
+function nameOf({ cache, key }: KeyLocation): string {
   return `${cache}/${Buffer.from(key)}`
 }
 
@@ -129,7 +129,7 @@ class Machine {
   constructor(limits = defaultLimits) {
     this.limits = limits
     this.store = new ByteStore({ ...limits, secret: [1, 2], now: 0 })
-    this.store.coordinate(() => true)
+    this.store.setCoordinatedTokens(() => true)
   }
 
   run({ kind, key, size, ttlMs }: Operation): void {
@@ -139,8 +139,8 @@ class Machine {
     if (kind === 'step') this.now += size % 4_000
     else if (kind === 'sweep') this.store.sweep(this.now, 10)
     else if (kind === 'compact') this.store.compact()
-    else if (kind === 'coordinate') this.store.coordinate((token) => (token + key) % 3 > 0)
-    else if (kind === 'settle') this.store.settle()
+    else if (kind === 'coordinate') this.store.setCoordinatedTokens((token) => (token + key) % 3 > 0)
+    else if (kind === 'settle') this.store.cleanUp()
     else if (kind === 'evict') this.evict(place, known)
     else if (kind === 'read') this.read(place, known)
     else if (kind === 'remove') this.remove(place, known)
@@ -150,7 +150,7 @@ class Machine {
   }
 
   /** Returns what the naive store has of a key. A tombstone may be missing only if a version floor covers it. */
-  known(place: Place): Change | undefined {
+  known(place: KeyLocation): Change | undefined {
     const known = this.naive.get(place, this.now)
     if (known?.type !== 'tombstone' || this.store.version(place, this.now) !== undefined) return known
     equal(this.store.floors.dropped(place.token) >= known.version, true, 'a floor covers the dropped tombstone')
@@ -160,7 +160,7 @@ class Machine {
   }
 
   /** Runs a write, and checks the accounting and that it evicted nothing that a share protects. */
-  checkShares(written: Place, size: number, write: () => void): void {
+  checkShares(written: KeyLocation, size: number, write: () => void): void {
     const { bytesMax, shares } = this.limits
     const shareOf = (cache: string) => (shares.get(cache) ?? 0) * bytesMax
     // Reading the statistics frees expired entries. Runs without shares leave those for the write to find.
@@ -209,7 +209,7 @@ class Machine {
   }
 
   /** Forgets an entry that the store no longer has. The store must have reported its eviction. */
-  lose(place: Place): void {
+  lose(place: KeyLocation): void {
     this.takeEvicted()
     const name = `${nameOf(place)}@${this.naive.get(place, this.now)?.version}`
     if (!this.#evicted.has(name)) throw new Error(`${name} was lost without being evicted`)
@@ -223,13 +223,13 @@ class Machine {
       const { token, cache, key: bytes } = placeOf(key)
       const parts = [Buffer.from('..'), bytes]
       const range = { cache, bytes: Buffer.concat(parts), from: 2, to: 2 + bytes.length, ticket: -1 }
-      this.store.expect(token, range, kind !== 'read')
+      this.store.queuePrefetch(token, range, kind !== 'read')
       this.#expected.set(nameOf(placeOf(key)), range)
     }
     this.store.prefetch()
   }
 
-  read(place: Place, known: Change | undefined): void {
+  read(place: KeyLocation, known: Change | undefined): void {
     const expected = this.#expected.get(nameOf(place))
     const entry = expected === undefined ? this.store.read(place, this.now) : this.#readExpected(place, expected)
     if (known === undefined || known.type === 'tombstone') equal(entry, undefined, 'a hit of what is not there')
@@ -237,10 +237,10 @@ class Machine {
     else this.same(place, entry, known)
   }
 
-  #readExpected({ token }: Place, range: KeyRange): Entry | undefined {
+  #readExpected({ token }: KeyLocation, range: KeyRange): Entry | undefined {
     let value = new Uint8Array(0)
     let tags: Uint8Array | undefined
-    const reading: Reading = {
+    const reading: ReadTarget = {
       isWhole: true,
       target: value,
       at: 0,
@@ -259,7 +259,7 @@ class Machine {
     return { value, contentType, version, expiresAt, tags }
   }
 
-  remove(place: Place, known: Change | undefined): void {
+  remove(place: KeyLocation, known: Change | undefined): void {
     const removed = this.store.remove(place, this.now)
     if (known?.type !== 'entry') equal(removed, false, 'removed what is not there')
     else if (removed) this.naive.delete(place)
@@ -267,7 +267,7 @@ class Machine {
   }
 
   /** Every second time of a version that was never there. */
-  evict(place: Place, known: Change | undefined): void {
+  evict(place: KeyLocation, known: Change | undefined): void {
     const version = (known?.version ?? 0) + (this.operations % 2)
     const evicted = this.store.evict(place, version, this.now)
     if (!evicted) return
@@ -278,7 +278,7 @@ class Machine {
   }
 
   /** What is listed as evicted is not there, in that version. */
-  takeEvicted(): readonly Evicted[] {
+  takeEvicted(): readonly EvictedEntry[] {
     const { evicted } = this.store.takeEvicted()
     for (const { place, version } of evicted) {
       if (this.store.version(place, this.now) === version) throw new Error('an evicted entry is still there')
@@ -296,15 +296,15 @@ class Machine {
   }
 
   /** Invalidates a tag, now and then with a version of before. */
-  cut({ cache }: Place, size: number): void {
+  cut({ cache }: KeyLocation, size: number): void {
     const version = Math.max(0, this.version - (size % 3) * 20)
-    this.store.cut({ cache, tag: tagHash(encodeTag(tagOf(size))), version }, this.now)
+    this.store.invalidate({ cache, tag: tagHash(encodeTag(tagOf(size))), version }, this.now)
     this.naive.cut({ cache, tag: tagOf(size), version })
   }
 
   write(
     kind: 'write' | 'apply' | 'bury',
-    place: Place,
+    place: KeyLocation,
     { known, size, ttlMs }: { known: Change | undefined; size: number; ttlMs: number | undefined },
   ): void {
     // Every third change comes late: its version is lower than what may be there.
@@ -338,8 +338,8 @@ class Machine {
   /** Pages through some tokens with operations between any two pages; what was there all the time must be on them. */
   pageAmid(operations: readonly Operation[]): void {
     const tokens = (token: number): boolean => token % 4 !== 0
-    const throughout = new Map<string, Place>()
-    const nameOf = ({ cache, key }: Place): string => `${cache}/${Buffer.from(key).toString('latin1')}`
+    const throughout = new Map<string, KeyLocation>()
+    const nameOf = ({ cache, key }: KeyLocation): string => `${cache}/${Buffer.from(key).toString('latin1')}`
     for (const { place } of this.naive.values(this.now)) if (tokens(place.token)) throughout.set(nameOf(place), place)
     const seen = new Set<string>()
     const left = [...operations]
@@ -360,7 +360,7 @@ class Machine {
     for (const name of throughout.keys()) if (!seen.has(name)) throw new Error(`${name} is on no page`)
   }
 
-  same(place: Place, entry: Entry, known: Change & { type: 'entry' }): void {
+  same(place: KeyLocation, entry: Entry, known: Change & { type: 'entry' }): void {
     equal(entry.version, known.version, 'version')
     equal(entry.expiresAt, known.expiresAt, 'deadline')
     equal(entry.contentType, known.contentType, 'content type')
@@ -374,7 +374,7 @@ class Machine {
     for (let rests = 0; rests < 2; rests++) {
       this.now += 60_000
       this.store.sweep(this.now, 10)
-      while (this.store.settle());
+      while (this.store.cleanUp());
     }
     this.takeEvicted()
     for (const { place, change } of this.naive.values(this.now)) {

@@ -1,13 +1,13 @@
 import { test } from 'tap'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { rangeOf } from '#node/store/key-range.js'
-import type { Entry, Place } from '#node/store/store.js'
+import type { Entry, KeyLocation } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 import { smallStore } from './small-store.ts'
 
 const text = (value: Uint8Array | undefined): string | undefined => value && Buffer.from(value).toString()
-const at = (key: string, token = 0, cache = 'default'): Place => ({ token, cache, key: Buffer.from(key) })
+const at = (key: string, token = 0, cache = 'default'): KeyLocation => ({ token, cache, key: Buffer.from(key) })
 const entry = (value: string | Uint8Array, expiresAt?: number, version = 1): Entry => {
   return { value: Buffer.from(value), contentType: 'text/plain', version, expiresAt }
 }
@@ -49,10 +49,10 @@ test('tags are found wherever segments end', async (t) => {
     const store = smallStore()
     store.write(at('k'), entry(new Uint8Array(length)), 0)
     store.write(at('key'), { ...entry('Ada'), tags }, 0)
-    store.cut(cut, 0)
-    while (store.settle());
+    store.invalidate(cut, 0)
+    while (store.cleanUp());
     t.equal(text(store.read(at('key'), 0)?.value), 'Ada', `behind ${length} bytes`)
-    store.cut({ ...cut, tag: tagHash(encodeTag('users')) }, 0)
+    store.invalidate({ ...cut, tag: tagHash(encodeTag('users')) }, 0)
     t.equal(store.read(at('key'), 0), undefined)
   }
 })
@@ -166,7 +166,7 @@ test('a miss says whether the entry was evicted, has expired or was deleted', as
   const gone = Array.from({ length: filling.count }, (_, index) => at(`k${index}`)).find(
     (place) => !store.read(place, 20),
   )
-  t.equal(store.missReason(gone as Place, 20), 'evicted')
+  t.equal(store.missReason(gone as KeyLocation, 20), 'evicted')
   t.equal(store.missReason(at('short'), 20), 'expired')
   t.equal(store.missReason(at('deleted'), 20), 'deleted')
   t.equal(store.missReason(at('buried'), 20), 'deleted')
@@ -192,20 +192,20 @@ test('the version of what expired is known, also when it had expired before it c
 
 test('of what was evicted it is known from which version on it may come back', async (t) => {
   const store = smallStore()
-  store.coordinate(() => true)
+  store.setCoordinatedTokens(() => true)
   store.write(at('told'), entry('v', undefined, 5), 0)
-  t.equal(store.welcomeFrom(at('told')), undefined)
+  t.equal(store.evictionFloor(at('told')), undefined)
   t.equal(store.evict(at('told'), 4, 0), false)
-  t.equal(store.welcomeFrom(at('told')), undefined)
+  t.equal(store.evictionFloor(at('told')), undefined)
   t.equal(store.evict(at('told'), 5, 0), true)
-  t.equal(store.welcomeFrom(at('told')), 5, 'what another node wanted gone may come back from there')
+  t.equal(store.evictionFloor(at('told')), 5, 'what another node wanted gone may come back from there')
   for (let index = 0; index < filling.count; index++) {
     store.write(at(`k${index}`), entry(filling.value, undefined, 10 + index), 0)
   }
   const { evicted } = store.takeEvicted()
   t.ok(evicted.length > 0)
-  for (const { place, version } of evicted) t.equal(store.welcomeFrom(place), version + 1)
-  t.equal(store.welcomeFrom(at('never')), undefined)
+  for (const { place, version } of evicted) t.equal(store.evictionFloor(place), version + 1)
+  t.equal(store.evictionFloor(at('never')), undefined)
 })
 
 test('only a higher version is applied, whichever comes first, entry or tombstone', async (t) => {

@@ -2,14 +2,14 @@ import { cachesMax, encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { deletionBudgetsOf } from '#node/store/deletion-budgets.js'
-import type { Entry, Place } from '#node/store/store.js'
+import type { Entry, KeyLocation } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { cacheFloorsMax } from '#node/store/version-floors.js'
 import { smallStore } from './small-store.ts'
 
 const graceMs = 600_000
 const { tombstoneBytesMax, tagRecordsMax } = deletionBudgetsOf(bytesMaxMin)
-const at = (key: string, token = 1, cache = 'default'): Place => ({ token, cache, key: Buffer.from(key) })
+const at = (key: string, token = 1, cache = 'default'): KeyLocation => ({ token, cache, key: Buffer.from(key) })
 const hashOf = (tag: string) => tagHash(encodeTag(tag))
 
 function entry(version: number, more: Partial<Entry> = {}): Entry {
@@ -43,12 +43,12 @@ test('tombstones beyond their budget replace the oldest ones, and neither evict 
 test('a floor applies only as far as the copy of its token was complete', async (t) => {
   const store = smallStore()
   store.apply(at('early'), { type: 'tombstone', version: 50, keptUntil: graceMs }, 0)
-  store.floors.seal(1)
+  store.floors.fixCeiling(1)
   deleteMany(store, 10_000)
   t.equal(store.floors.floor(1), 50)
   store.floors.markIncomplete(1)
   t.equal(store.floors.floor(1), 0)
-  store.floors.open(1)
+  store.floors.removeCeiling(1)
   t.equal(store.floors.floor(1), store.floors.dropped(1))
   store.drop([1])
   t.equal(store.floors.dropped(1), 0)
@@ -72,27 +72,27 @@ test('invalidations beyond the tag log delete the entries with their tags and no
   const place = (row: number) => at(`row:${row}`, row % 16_384)
   for (let row = 0; row < count; row++) store.write(place(row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
   store.write(at('session', 1, 'sessions'), entry(1, { tags: packTags(['row:0']) }), 0)
-  store.floors.open(1)
+  store.floors.removeCeiling(1)
   // The background sweep never runs here, so the invalidations have to do its work.
   for (let row = 0; row < count; row += 2) {
-    store.cut({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: graceMs }, 0)
+    store.invalidate({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: graceMs }, 0)
   }
   const wrong = Array.from({ length: count }, (_, row) => row).filter(
     (row) => (store.read(place(row), 0) === undefined) !== (row % 2 === 0),
   )
   t.strictSame(wrong, [])
   t.ok(store.read(at('session', 1, 'sessions'), 0))
-  t.equal(store.tagCutOf('default', hashOf('row:0')), undefined, 'the oldest record was dropped')
+  t.equal(store.tagInvalidationOf('default', hashOf('row:0')), undefined, 'the oldest record was dropped')
   t.ok(store.floors.mayBeInvalidated('default', 1))
   t.notOk(store.floors.mayBeInvalidated('sessions', 1))
 })
 
 test('a dropped invalidation raises a floor only in its cache, and only if a member missed it', async (t) => {
   const store = new ByteStore({ bytesMax: bytesMaxMin, secret: [1, 2], now: 0, budgets: { tagRecordsMax: 4 } })
-  store.floors.open(1)
+  store.floors.removeCeiling(1)
   const invalidate = (cache: string, from: number, isMissed: boolean) => {
     for (let tag = from; tag < from + 10; tag++)
-      store.cut({ cache, tag, version: tag, isMissed, keptUntil: graceMs }, 0)
+      store.invalidate({ cache, tag, version: tag, isMissed, keptUntil: graceMs }, 0)
   }
   invalidate('pages', 10, false)
   t.equal(store.floors.floor(1), 0)
@@ -109,7 +109,7 @@ test('the floors of more caches than have their own apply to all caches', async 
   const { floors } = smallStore()
   const drop = (cache: number) =>
     floors.dropInvalidation(`cache-${cache}`, cache, { isMissed: true, keptUntil: graceMs })
-  floors.open(1)
+  floors.removeCeiling(1)
   for (let cache = 1; cache <= cacheFloorsMax; cache++) drop(cache)
   t.equal(floors.floor(1, 'other'), 0)
   drop(cacheFloorsMax + 1)
@@ -122,12 +122,12 @@ test('invalidations are forgotten after their grace period while new ones keep a
     store.write(at(`row:${row}`, row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
   for (let row = 0; row < 5_000; row++) {
     const now = 200 * row
-    store.cut({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: now + graceMs }, now)
-    store.settle()
+    store.invalidate({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: now + graceMs }, now)
+    store.cleanUp()
     store.sweep(now, 100)
   }
-  t.equal(store.tagCutOf('default', hashOf('row:1900')), undefined)
-  t.ok(store.tagCutOf('default', hashOf('row:2100')))
+  t.equal(store.tagInvalidationOf('default', hashOf('row:1900')), undefined)
+  t.ok(store.tagInvalidationOf('default', hashOf('row:2100')))
   t.equal(store.floors.isActive, false)
 })
 
@@ -152,10 +152,10 @@ test('a delete or an invalidation is accepted for a cache beyond the number of c
   const store = smallStore()
   for (let cache = 0; cache < cachesMax; cache++) store.write(at('k', cache % 16_384, `c${cache}`), entry(1), 0)
   t.equal(store.write(at('k', 1, 'one-more'), entry(1), 0), 'caches')
-  store.floors.open(1)
-  store.floors.open(2)
+  store.floors.removeCeiling(1)
+  store.floors.removeCeiling(2)
   t.equal(store.apply(at('k', 1, 'one-more'), { type: 'tombstone', version: 7, keptUntil: graceMs }, 0), 'applied')
   t.equal(store.floors.floor(1, 'one-more'), 7)
-  t.ok(store.cut({ cache: 'one-more', version: 9, keptUntil: graceMs }, 0))
+  t.ok(store.invalidate({ cache: 'one-more', version: 9, keptUntil: graceMs }, 0))
   t.equal(store.floors.floor(2, 'one-more'), 10)
 })

@@ -1,12 +1,12 @@
 /** Dropping tokens: at once for whoever looks, in slices for the memory. */
 import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
-import type { Entry, Place } from '#node/store/store.js'
+import type { Entry, KeyLocation } from '#node/store/store.js'
 import { smallStore } from './small-store.ts'
 
 const count = 40_000
 const tokens = 50
-const at = (index: number): Place => ({ token: index % tokens, cache: 'default', key: Buffer.from(`k${index}`) })
+const at = (index: number): KeyLocation => ({ token: index % tokens, cache: 'default', key: Buffer.from(`k${index}`) })
 const entry = (value: string, version = 1): Entry => ({
   value: Buffer.from(value),
   contentType: 'a/b',
@@ -51,7 +51,7 @@ test('the memory of dropped tokens comes back in slices', async (t) => {
   const { bytes } = store.stats(0)
   store.drop(oddTokens)
   let slices = 1
-  while (store.settle()) slices++
+  while (store.cleanUp()) slices++
   t.ok(slices > 5, `${slices} slices`)
   t.ok(store.stats(0).bytes < 0.7 * bytes)
   t.same(readable(store), { odd: 0, even: count / 2 })
@@ -64,7 +64,7 @@ test('what is written to a dropped token is there, with any version, before and 
   for (let index = 1; index < 200; index += 2) {
     t.equal(store.apply(at(index), { type: 'entry', ...entry('new', 0.5) }, 0), 'applied')
   }
-  for (let settles = true; settles; settles = store.settle()) {
+  for (let settles = true; settles; settles = store.cleanUp()) {
     for (let index = 1; index < 200; index += 2) {
       if (Buffer.from(store.read(at(index), 0)?.value ?? []).toString() !== 'new') t.fail(`${index} is not the new one`)
     }
@@ -76,7 +76,7 @@ test('what is written to a dropped token is there, with any version, before and 
 
 test('dropped entries expire, are passed by eviction and moved like any others, and are counted by none of it', async (t) => {
   const store = filled()
-  store.coordinate(() => true)
+  store.setCoordinatedTokens(() => true)
   store.drop(oddTokens)
   for (let index = 0; index < 400; index++) store.write(at(2 * index * tokens), entry('x'.repeat(60_000)), 0)
   store.compact()
@@ -84,7 +84,7 @@ test('dropped entries expire, are passed by eviction and moved like any others, 
   t.equal(store.takeEvicted().evicted.filter(({ place }) => isOdd(place.token)).length, 0)
   while (store.sweep(2e6, 10_000) > 0);
   t.match(store.stats(2e6), { entries: 0, evictions, expirations: entries })
-  t.equal(store.settle(), false)
+  t.equal(store.cleanUp(), false)
 })
 
 test('a token may be dropped any number of times before the memory of the first is back', async (t) => {

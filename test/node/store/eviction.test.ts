@@ -1,7 +1,7 @@
 import { encodeTag, keptType, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
-import type { Place } from '#node/store/store.js'
+import type { KeyLocation } from '#node/store/store.js'
 import { tagHash } from '#node/store/tag-hash.js'
 import { seededRandom } from '../../sim/random.ts'
 import { smallStore, smallStoreBytes } from './small-store.ts'
@@ -16,7 +16,11 @@ const value = new Uint8Array(40_000)
 
 /** ask reads an object, and writes it where it was missing; it tells whether it was there. */
 function ask(store: ByteStore, object: number, version: number): boolean {
-  const place: Place = { token: (object * 7_919) & 16_383, cache: 'default', key: Buffer.from(`object:${object}`) }
+  const place: KeyLocation = {
+    token: (object * 7_919) & 16_383,
+    cache: 'default',
+    key: Buffer.from(`object:${object}`),
+  }
   if (store.read(place, 0) !== undefined) return true
   const entry = { value: value.subarray(0, sizes[object]), contentType: 'a/b', version, expiresAt: undefined }
   store.write(place, entry, 0)
@@ -101,9 +105,9 @@ test('whatever nobody sees any more goes before the first entry that somebody ma
   const ways: Record<string, (store: ByteStore) => void> = {
     expired: () => {},
     stale: () => {},
-    'of a cleared cache': (store) => store.cut({ cache: 'old', version: 1_000_000 }, 2_000),
+    'of a cleared cache': (store) => store.invalidate({ cache: 'old', version: 1_000_000 }, 2_000),
     'of an invalidated tag': (store) =>
-      store.cut({ cache: 'old', tag: tagHash(encodeTag('list')), version: 1_000_000 }, 2_000),
+      store.invalidate({ cache: 'old', tag: tagHash(encodeTag('list')), version: 1_000_000 }, 2_000),
   }
   for (const [what, end] of Object.entries(ways)) {
     const store = smallStore()

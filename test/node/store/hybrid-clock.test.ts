@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { HybridClock, marksMax, versionEpochMs, versionMax, versionsPerMs } from '#node/store/hybrid-clock.js'
+import { HybridClock, nodeIdsMax, versionEpochMs, versionMax, versionsPerMs } from '#node/store/hybrid-clock.js'
 import { holds } from '../../property.ts'
 
 const wallMs = versionEpochMs + 1_000
@@ -8,8 +8,8 @@ const wallMs = versionEpochMs + 1_000
 test('a version is the wall clock in milliseconds since 2020 with room for 32 a millisecond and node', async (t) => {
   const clock = new HybridClock()
   t.equal(clock.next(wallMs), 1_000 * versionsPerMs)
-  t.equal(clock.next(wallMs), 1_000 * versionsPerMs + marksMax)
-  t.equal(clock.next(wallMs + 0.9), 1_000 * versionsPerMs + 2 * marksMax, 'fractions do not count')
+  t.equal(clock.next(wallMs), 1_000 * versionsPerMs + nodeIdsMax)
+  t.equal(clock.next(wallMs + 0.9), 1_000 * versionsPerMs + 2 * nodeIdsMax, 'fractions do not count')
   t.equal(clock.next(wallMs + 1), 1_001 * versionsPerMs)
   t.ok(Number.isSafeInteger(new HybridClock().next(Date.UTC(2158, 0))))
 })
@@ -51,13 +51,13 @@ test('a version from any time ahead is followed, and versions stay safe integers
   clock.accept(Number.NaN)
   t.equal(clock.next(wallMs), 1_000 * versionsPerMs)
   clock.accept(decadeAhead)
-  t.equal(clock.next(wallMs), decadeAhead + marksMax)
+  t.equal(clock.next(wallMs), decadeAhead + nodeIdsMax)
   const broken = new HybridClock()
   t.equal(broken.next(Date.UTC(9999, 0)), versionMax)
   clock.accept(broken.next(Date.UTC(9999, 0)))
-  t.equal(clock.next(wallMs), versionMax + 2 * marksMax)
+  t.equal(clock.next(wallMs), versionMax + 2 * nodeIdsMax)
   clock.accept(Number.MAX_SAFE_INTEGER)
-  t.equal(clock.next(wallMs), versionMax + 3 * marksMax, 'no clock issues that one')
+  t.equal(clock.next(wallMs), versionMax + 3 * nodeIdsMax, 'no clock issues that one')
 })
 
 test('a clock that is ahead still measures how long ago a version was issued, and the wall clock catches up', async (t) => {

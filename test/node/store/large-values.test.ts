@@ -2,7 +2,7 @@
 import { packTags } from '@ringhold/sdk/protocol'
 import { type Test, test } from 'tap'
 import { ByteStore } from '#node/store/byte-store.js'
-import type { Place } from '#node/store/store.js'
+import type { KeyLocation } from '#node/store/store.js'
 import { seededRandom } from '../../sim/random.ts'
 
 const mebibyte = 2 ** 20
@@ -11,7 +11,7 @@ const pattern = Buffer.alloc(largestBytes + 1_000)
 for (let at = 0; at < pattern.length; at += 4) pattern.writeUInt32LE(at, at)
 const tags = packTags(['a tag', 'another tag'])
 
-function placeOf(cache: string, key: number): Place {
+function placeOf(cache: string, key: number): KeyLocation {
   return { token: (key * 7_919) & 16_383, cache, key: Buffer.from(key.toString(36)) }
 }
 
@@ -25,7 +25,7 @@ class Client {
     this.store = new ByteStore({ bytesMax, segmentBytes, secret: [1, 2], now: 0 })
   }
 
-  write(place: Place, bytes: number): void {
+  write(place: KeyLocation, bytes: number): void {
     const version = ++this.#version
     const value = pattern.subarray(version % 1_000, (version % 1_000) + bytes)
     const entry = { value, contentType: 'a/b', version, expiresAt: undefined, tags: bytes > 0 ? tags : undefined }
@@ -33,7 +33,7 @@ class Client {
     if (written !== 'created' && written !== 'replaced') this.faults++
   }
 
-  read(place: Place): void {
+  read(place: KeyLocation): void {
     const entry = this.store.read(place, 0)
     if (entry === undefined) return
     const from = entry.version % 1_000
@@ -68,8 +68,8 @@ for (const { bytesMax, segmentBytes } of [
       client.write(file, largestBytes - (round % 2) * below(mebibyte))
       // Three reads make eviction move the entry to the head of the log instead of dropping it.
       for (let read = 0; read < (round % 3 === 0 ? 3 : 0); read++) client.read(file)
-      if (round % 8 === 7) store.coordinate((token) => (token + round) % 3 > 0)
-      for (let slice = 0; slice < 20; slice++) store.settle()
+      if (round % 8 === 7) store.setCoordinatedTokens((token) => (token + round) % 3 > 0)
+      for (let slice = 0; slice < 20; slice++) store.cleanUp()
       store.compact()
     }
     for (let key = 0; key < 10; key++) client.read(placeOf('files', key))

@@ -1,9 +1,9 @@
 import { test } from 'tap'
 import { keysAheadMax } from '#node/store/look-ahead.js'
-import type { Entry, Place, Reading } from '#node/store/store.js'
+import type { Entry, KeyLocation, ReadTarget } from '#node/store/store.js'
 import { smallStore } from './small-store.ts'
 
-const at = (key: string, token = 1): Place => ({ token, cache: 'default', key: Buffer.from(key) })
+const at = (key: string, token = 1): KeyLocation => ({ token, cache: 'default', key: Buffer.from(key) })
 const entry = (value: string, expiresAt?: number): Entry => {
   return { value: Buffer.from(value), contentType: 'a/b', version: 1, expiresAt }
 }
@@ -15,7 +15,7 @@ const rangeOf = (name: string, cache = 'default') => {
 function prepared() {
   const store = smallStore()
   for (const name of names) store.write(at(name), entry(`value of ${name}`, 100), 0)
-  const reading: Reading = {
+  const reading: ReadTarget = {
     target: Buffer.alloc(100),
     at: 0,
     length: 0,
@@ -25,7 +25,7 @@ function prepared() {
   }
   const expect = (list: readonly string[], cache?: string) => {
     const ranges = list.map((name) => rangeOf(name, cache))
-    for (const [index, range] of ranges.entries()) store.expect(1, range, index % 2 === 0)
+    for (const [index, range] of ranges.entries()) store.queuePrefetch(1, range, index % 2 === 0)
     store.prefetch()
     return ranges
   }
@@ -94,7 +94,7 @@ test('a ticket is good for its batch: an older one, or none, changes nothing', a
   for (const [index, range] of older.entries()) t.equal(read(range), `value of k${index}`)
   for (const [index, range] of others.entries()) t.equal(read(range), `value of k${19 - index}`)
   const unfetched = names.map((name) => rangeOf(name))
-  for (const range of unfetched) store.expect(1, range, false)
+  for (const range of unfetched) store.queuePrefetch(1, range, false)
   for (const [index, range] of unfetched.entries()) t.equal(read(range), `value of k${index}`)
 })
 

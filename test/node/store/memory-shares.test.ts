@@ -2,7 +2,7 @@
 import { keptType } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { ByteStore } from '#node/store/byte-store.js'
-import type { Entry, Place } from '#node/store/store.js'
+import type { Entry, KeyLocation } from '#node/store/store.js'
 
 const mebibyte = 2 ** 20
 const bytesMax = 2 * mebibyte
@@ -14,11 +14,11 @@ type Role = keyof typeof tokenBits
 function storeWith(shares: Record<string, number>): ByteStore {
   const limits = { bytesMax, segmentBytes: 16_384, shares: new Map(Object.entries(shares)) }
   const store = new ByteStore({ ...limits, secret: [1, 2], now: 0 })
-  store.coordinate((token) => token % 2 === 0)
+  store.setCoordinatedTokens((token) => token % 2 === 0)
   return store
 }
 
-function placeOf(cache: string, key: number, role: Role = 'coordinator'): Place {
+function placeOf(cache: string, key: number, role: Role = 'coordinator'): KeyLocation {
   return { token: ((key * 2 * 7_919) & 16_383) | tokenBits[role], cache, key: Buffer.from(`${role[0]}${key}`) }
 }
 
@@ -70,7 +70,7 @@ test("a value that fits only into another cache's share is evicted at once, with
     t.same([entriesOf(store, 'sessions'), entriesOf(store, 'files')], [1_500, 9], 'nothing else is evicted for it')
     const { evicted } = store.takeEvicted()
     t.same(evicted, [{ place: { ...place, key: new Uint8Array(place.key) }, version: 2, role }])
-    t.equal(store.welcomeFrom(place), 3, 'repair does not bring it back')
+    t.equal(store.evictionFloor(place), 3, 'repair does not bring it back')
   }
 })
 

@@ -2,11 +2,11 @@
  * NaiveStore says what a store may answer: a map that forgets nothing but what has expired or was deleted. A store under
  * test may hold less, by eviction, but whatever it answers must be what this one holds.
  */
-import type { Change, Place } from '#node/store/store.js'
+import type { Change, KeyLocation } from '#node/store/store.js'
 import { unpackTags } from '#sdk/protocol/index.js'
 
 export interface Known {
-  readonly place: Place
+  readonly place: KeyLocation
   readonly change: Change
 }
 
@@ -22,7 +22,7 @@ export class NaiveStore {
   /** Entries that the store under test was found to have lost. */
   lost = 0
 
-  get(place: Place, now: number): Change | undefined {
+  get(place: KeyLocation, now: number): Change | undefined {
     const known = this.#known.get(idOf(place))
     if (known === undefined) return undefined
     if (endOf(known.change) > now) return known.change
@@ -30,7 +30,7 @@ export class NaiveStore {
     return undefined
   }
 
-  set(place: Place, change: Change): void {
+  set(place: KeyLocation, change: Change): void {
     const key = new Uint8Array(place.key)
     this.#known.set(idOf(place), { place: { ...place, key }, change })
     for (const cut of this.#cuts) if (isCut(place, change, cut)) this.delete(place)
@@ -42,12 +42,12 @@ export class NaiveStore {
     for (const { place, change } of this.#known.values()) if (isCut(place, change, cut)) this.delete(place)
   }
 
-  delete(place: Place): void {
+  delete(place: KeyLocation): void {
     this.#known.delete(idOf(place))
   }
 
   /** The store under test no longer has an entry: it must have evicted it. */
-  lose(place: Place): void {
+  lose(place: KeyLocation): void {
     this.#known.delete(idOf(place))
     this.lost++
   }
@@ -57,12 +57,12 @@ export class NaiveStore {
   }
 }
 
-function isCut({ cache }: Place, change: Change, cut: TagCut): boolean {
+function isCut({ cache }: KeyLocation, change: Change, cut: TagCut): boolean {
   if (change.type !== 'entry' || change.tags === undefined || cache !== cut.cache) return false
   return change.version <= cut.version && unpackTags(change.tags).includes(cut.tag)
 }
 
-function idOf({ cache, key }: Place): string {
+function idOf({ cache, key }: KeyLocation): string {
   return `${cache}/${Buffer.from(key).toString('latin1')}`
 }
 

@@ -2,11 +2,11 @@
 import fc from 'fast-check'
 import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
-import type { Change, Evicted, Place } from '#node/store/store.js'
+import type { Change, EvictedEntry, KeyLocation } from '#node/store/store.js'
 import { holds } from '../../property.ts'
 import { smallStore, smallStoreBytes } from './small-store.ts'
 
-const at = (key: string, token: number): Place => ({ token, cache: 'default', key: Buffer.from(key) })
+const at = (key: string, token: number): KeyLocation => ({ token, cache: 'default', key: Buffer.from(key) })
 const value = new Uint8Array(64 * 1024)
 const entry = (version = 1): Change & { type: 'entry' } => {
   return { type: 'entry', value, contentType: 'a/b', version, expiresAt: undefined }
@@ -14,7 +14,7 @@ const entry = (version = 1): Change & { type: 'entry' } => {
 /** Entries with this value that the store holds at most. */
 const capacity = Math.floor(smallStoreBytes / value.length)
 const isEven = (token: number): boolean => token % 2 === 0
-const keyOf = ({ place }: Evicted): string => Buffer.from(place.key).toString()
+const keyOf = ({ place }: EvictedEntry): string => Buffer.from(place.key).toString()
 
 function fill(store: ByteStore, name: string, { count, token }: { count: number; token: number }): void {
   for (let index = 0; index < count; index++) store.apply(at(`${name}${index}`, token), entry(index + 1), 0)
@@ -39,8 +39,8 @@ test('of each cache it is known how many entries are replicas, whatever becomes 
   fill(store, 'a', { count: 10, token: 1 })
   fill(store, 'b', { count: 20, token: 2 })
   t.equal(replicas(), 0)
-  store.coordinate(isEven)
-  while (store.settle());
+  store.setCoordinatedTokens(isEven)
+  while (store.cleanUp());
   t.equal(replicas(), 10)
   fill(store, 'c', { count: 5, token: 3 })
   store.apply(at('a0', 1), { type: 'tombstone', version: 99, keptUntil: 1_000 }, 0)
@@ -48,11 +48,11 @@ test('of each cache it is known how many entries are replicas, whatever becomes 
   t.equal(replicas(), 13)
   for (const change of [entry(200), { ...entry(201), value: new Uint8Array(3) }]) store.apply(at('a1', 1), change, 0)
   t.equal(replicas(), 13)
-  store.coordinate((token) => !isEven(token))
-  while (store.settle());
+  store.setCoordinatedTokens((token) => !isEven(token))
+  while (store.cleanUp());
   t.equal(replicas(), 20)
   store.drop([2])
-  while (store.settle());
+  while (store.cleanUp());
   store.sweep(0, 1_000)
   t.equal(replicas() ?? 0, 0)
 })
@@ -62,10 +62,10 @@ test('what changes its role in a full store does so in slices, also where compac
   const small = (index: number): Change => ({ ...entry(index + 1), value: new Uint8Array(100 + (index % 400)) })
   for (let index = 0; index < 80_000; index++) store.apply(at(`k${index}`, index % 16_384), small(index), 0)
   t.ok(store.stats(0).evictions > 1_000, 'it is full')
-  store.coordinate((token) => token % 5 !== 0)
+  store.setCoordinatedTokens((token) => token % 5 !== 0)
   let most = 0
   let slices = 0
-  for (let before = store.stats(0).compactedBytes; store.settle(); slices++) {
+  for (let before = store.stats(0).compactedBytes; store.cleanUp(); slices++) {
     const { compactedBytes } = store.stats(0)
     most = Math.max(most, compactedBytes - before)
     before = compactedBytes
@@ -77,7 +77,7 @@ test('what changes its role in a full store does so in slices, also where compac
 
 test('under pressure a node evicts what it coordinates, however much longer it holds its replicas', async (t) => {
   const store = smallStore()
-  store.coordinate(isEven)
+  store.setCoordinatedTokens(isEven)
   fill(store, 'replica', { count: capacity / 2, token: 1 })
   fill(store, 'own', { count: capacity * 3, token: 2 })
   t.equal(held(store, 'replica', { count: capacity / 2, token: 1 }), capacity / 2, 'all replicas are there')
@@ -93,7 +93,7 @@ test('under pressure a node evicts what it coordinates, however much longer it h
 
 test('a replica goes only when nothing else is left: the longest held first, listed as what it was', async (t) => {
   const store = smallStore()
-  store.coordinate(isEven)
+  store.setCoordinatedTokens(isEven)
   fill(store, 'own', { count: 20, token: 2 })
   fill(store, 'replica', { count: capacity + 20, token: 1 })
   t.equal(held(store, 'own', { count: 20, token: 2 }), 0)
@@ -110,7 +110,7 @@ test('a replica goes only when nothing else is left: the longest held first, lis
 
 test('the list is handed over in parts, in order, and what it had no room for is counted', async (t) => {
   const store = smallStore()
-  store.coordinate(() => true)
+  store.setCoordinatedTokens(() => true)
   const small = { value: new Uint8Array(900), contentType: 'a/b', expiresAt: undefined }
   const count = 40_000
   for (let index = 0; index < count; index++) store.write(at(`k${index}`, 1), { ...small, version: index + 1 }, 0)
@@ -125,7 +125,7 @@ test('the list is handed over in parts, in order, and what it had no room for is
 
 test('evict lets exactly the version go that the coordinator let go, and nothing of it is listed', async (t) => {
   const store = smallStore()
-  store.coordinate(isEven)
+  store.setCoordinatedTokens(isEven)
   store.apply(at('k', 1), entry(5), 0)
   store.apply(at('buried', 1), { type: 'tombstone', version: 5, keptUntil: 1_000 }, 0)
   t.equal(store.evict(at('k', 1), 4, 0), false)
@@ -143,21 +143,21 @@ test('evict lets exactly the version go that the coordinator let go, and nothing
 
 test('entries that are here take on a new role in slices', async (t) => {
   const store = smallStore()
-  store.coordinate(() => false)
+  store.setCoordinatedTokens(() => false)
   const half = capacity / 2
   fill(store, 'a', { count: half, token: 1 })
   fill(store, 'b', { count: half - 10, token: 2 })
-  store.coordinate(isEven)
+  store.setCoordinatedTokens(isEven)
   let slices = 1
-  while (store.settle()) slices++
+  while (store.cleanUp()) slices++
   t.ok(slices > 3, `${slices} slices`)
   fill(store, 'new', { count: half, token: 4 })
   t.equal(held(store, 'a', { count: half, token: 1 }), half, 'what is still a replica stays')
   const roles = store.takeEvicted().evicted.map(({ role }) => role)
   t.ok(roles.length > 0 && roles.every((role) => role === 'coordinator'))
   const kept = held(store, 'new', { count: half, token: 4 })
-  store.coordinate((token) => !isEven(token))
-  while (store.settle());
+  store.setCoordinatedTokens((token) => !isEven(token))
+  while (store.cleanUp());
   fill(store, 'more', { count: half, token: 3 })
   t.equal(held(store, 'new', { count: half, token: 4 }), kept, 'what became a replica stays')
 })
@@ -166,7 +166,7 @@ test('what settle has not come to yet is put right by writes and by the hand of 
   const store = smallStore()
   const half = capacity / 2
   fill(store, 'a', { count: half, token: 1 })
-  store.coordinate(isEven)
+  store.setCoordinatedTokens(isEven)
   fill(store, 'own', { count: capacity * 2, token: 2 })
   t.equal(held(store, 'a', { count: half, token: 1 }), half)
   for (const { role } of store.takeEvicted().evicted) if (role === 'replica') t.fail('a replica was evicted')
@@ -174,7 +174,7 @@ test('what settle has not come to yet is put right by writes and by the hand of 
 
 test('drop lets tokens go without a trace in the figures; the others stay', async (t) => {
   const store = smallStore()
-  store.coordinate(isEven)
+  store.setCoordinatedTokens(isEven)
   for (const token of [1, 2, 3]) fill(store, `t${token}-`, { count: 10, token })
   store.apply(at('buried', 3), { type: 'tombstone', version: 5, keptUntil: 1_000 }, 0)
   t.equal(store.drop([3]), 11)

@@ -1,7 +1,7 @@
 /** Values that tell on their own whether they are the right ones: bytes that follow from key, version and length. */
-import type { Place } from '#node/store/store.js'
+import type { KeyLocation } from '#node/store/store.js'
 
-export function bytesFor({ key }: Place, version: number, length: number): Uint8Array {
+export function bytesFor({ key }: KeyLocation, version: number, length: number): Uint8Array {
   const value = new Uint8Array(length)
   let state = (version * 2_654_435_761) >>> 0
   for (const byte of key) state = Math.imul(state ^ byte, 0x01000193) >>> 0

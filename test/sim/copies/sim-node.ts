@@ -22,7 +22,7 @@ import type { Cutting } from '#node/replication/invalidation/invalidations.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
 import { defaultCopiesSettings } from '#node/replication/settings.js'
 import type { Copy, Envelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
-import { HybridClock, marksMax } from '#node/store/hybrid-clock.js'
+import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
 import { copyOfReply, copyOfRequest, lent, spoilingMemory } from './messages.ts'
@@ -107,7 +107,7 @@ export class SimNode implements Server {
     const { oracle } = world
     const versions = new RisingClock(name, oracle)
     this.versions = versions
-    this.#mark = versions.after(0) % marksMax
+    this.#mark = versions.after(0) % nodeIdsMax
     const index = new Map(keysOf(plan.keys).map((key) => [key.name, key]))
     this.store = new WatchedStore(
       {
@@ -178,7 +178,7 @@ export class SimNode implements Server {
 
   /** hasIssued tells whether a version is of this node: names of a simulation differ in their last character. */
   hasIssued(version: number): boolean {
-    return version % marksMax === this.#mark
+    return version % nodeIdsMax === this.#mark
   }
 
   member(name: string): Member | undefined {
@@ -197,7 +197,7 @@ export class SimNode implements Server {
     this.#tickLater()
     this.#every(sweepMs, () => {
       this.store.sweep(this.localNow, 2_000)
-      while (this.store.settle());
+      while (this.store.cleanUp());
       if (this.store.isFragmented) this.store.compact()
     })
   }

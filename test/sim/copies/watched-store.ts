@@ -1,7 +1,7 @@
 /** A ByteStore that tells of everything that happens to the keys of the traffic in it. */
 import { ByteStore, type ByteStoreOptions, bytesMaxMin } from '#node/store/byte-store.js'
 import type { KeyRange } from '#node/store/key-range.js'
-import type { Applied, Change, Entry, Place, Written } from '#node/store/store.js'
+import type { ApplyResult, Change, Entry, KeyLocation, WriteResult } from '#node/store/store.js'
 
 /** Cause is why an entry is not there any more, or another one. */
 export type Cause = 'written' | 'removed' | 'evicted' | 'told' | 'dropped' | 'floored'
@@ -10,7 +10,9 @@ export interface StoreEvents {
   /** A key has another entry or tombstone than before; undefined: none. */
   readonly changed: (key: string, change: Change | undefined, cause: Cause) => void
   /** The keys that should be there. */
-  readonly held: () => Iterable<{ readonly name: string; readonly place: Place } & Pick<Change, 'type' | 'version'>>
+  readonly held: () => Iterable<
+    { readonly name: string; readonly place: KeyLocation } & Pick<Change, 'type' | 'version'>
+  >
   /** Whether entries may be evicted for want of room. */
   readonly isSmall: boolean
   /** Whether tombstones may be dropped early. */
@@ -27,14 +29,14 @@ export class WatchedStore extends ByteStore {
     this.#now = options.now
   }
 
-  override write(place: Place, entry: Entry, now: number): Written {
+  override write(place: KeyLocation, entry: Entry, now: number): WriteResult {
     const written = super.write(place, entry, now)
     if (written === 'created' || written === 'replaced') this.#note(place, { type: 'entry', ...entry }, now)
     return written
   }
 
-  override supersede(token: number, key: KeyRange, entry: Entry, now: number): Written | 'stale' {
-    const written = super.supersede(token, key, entry, now)
+  override writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
+    const written = super.writeIfNewer(token, key, entry, now)
     if (written === 'created' || written === 'replaced') {
       const place = { token, cache: key.cache, key: key.bytes.slice(key.from, key.to) }
       this.#note(place, { type: 'entry', ...entry }, now)
@@ -42,25 +44,25 @@ export class WatchedStore extends ByteStore {
     return written
   }
 
-  override apply(place: Place, change: Change, now: number): Applied {
+  override apply(place: KeyLocation, change: Change, now: number): ApplyResult {
     const applied = super.apply(place, change, now)
     if (applied === 'applied') this.#note(place, change, now)
     return applied
   }
 
-  override remove(place: Place, now: number): boolean {
+  override remove(place: KeyLocation, now: number): boolean {
     const removed = super.remove(place, now)
     if (removed) this.#gone(place, 'removed')
     return removed
   }
 
-  override evict(place: Place, version: number, now: number): boolean {
+  override evict(place: KeyLocation, version: number, now: number): boolean {
     const evicted = super.evict(place, version, now)
     if (evicted) this.#gone(place, 'told')
     return evicted
   }
 
-  override discard(place: Place, version: number, now: number): boolean {
+  override discard(place: KeyLocation, version: number, now: number): boolean {
     const discarded = super.discard(place, version, now)
     if (discarded) this.#gone(place, 'dropped')
     return discarded
@@ -78,14 +80,14 @@ export class WatchedStore extends ByteStore {
     return dropped
   }
 
-  #note(place: Place, change: Change, now: number): void {
+  #note(place: KeyLocation, change: Change, now: number): void {
     this.#now = now
     this.#events.changed(nameOf(place.key), change, 'written')
     if (change.type === 'tombstone' && this.#events.isForgetful) this.#look('floored', now)
     if (this.#events.isSmall) this.#look('evicted', now)
   }
 
-  #gone(place: Place, cause: Cause): void {
+  #gone(place: KeyLocation, cause: Cause): void {
     this.#events.changed(nameOf(place.key), undefined, cause)
   }
 

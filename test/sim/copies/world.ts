@@ -7,7 +7,7 @@
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { PeerMessage } from '#node/membership/membership.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
-import type { Place } from '#node/store/store.js'
+import type { KeyLocation } from '#node/store/store.js'
 import { Schedule } from '../schedule.ts'
 import { Chaos, nameOf } from './chaos.ts'
 import { Clearing } from './commands/clearing.ts'
@@ -179,7 +179,7 @@ export class World {
     return clock
   }
 
-  *heldBy(node: SimNode, keys: ReadonlyMap<string, SimKey>): Iterable<{ name: string; place: Place } & Held> {
+  *heldBy(node: SimNode, keys: ReadonlyMap<string, SimKey>): Iterable<{ name: string; place: KeyLocation } & Held> {
     for (const { holders, key } of this.oracle.histories) {
       const held = holders.get(node)
       if (held === undefined || !keys.has(key.name)) continue

@@ -7,7 +7,7 @@ import type { Version } from '@ringhold/sdk/protocol'
 import { Ring } from '@ringhold/sdk/ring'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { rangeOf } from '../store/key-range.ts'
-import type { Place, Reading, ReplicatedStore } from '../store/store.ts'
+import type { KeyLocation, ReadTarget, ReplicatedStore } from '../store/store.ts'
 import { Absences } from './absences.ts'
 import { Leases } from './commands/leases.ts'
 import { Watches } from './commands/watches.ts'
@@ -29,7 +29,7 @@ export interface CoreOptions {
 }
 
 /** A reading that takes no value: whether an entry is there, and its version. */
-const presence: Reading = {
+const presence: ReadTarget = {
   target: new Uint8Array(0),
   at: 0,
   length: 0,
@@ -130,26 +130,26 @@ export class Core {
   }
 
   /** changed says that a key that this node coordinates was written to or deleted. */
-  changed(place: Place): void {
+  changed(place: KeyLocation): void {
     this.leases.changed(place)
     this.watches.changed(place)
   }
 
   /** present is the version of the entry that a place has; undefined: none, or a tombstone. 'kept': also where only getOrSet sees it. */
-  present(place: Place, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
+  present(place: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
     presence.isWhole = which === 'kept'
     const found = this.store.readInto(place.token, rangeOf(place), this.now, presence)
     return found === 'hit' ? presence.version : undefined
   }
 
   /** lastVersion is the highest that the place had here, as far as that is remembered. */
-  lastVersion(place: Place): Version {
+  lastVersion(place: KeyLocation): Version {
     const { store, now } = this
-    const gone = Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 1) - 1)
+    const gone = Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 1) - 1)
     return Math.max(
       store.version(place, now) ?? 0,
       gone,
-      store.lastCutOf(place.cache),
+      store.lastInvalidatedVersion(place.cache),
       store.floors.dropped(place.token),
     )
   }

@@ -15,7 +15,7 @@ import { type ByteCommand, CommandView, type Limits, RingholdError, type Version
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { rangeOf } from '../store/key-range.ts'
-import type { Applied, ReplicatedStore, Written } from '../store/store.ts'
+import type { ApplyResult, ReplicatedStore, WriteResult } from '../store/store.ts'
 import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
 import { Repair } from './anti-entropy/repair.ts'
 import { Strays } from './anti-entropy/strays.ts'
@@ -440,9 +440,9 @@ export class Copies {
       if (core.floors.isTooLate(place, copy)) return 'full'
       const change = changeOf(copy, core.now)
       let type: OutcomeType = 'replaced'
-      let applied: Applied | Written
+      let applied: ApplyResult | WriteResult
       if (change.type === 'entry') {
-        applied = core.store.supersede(token, rangeOf(place), change, core.now)
+        applied = core.store.writeIfNewer(token, rangeOf(place), change, core.now)
         if (applied === 'created') type = applied
       } else {
         type = core.present(place) === undefined ? 'absent' : 'deleted'
@@ -491,7 +491,9 @@ export class Copies {
     this.#rolesAreOld = false
     const { ring, self, store } = this.#core
     const index = ring.members.findIndex(({ name }) => name === self)
-    store.coordinate((token) => this.#ownership.holds(token) || (index >= 0 && ring.coordinatorIndex(token) === index))
+    store.setCoordinatedTokens(
+      (token) => this.#ownership.holds(token) || (index >= 0 && ring.coordinatorIndex(token) === index),
+    )
   }
 
   #entries(): CopiesStatus['entries'] {

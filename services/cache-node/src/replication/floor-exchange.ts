@@ -12,7 +12,7 @@
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Digest, Place } from '../store/store.ts'
+import type { Digest, KeyLocation } from '../store/store.ts'
 import type { Core } from './context.ts'
 import { TokenSet } from './token-set.ts'
 import type { Copy, TokenDigest, TokenFloor } from './wire/messages.ts'
@@ -88,13 +88,13 @@ export class FloorExchange {
   }
 
   /** Returns whether an entry that a peer holds has been deleted, although no tombstone is left of it here. */
-  isBelowFloor(place: Place, version: Version): boolean {
+  isBelowFloor(place: KeyLocation, version: Version): boolean {
     const { store, now } = this.#core
     return version < store.floors.floor(place.token, place.cache) && store.version(place, now) === undefined
   }
 
   /** Returns whether a replicated write has been delayed for so long that a deletion of it may have been dropped. */
-  isTooLate(place: Place, copy: Copy): boolean {
+  isTooLate(place: KeyLocation, copy: Copy): boolean {
     const { store, now } = this.#core
     if (!store.floors.isActive || copy.type === 'tombstone') return false
     if (copy.tags !== undefined && store.floors.mayBeInvalidated(place.cache, copy.version)) return true
@@ -105,10 +105,10 @@ export class FloorExchange {
    * Returns a tombstone for a key that this node does not hold, if older versions of it are known to be obsolete: they
    * are below the floor, or were overwritten by a value that has since expired or been evicted.
    */
-  tombstoneFor(place: Place): Copy | undefined {
+  tombstoneFor(place: KeyLocation): Copy | undefined {
     const { store, settings } = this.#core
     const { token, cache, key } = place
-    const lastGone = Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 0) - 1)
+    const lastGone = Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 0) - 1)
     const version = Math.max(store.floors.floor(token, cache), lastGone - 1)
     return version > lowestFloor
       ? { type: 'tombstone', cache, key, version, ttlMs: settings.tombstoneGraceMs }
@@ -134,10 +134,10 @@ export class FloorExchange {
       if (!isReplica || store.floors.isOpen(token)) continue
       const isOrphaned = isLost[table[at] as number] === true
       if (store.floors.wasComplete(token)) {
-        if (isOrphaned || isReunion) store.floors.seal(token)
+        if (isOrphaned || isReunion) store.floors.fixCeiling(token)
       } else if (isOrphaned && ring.coordinator(token) === self) {
         store.floors.startEmpty(token)
-        store.floors.seal(token)
+        store.floors.fixCeiling(token)
         this.#orphans.add(token)
       }
     }

@@ -2,9 +2,9 @@
  * HitSink: where a face wants the value of a hit, so that it goes from the memory of the store straight to where it
  * leaves the node. An outcome has a copy of its own instead, which may be kept.
  */
-import type { Reading } from '../store/store.ts'
+import type { ReadTarget } from '../store/store.ts'
 
-export interface HitSink extends Reading {
+export interface HitSink extends ReadTarget {
   /** The time of the read on the monotonic clock; the core sets it. */
   now: number
   /** Whether there was no room for the value: then the command is to be executed again when there is. */

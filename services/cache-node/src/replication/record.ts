@@ -1,12 +1,17 @@
 /** Copies as they travel, and changes as the store knows them. Times to live are what remains; deadlines are of this node's clock. */
 
-import type { Change, Place } from '../store/store.ts'
+import type { Change, KeyLocation } from '../store/store.ts'
 import type { Identity } from './dedup/dedup-table.ts'
 import { ttlMsLeft } from './hit-sink.ts'
 import type { Copy } from './wire/messages.ts'
 
 /** copyOf makes a copy for the way; undefined when its time is over. The bytes are not copied. `identity`: of the write that made it. */
-export function copyOf({ cache, key }: Place, change: Change, now: number, identity?: Identity): Copy | undefined {
+export function copyOf(
+  { cache, key }: KeyLocation,
+  change: Change,
+  now: number,
+  identity?: Identity,
+): Copy | undefined {
   const { version } = change
   if (change.type === 'tombstone') {
     const ttlMs = Math.ceil(change.keptUntil - now)

@@ -15,7 +15,7 @@ const lookIntervalMs = 100
 const sweepBudget = 2_000
 const restsPerSlice = 3
 
-export type Kept = Pick<ByteStore, 'sweep' | 'settle' | 'compact' | 'isFragmented'>
+export type Kept = Pick<ByteStore, 'sweep' | 'cleanUp' | 'compact' | 'isFragmented'>
 
 export class Upkeep {
   readonly #store: Kept
@@ -54,7 +54,7 @@ export class Upkeep {
 
   /** slice returns whether more may follow at once. */
   #slice(now: number): boolean {
-    if (this.#store.sweep(now, sweepBudget) === sweepBudget || this.#store.settle()) return true
+    if (this.#store.sweep(now, sweepBudget) === sweepBudget || this.#store.cleanUp()) return true
     if (this.#store.isFragmented) this.#store.compact()
     return false
   }

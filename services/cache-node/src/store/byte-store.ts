@@ -23,24 +23,24 @@ import { tombstones } from './memory/entry.ts'
 import { pageOf } from './pages.ts'
 import { Reader } from './reader.ts'
 import type {
-  Absence,
-  Applied,
+  AbsenceReason,
+  ApplyResult,
   CacheStats,
   Change,
+  ChangePage,
   Digest,
   Entry,
-  Evictions,
-  KeysRequest,
-  List,
+  EvictionBatch,
+  KeyLocation,
+  KeyVersionPage,
   MissedInvalidations,
-  Page,
   PageRequest,
-  Place,
-  Reading,
+  ReadTarget,
   ReplicatedStore,
-  StoreCut,
+  StoreInvalidation,
   StoreStats,
-  Written,
+  TokenKeysRequest,
+  WriteResult,
 } from './store.ts'
 import type { VersionFloors } from './version-floors.ts'
 import { Writer } from './writer.ts'
@@ -112,17 +112,17 @@ export class ByteStore implements ReplicatedStore {
     this.#writer = new Writer(this.#engine)
   }
 
-  read(place: Place, now: number): Entry | undefined {
+  read(place: KeyLocation, now: number): Entry | undefined {
     this.#engine.observe(now)
     return this.#reader.read(place)
   }
 
-  readInto(token: number, key: KeyRange, now: number, reading: Reading): 'hit' | Absence {
+  readInto(token: number, key: KeyRange, now: number, reading: ReadTarget): 'hit' | AbsenceReason {
     this.#engine.observe(now)
     return this.#reader.readInto(token, key, reading)
   }
 
-  expect(token: number, key: KeyRange, isWrite: boolean): void {
+  queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void {
     this.#engine.ahead.expect(token, key, isWrite)
   }
 
@@ -130,40 +130,40 @@ export class ByteStore implements ReplicatedStore {
     this.#engine.ahead.prefetch()
   }
 
-  missReason(place: Place, now: number): MissReason | undefined {
+  missReason(place: KeyLocation, now: number): MissReason | undefined {
     this.#engine.observe(now)
     return this.#reader.missReason(place)
   }
 
-  version(place: Place, now: number): Version | undefined {
+  version(place: KeyLocation, now: number): Version | undefined {
     this.#engine.observe(now)
     return this.#reader.version(place)
   }
 
-  expiredVersion(place: Place): Version | undefined {
+  expiredVersion(place: KeyLocation): Version | undefined {
     return this.#reader.expiredVersion(place)
   }
 
-  welcomeFrom(place: Place): Version | undefined {
+  evictionFloor(place: KeyLocation): Version | undefined {
     return this.#reader.welcomeFrom(place)
   }
 
-  write(place: Place, entry: Entry, now: number): Written {
+  write(place: KeyLocation, entry: Entry, now: number): WriteResult {
     this.#engine.observe(now)
     return this.#writer.write(place, entry)
   }
 
-  remove(place: Place, now: number): boolean {
+  remove(place: KeyLocation, now: number): boolean {
     this.#engine.observe(now)
     return this.#writer.remove(place)
   }
 
-  supersede(token: number, key: KeyRange, entry: Entry, now: number): Written | 'stale' {
+  writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
     this.#engine.observe(now)
     return this.#writer.supersede(token, key, entry)
   }
 
-  apply(place: Place, change: Change, now: number): Applied {
+  apply(place: KeyLocation, change: Change, now: number): ApplyResult {
     this.#engine.observe(now)
     const written =
       change.type === 'entry'
@@ -172,7 +172,7 @@ export class ByteStore implements ReplicatedStore {
     return written === 'created' || written === 'replaced' ? 'applied' : written
   }
 
-  evict(place: Place, version: Version, now: number): boolean {
+  evict(place: KeyLocation, version: Version, now: number): boolean {
     this.#engine.observe(now)
     return this.#writer.evict(place, version)
   }
@@ -193,7 +193,7 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.holdings.tombstones(token)
   }
 
-  page(request: PageRequest, now: number): Page {
+  page(request: PageRequest, now: number): ChangePage {
     this.#engine.observe(now)
     const { fields } = this.#engine.holdings
     const { items, cursor } = pageOf(this.#engine, request, {
@@ -203,7 +203,7 @@ export class ByteStore implements ReplicatedStore {
     return { changes: items, cursor }
   }
 
-  list(request: PageRequest, now: number): List {
+  list(request: PageRequest, now: number): KeyVersionPage {
     this.#engine.observe(now)
     const { fields } = this.#engine.holdings
     const { items, cursor } = pageOf(this.#engine, request, {
@@ -217,12 +217,12 @@ export class ByteStore implements ReplicatedStore {
     return { keyVersions: items, cursor }
   }
 
-  cut(cut: StoreCut, now: number): boolean {
+  invalidate(cut: StoreInvalidation, now: number): boolean {
     this.#engine.observe(now)
     return this.#engine.invalidations.add(cut, this.#engine.now)
   }
 
-  tagCutOf(cache: string, tag: number): Pick<Required<StoreCut>, 'version' | 'isComing'> | undefined {
+  tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isComing'> | undefined {
     return this.#engine.invalidations.recordOf(cache, tag)
   }
 
@@ -245,11 +245,11 @@ export class ByteStore implements ReplicatedStore {
     engine.tombstoneBytesMax = isNeeded ? engine.bytesMax * legacyTombstonesShareMax : engine.budgets.tombstoneBytesMax
   }
 
-  cutOf(cache: string): Version {
+  clearedVersion(cache: string): Version {
     return this.#engine.holdings.names.find(cache)?.cut ?? noCut
   }
 
-  lastCutOf(cache: string): Version {
+  lastInvalidatedVersion(cache: string): Version {
     return this.#engine.holdings.names.find(cache)?.lastCut ?? noCut
   }
 
@@ -257,30 +257,30 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.invalidations.forgetClear(cache, since)
   }
 
-  keys(request: KeysRequest, now: number): Uint8Array[] {
+  keys(request: TokenKeysRequest, now: number): Uint8Array[] {
     this.#engine.observe(now)
     return keysOfToken(this.#engine, request)
   }
 
-  change(place: Place, now: number): Change | undefined {
+  change(place: KeyLocation, now: number): Change | undefined {
     this.#engine.observe(now)
     return this.#reader.change(place)
   }
 
-  discard(place: Place, version: Version, now: number): boolean {
+  discard(place: KeyLocation, version: Version, now: number): boolean {
     this.#engine.observe(now)
     return this.#writer.discard(place, version)
   }
 
-  coordinate(coordinated: (token: number) => boolean): void {
+  setCoordinatedTokens(coordinated: (token: number) => boolean): void {
     this.#engine.roles.set(coordinated)
   }
 
-  takeEvicted(max = Number.POSITIVE_INFINITY): Evictions {
+  takeEvicted(max = Number.POSITIVE_INFINITY): EvictionBatch {
     return this.#engine.evicted.take(max)
   }
 
-  settle(): boolean {
+  cleanUp(): boolean {
     return settle(this.#engine)
   }
 

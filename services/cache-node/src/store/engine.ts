@@ -21,7 +21,7 @@ import { LookAhead } from './look-ahead.ts'
 import { type Draft, replicas, tombstones } from './memory/entry.ts'
 import type { EntryHead } from './memory/entry-head.ts'
 import { Roles } from './roles.ts'
-import type { Place } from './store.ts'
+import type { KeyLocation } from './store.ts'
 import { VersionFloors } from './version-floors.ts'
 
 /** The memory for the eviction history, as a fraction of the store's memory limit and on top of it. */
@@ -211,7 +211,7 @@ export class Engine {
   }
 
   /** Returns the ring token, the cache name and a copy of the key of the entry at an address. */
-  placeAt(address: number): Place {
+  placeAt(address: number): KeyLocation {
     const { fields, names } = this.holdings
     const cache = names.of(fields.cache(address)).name
     return { token: fields.token(address), cache, key: this.holdings.key(address) }

@@ -32,17 +32,17 @@ const acceptedMax = 2 ** 53 - 2 ** 47
 const aheadRate = 0.9
 
 /** The number of distinct node ids that the lowest bits of a version can hold. */
-export const marksMax = 64
+export const nodeIdsMax = 64
 
 export class HybridClock {
-  readonly #mark: number
+  readonly #nodeId: number
   #last: Version = 0
   /** The time of the last call of `advance`, and the clock's version at that time. */
   readonly #advanced = { at: 0, last: 0 }
 
   /** `node` is the name of the node that owns this clock. */
   constructor(node = '') {
-    this.#mark = markOf(node)
+    this.#nodeId = nodeIdOf(node)
   }
 
   /** The highest version that this clock has issued or accepted. */
@@ -63,7 +63,7 @@ export class HybridClock {
 
   /** Returns the lowest version above `version` that carries this node's id, without issuing it. */
   after(version: Version): Version {
-    return Math.ceil((version + 1 - this.#mark) / marksMax) * marksMax + this.#mark
+    return Math.ceil((version + 1 - this.#nodeId) / nodeIdsMax) * nodeIdsMax + this.#nodeId
   }
 
   /** Makes every later version higher than this one, however far ahead of the wall clock it is. */
@@ -90,8 +90,8 @@ function versionAt(wallMs: number): Version {
   return Math.min(versionMax, Math.max(0, Math.floor(wallMs) - versionEpochMs) * versionsPerMs)
 }
 
-function markOf(name: string): number {
-  let mark = 0
-  for (let at = 0; at < name.length; at++) mark = (mark * 31 + name.charCodeAt(at)) % marksMax
-  return mark
+function nodeIdOf(name: string): number {
+  let id = 0
+  for (let at = 0; at < name.length; at++) id = (id * 31 + name.charCodeAt(at)) % nodeIdsMax
+  return id
 }

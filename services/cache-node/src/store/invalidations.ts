@@ -11,7 +11,7 @@ import type { Version } from '@ringhold/sdk/protocol'
 import { type CacheTally, noCut } from './cache-names.ts'
 import type { Holdings } from './entry-table.ts'
 import { tableCount } from './hash-index.ts'
-import type { MissedInvalidations, StoreCut } from './store.ts'
+import type { MissedInvalidations, StoreInvalidation } from './store.ts'
 import { someTagHash } from './tag-hash.ts'
 import { TagLog, type TagRecord } from './tag-log.ts'
 import type { VersionFloors } from './version-floors.ts'
@@ -63,7 +63,7 @@ export class Invalidations {
   }
 
   /** Applies an invalidation, and returns whether it covers more than the invalidations that are already known. */
-  add(cut: StoreCut, now: number): boolean {
+  add(cut: StoreInvalidation, now: number): boolean {
     const { holdings, floors } = this.#options
     const { cache, tag, version, keptUntil = Number.POSITIVE_INFINITY, isMissed = false } = cut
     const tally = holdings.names.claim(cache)
@@ -99,7 +99,7 @@ export class Invalidations {
   missed(from: number, max: number, isWholeLog: boolean): MissedInvalidations {
     const { names } = this.#options.holdings
     const log = this.#log
-    const cuts: Required<StoreCut>[] = []
+    const cuts: Required<StoreInvalidation>[] = []
     let position = Math.max(from, log.start)
     const end = isWholeLog ? log.end : log.missedEnd
     for (; position < end && cuts.length < max; position++) {
@@ -153,7 +153,7 @@ export class Invalidations {
     return entries
   }
 
-  #addTag(tally: CacheTally, cut: StoreCut & { readonly tag: number }, now: number): boolean {
+  #addTag(tally: CacheTally, cut: StoreInvalidation & { readonly tag: number }, now: number): boolean {
     const { tag, version, keptUntil = Number.POSITIVE_INFINITY, isComing = false, isMissed = false } = cut
     const log = this.#log
     const before = log.get(tally.id, tag)

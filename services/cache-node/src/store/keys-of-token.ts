@@ -1,6 +1,6 @@
 import type { Engine } from './engine.ts'
 import { tableOf, tokenOfTag } from './hash-index.ts'
-import type { KeysRequest } from './store.ts'
+import type { TokenKeysRequest } from './store.ts'
 
 /** The number of pages' worth of keys that are collected before they are sorted and trimmed to one page. */
 const keptPages = 4
@@ -12,7 +12,7 @@ const keptPages = 4
  * A token holds 1/16,384 of all keys, so every page scans all of the token's keys. If a client builds many keys that
  * share a token, the scan takes proportionally longer, but its memory stays bounded.
  */
-export function keysOfToken(engine: Engine, { token, cache, prefix, after, max }: KeysRequest): Uint8Array[] {
+export function keysOfToken(engine: Engine, { token, cache, prefix, after, max }: TokenKeysRequest): Uint8Array[] {
   const { holdings, now } = engine
   const { index, fields, names } = holdings
   const id = names.find(cache)?.id

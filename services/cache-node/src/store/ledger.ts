@@ -1,4 +1,4 @@
-import type { Absence } from './store.ts'
+import type { AbsenceReason } from './store.ts'
 
 /** The store's memory use in bytes, broken down by kind of data. */
 export interface BytesByKind {
@@ -11,7 +11,7 @@ export interface BytesByKind {
 }
 
 /** The number of misses for each reason. */
-export type MissCounts = Record<Absence, number>
+export type MissCounts = Record<AbsenceReason, number>
 
 /** Running totals of what the store holds, and of its hits, misses, evictions and expirations. */
 export class Ledger {

@@ -7,7 +7,7 @@ import { freshOf } from './fresh-entry.ts'
 import { type KeyRange, rangeOf } from './key-range.ts'
 import { frequencyMax, tombstones } from './memory/entry.ts'
 import { EntryHead } from './memory/entry-head.ts'
-import type { Absence, Change, Entry, Place, Reading } from './store.ts'
+import type { AbsenceReason, Change, Entry, KeyLocation, ReadTarget } from './store.ts'
 
 /** Values up to this size are returned as views of a shared buffer, which is cheaper than a buffer for each. */
 const sharedValueBytesMax = 2_048
@@ -19,18 +19,18 @@ export class Reader {
   #sharedUsed = 0
   readonly #head = new EntryHead()
   /** The reason why the last call of `#access` missed. */
-  #absence: Absence = 'never'
+  #absence: AbsenceReason = 'never'
 
   constructor(engine: Engine) {
     this.#engine = engine
   }
 
-  read(place: Place): Entry | undefined {
+  read(place: KeyLocation): Entry | undefined {
     const address = this.#use(place.token, rangeOf(place))
     return address === 0 ? undefined : this.#entryAt(address)
   }
 
-  readInto(token: number, key: KeyRange, reading: Reading): 'hit' | Absence {
+  readInto(token: number, key: KeyRange, reading: ReadTarget): 'hit' | AbsenceReason {
     const address = this.#use(token, key)
     if (address === 0) return this.#absence
     const head = this.#head
@@ -46,7 +46,7 @@ export class Reader {
     return 'hit'
   }
 
-  missReason(place: Place): MissReason | undefined {
+  missReason(place: KeyLocation): MissReason | undefined {
     const { holdings, evictionHistory } = this.#engine
     const cache = holdings.names.find(place.cache)
     if (cache === undefined) return undefined
@@ -57,26 +57,26 @@ export class Reader {
     return this.#head.log === tombstones ? 'deleted' : undefined
   }
 
-  version(place: Place): Version | undefined {
+  version(place: KeyLocation): Version | undefined {
     const address = this.#find(place)
     return address === 0 ? undefined : this.#head.version
   }
 
-  expiredVersion(place: Place): Version | undefined {
+  expiredVersion(place: KeyLocation): Version | undefined {
     return this.#versionIn(this.#engine.expiredVersions, place)
   }
 
-  welcomeFrom(place: Place): Version | undefined {
+  welcomeFrom(place: KeyLocation): Version | undefined {
     return this.#versionIn(this.#engine.welcomeFrom, place)
   }
 
-  change(place: Place): Change | undefined {
+  change(place: KeyLocation): Change | undefined {
     const address = this.#find(place)
     return address === 0 ? undefined : this.changeAt(address).change
   }
 
   /** Returns the entry or tombstone at an address, in the form in which it is replicated. */
-  changeAt(address: number): { place: Place; change: Change } {
+  changeAt(address: number): { place: KeyLocation; change: Change } {
     const { fields } = this.#engine.holdings
     const place = this.#engine.placeAt(address)
     if (!fields.isTombstone(address)) return { place, change: { type: 'entry', ...this.#entryAt(address) } }
@@ -84,7 +84,7 @@ export class Reader {
     return { place, change }
   }
 
-  #versionIn(expiredVersions: ExpiredVersions, place: Place): Version | undefined {
+  #versionIn(expiredVersions: ExpiredVersions, place: KeyLocation): Version | undefined {
     const engine = this.#engine
     if (expiredVersions.isEmpty) return undefined
     const cache = engine.holdings.names.find(place.cache)
@@ -94,7 +94,7 @@ export class Reader {
   }
 
   /** Returns the address of a key's entry or tombstone, or 0 if there is none. This does not count as an access. */
-  #find(place: Place): number {
+  #find(place: KeyLocation): number {
     const { holdings } = this.#engine
     const cache = holdings.names.find(place.cache)
     if (cache === undefined) return 0
@@ -126,7 +126,7 @@ export class Reader {
     return address
   }
 
-  #miss(reason: Absence): 0 {
+  #miss(reason: AbsenceReason): 0 {
     this.#absence = reason
     this.#engine.holdings.ledger.misses[reason]++
     return 0
@@ -147,7 +147,7 @@ export class Reader {
   /**
    * The slow path of `readInto`, for entries with tags, an inline content type or a stale period, and cached misses.
    */
-  #readWhole(address: number, reading: Reading): 'hit' | Absence {
+  #readWhole(address: number, reading: ReadTarget): 'hit' | AbsenceReason {
     const { holdings, now } = this.#engine
     const { tags, contentType, length } = this.#engine.frontAt(address)
     const entry = { contentType, expiresAt: this.#head.deadline }

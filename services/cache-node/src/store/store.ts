@@ -18,7 +18,7 @@ import type { KeyRange } from './key-range.ts'
 import type { VersionFloors } from './version-floors.ts'
 
 /** Identifies an entry by its ring token, cache and key. */
-export interface Place {
+export interface KeyLocation {
   /** The key's ring token under the fleet's ring seed. `drop`, `digest` and `page` select entries by token. */
   readonly token: number
   readonly cache: string
@@ -57,13 +57,13 @@ export type Change = ({ readonly type: 'entry' } & Entry) | ({ readonly type: 't
  * - 'full': tombstones currently leave too little memory for it.
  * - 'caches': it would create a new cache, and the maximum number of caches has been reached.
  */
-export type Refused = 'too-large' | 'full' | 'caches'
+export type WriteRefusal = 'too-large' | 'full' | 'caches'
 
 /** The result of writing an entry. */
-export type Written = 'created' | 'replaced' | Refused
+export type WriteResult = 'created' | 'replaced' | WriteRefusal
 
 /** The result of applying a replicated change. 'stale' means that the store has the same or a higher version. */
-export type Applied = 'applied' | 'stale' | Refused
+export type ApplyResult = 'applied' | 'stale' | WriteRefusal
 
 /**
  * A checksum of all (cache, key, version) triples that a store holds for one ring token, including tombstones. Equal
@@ -79,16 +79,16 @@ export interface Digest {
 export type Role = 'coordinator' | 'replica'
 
 /** An entry that the store evicted on its own to free memory, as opposed to one removed by calling `evict`. */
-export interface Evicted {
-  readonly place: Place
+export interface EvictedEntry {
+  readonly place: KeyLocation
   readonly version: Version
   /** The node's role for the entry. A replica is evicted only if the node has no coordinated entry left to evict. */
   readonly role: Role
 }
 
 /** The entries evicted since the previous call of `takeEvicted`, in order of eviction. */
-export interface Evictions {
-  readonly evicted: readonly Evicted[]
+export interface EvictionBatch {
+  readonly evicted: readonly EvictedEntry[]
   /**
    * The number of further evictions that did not fit into the list. The owners' digests differ by these entries until
    * anti-entropy repair runs.
@@ -114,21 +114,25 @@ export interface PageRequest {
 }
 
 /** One page of a store's entries and tombstones. Pages are unordered and may be empty. */
-export interface Page {
-  readonly changes: readonly { readonly place: Place; readonly change: Change }[]
+export interface ChangePage {
+  readonly changes: readonly { readonly place: KeyLocation; readonly change: Change }[]
   /** The cursor for the next page, or undefined if this is the last page. */
   readonly cursor: number | undefined
 }
 
 /** One page of keys and versions, without values. It includes both entries and tombstones. */
-export interface List {
-  readonly keyVersions: readonly { readonly place: Place; readonly version: Version; readonly isTombstone: boolean }[]
+export interface KeyVersionPage {
+  readonly keyVersions: readonly {
+    readonly place: KeyLocation
+    readonly version: Version
+    readonly isTombstone: boolean
+  }[]
   /** The cursor for the next page, or undefined if this is the last page. */
   readonly cursor: number | undefined
 }
 
 /** Selects the keys of one ring token in one cache. */
-export interface KeysRequest {
+export interface TokenKeysRequest {
   readonly token: number
   readonly cache: string
   /** The prefix that the keys must have. An empty prefix matches all keys. */
@@ -140,7 +144,7 @@ export interface KeysRequest {
 }
 
 /** An invalidation: all entries of a cache, or all that have a given tag, count as deleted up to a version. */
-export interface StoreCut {
+export interface StoreInvalidation {
   readonly cache: string
   /** The hash of the tag (see `tagHash`), or undefined to invalidate the whole cache. */
   readonly tag?: number | undefined
@@ -155,7 +159,7 @@ export interface StoreCut {
 
 /** One page of the tag invalidations that some member has missed. */
 export interface MissedInvalidations {
-  readonly cuts: readonly Required<StoreCut>[]
+  readonly cuts: readonly Required<StoreInvalidation>[]
   /** The position in the store's log at which the next page begins. */
   readonly position: number
 }
@@ -172,7 +176,7 @@ export interface CacheStats {
 }
 
 /** The object that `readInto` fills with its result. The caller reuses it for every read to avoid allocations. */
-export interface Reading {
+export interface ReadTarget {
   /** The buffer that receives the value, starting at offset `at`. */
   target: Uint8Array
   at: number
@@ -195,7 +199,7 @@ export interface Reading {
 }
 
 /** The reason for a miss. 'never' means that the key was never stored, or that the store has forgotten it. */
-export type Absence = MissReason | 'never'
+export type AbsenceReason = MissReason | 'never'
 
 /** The current size of a store, and its event counts since the process started. */
 export interface StoreStats {
@@ -209,25 +213,25 @@ export interface StoreStats {
 
 export interface Store {
   /** Returns a copy of an entry, or undefined on a miss. The read counts as an access for eviction. */
-  read(place: Place, now: number): Entry | undefined
+  read(place: KeyLocation, now: number): Entry | undefined
   /**
    * Reads an entry without allocating, for callers that copy the value straight into a reply. Returns 'hit' or the
    * reason for the miss.
    */
-  readInto(token: number, key: KeyRange, now: number, reading: Reading): 'hit' | Absence
+  readInto(token: number, key: KeyRange, now: number, reading: ReadTarget): 'hit' | AbsenceReason
   /** Returns why a key is missing, or undefined if it is present, was never stored, or has been forgotten. */
-  missReason(place: Place, now: number): MissReason | undefined
+  missReason(place: KeyLocation, now: number): MissReason | undefined
   /**
    * Adds a key that is about to be read or written to the next prefetch batch, which holds up to 32 keys. The key gets
    * a ticket that lets `readInto` and `writeIfNewer` reuse the lookup. `prefetch` then loads the memory for the whole
    * batch into the CPU cache. Both calls affect only speed, never results.
    */
-  expect(token: number, key: KeyRange, isWrite: boolean): void
+  queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void
   prefetch(): void
   /** Puts or replaces an entry, whatever is there; keeps a copy of its bytes. */
-  write(place: Place, entry: Entry, now: number): Written
+  write(place: KeyLocation, entry: Entry, now: number): WriteResult
   /** Whether there was an entry to remove. It leaves no tombstone. */
-  remove(place: Place, now: number): boolean
+  remove(place: KeyLocation, now: number): boolean
   /**
    * Drops all entries and tombstones of the given ring tokens, and returns their number. They become invisible at once,
    * and are not counted as evicted, expired or deleted. If there are many, `cleanUp` frees their memory and updates the
@@ -246,12 +250,12 @@ export interface ReplicatedStore extends Store {
   /** The version floors, which replace deletion records that the store had to drop early. */
   readonly floors: VersionFloors
   /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
-  version(place: Place, now: number): Version | undefined
+  version(place: KeyLocation, now: number): Version | undefined
   /**
    * Returns the highest version of a key that has expired on this node, if the store still remembers it. Any lower
    * version that arrives from another node has been overwritten and must be ignored.
    */
-  expiredVersion(place: Place): Version | undefined
+  expiredVersion(place: KeyLocation): Version | undefined
   /**
    * Returns the eviction floor of an evicted key: the lowest version that replication may bring back, if the store
    * still remembers it. After an eviction under memory pressure, only a higher version may return. After a call of
@@ -259,16 +263,16 @@ export interface ReplicatedStore extends Store {
    *
    * An eviction floor applies to one key. It is unrelated to the version floors of ring tokens in version-floors.ts.
    */
-  welcomeFrom(place: Place): Version | undefined
+  evictionFloor(place: KeyLocation): Version | undefined
   /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
-  change(place: Place, now: number): Change | undefined
+  change(place: KeyLocation, now: number): Change | undefined
   /** Stores a copy of an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
-  supersede(token: number, key: KeyRange, entry: Entry, now: number): Written | 'stale'
+  writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale'
   /**
    * Applies an entry or tombstone if its version is higher than the stored one (last-write-wins), so reordered and
    * duplicate changes are harmless.
    */
-  apply(place: Place, change: Change, now: number): Applied
+  apply(place: KeyLocation, change: Change, now: number): ApplyResult
   digest(token: number): Digest
   /** Returns the digest of a token without its tombstones. */
   entriesDigest(token: number): Digest
@@ -281,38 +285,38 @@ export interface ReplicatedStore extends Store {
    *
    * Before the first call, the node counts as the coordinator of every token, and `takeEvicted` reports nothing.
    */
-  coordinate(tokens: (token: number) => boolean): void
+  setCoordinatedTokens(tokens: (token: number) => boolean): void
   /**
    * Returns up to `max` (default: all) of the entries evicted since the previous call, oldest first. Call it often,
    * because the list holds only 16,384 entries. The caller forwards a coordinator's evictions to the replicas, which
    * evict the same entries, and reports a replica's evictions to the coordinator.
    */
-  takeEvicted(max?: number): Evictions
+  takeEvicted(max?: number): EvictionBatch
   /**
    * Evicts an entry because its coordinator did, provided that it has exactly this version. This counts as an eviction,
    * but `takeEvicted` does not report it. Returns false if the key is absent, is a tombstone or has another version.
    */
-  evict(place: Place, version: Version, now: number): boolean
+  evict(place: KeyLocation, version: Version, now: number): boolean
   /**
    * Does up to about 2 ms of the work deferred by `drop`, `invalidate` and `setCoordinatedTokens`. Returns false when
    * no work is left.
    */
-  settle(): boolean
+  cleanUp(): boolean
   /**
    * Returns one page of the entries and tombstones of the selected ring tokens. An entry that exists from the first
    * page to the last is returned at least once, regardless of writes, evictions and compaction in between.
    */
-  page(request: PageRequest, now: number): Page
+  page(request: PageRequest, now: number): ChangePage
   /** Works like `page`, but omits the values. `bytesMax` counts only keys and headers. */
-  list(request: PageRequest, now: number): List
+  list(request: PageRequest, now: number): KeyVersionPage
   /**
    * Makes all entries and tombstones of a cache, or all entries with a tag, count as deleted up to a version. This
    * takes effect at once, and also covers copies that arrive later. `cleanUp` frees their memory and updates the
    * cache's statistics incrementally. Returns false if the invalidation was already known.
    */
-  cut(cut: StoreCut, now: number): boolean
+  invalidate(invalidation: StoreInvalidation, now: number): boolean
   /** Returns the last invalidation of a tag, if the store still has its record. */
-  tagCutOf(cache: string, tag: number): Pick<Required<StoreCut>, 'version' | 'isComing'> | undefined
+  tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isComing'> | undefined
   /** Returns whether an entry that is not in the store is covered by an invalidation. */
   isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
   /** The position in the store's log after the last tag invalidation that some member has missed; 0 if there is none. */
@@ -325,21 +329,21 @@ export interface ReplicatedStore extends Store {
   /** Raises the budget for tombstones while a peer does not support version floors, or lowers it again. */
   keepMoreTombstones(isNeeded: boolean): void
   /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */
-  cutOf(cache: string): Version
+  clearedVersion(cache: string): Version
   /** Returns the highest version up to which a cache or any of its tags was invalidated, or -1 if there is none. */
-  lastCutOf(cache: string): Version
+  lastInvalidatedVersion(cache: string): Version
   /**
    * Forgets a cache clear that was applied at time `since`. Returns false, and keeps the record, if the cleared entries
    * may not have been freed yet.
    */
   forgetClear(cache: string, since: number): boolean
   /** Returns the keys of the selected entries in byte order. Tombstones are omitted. */
-  keys(request: KeysRequest, now: number): Uint8Array[]
+  keys(request: TokenKeysRequest, now: number): Uint8Array[]
   /**
    * Removes a key's entry or tombstone if it has exactly this version. The removal appears in no statistics, because
    * other nodes still hold the key.
    */
-  discard(place: Place, version: Version, now: number): boolean
+  discard(place: KeyLocation, version: Version, now: number): boolean
   /** Compacts memory for up to about 2 ms. Returns false if there is nothing to reclaim. */
   compact(): boolean
 }

@@ -131,7 +131,7 @@ export class VersionFloors {
   }
 
   /** Removes the ceiling of a token: this node executes all of its writes and has all of its entries. */
-  open(token: number): void {
+  removeCeiling(token: number): void {
     this.#ceilings[token] = unlimited
   }
 
@@ -145,7 +145,7 @@ export class VersionFloors {
   }
 
   /** Fixes a token's ceiling at the last known deletion: the local copy is complete now, but may miss later writes. */
-  seal(token: number): void {
+  fixCeiling(token: number): void {
     const deleted = Math.max(this.#dropped[token] as number, this.#lastDelete[token] as number)
     const isExempt = this.#lastMissedInvalidation <= (this.#exemptUpTo[token] as number)
     this.#ceilings[token] = Math.max(1, deleted, isExempt ? 0 : this.#lastMissedInvalidation)

@@ -13,7 +13,7 @@ import { fullUntilShare, maySkipProbation } from './eviction/shares.ts'
 import { type KeyRange, rangeOf } from './key-range.ts'
 import { type Draft, entryValueBytesMax, main, probation, replicas, tombstones } from './memory/entry.ts'
 import { EntryHead } from './memory/entry-head.ts'
-import type { Entry, Place, Tombstone, Written } from './store.ts'
+import type { Entry, KeyLocation, Tombstone, WriteResult } from './store.ts'
 
 /** The maximum key length in bytes that an entry's header can represent. */
 const keyBytesMax = 1_023
@@ -65,17 +65,17 @@ export class Writer {
     this.#eviction = new Eviction(engine)
   }
 
-  write(place: Place, entry: Entry): Written {
+  write(place: KeyLocation, entry: Entry): WriteResult {
     // Above any version: nothing is stale.
-    return this.#write(place.token, rangeOf(place), entry, 'always') as Written
+    return this.#write(place.token, rangeOf(place), entry, 'always') as WriteResult
   }
 
   /** Stores an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
-  supersede(token: number, key: KeyRange, entry: Entry): Written | 'stale' {
+  supersede(token: number, key: KeyRange, entry: Entry): WriteResult | 'stale' {
     return this.#write(token, key, entry, 'above')
   }
 
-  #write(token: number, key: KeyRange, entry: Entry, when: When): Written | 'stale' {
+  #write(token: number, key: KeyRange, entry: Entry, when: When): WriteResult | 'stale' {
     const contentType = this.#engine.types.numberOf(entry.contentType)
     const isInline = (contentType & inlineType) === inlineType
     if (isInline && entry.contentType.length > inlineTypeCharsMax) return 'too-large'
@@ -93,7 +93,7 @@ export class Writer {
   }
 
   /** Writes a tombstone if its version is higher than the stored one. It is never refused for lack of memory. */
-  bury(place: Place, { version, keptUntil }: Tombstone): Written | 'stale' {
+  bury(place: KeyLocation, { version, keptUntil }: Tombstone): WriteResult | 'stale' {
     const { holdings, evictionHistory, floors } = this.#engine
     floors.noteDelete(place.token, version)
     const draft = this.#draft
@@ -118,7 +118,7 @@ export class Writer {
     return written
   }
 
-  remove(place: Place): boolean {
+  remove(place: KeyLocation): boolean {
     const { holdings, evictionHistory, tuner } = this.#engine
     const cache = holdings.names.find(place.cache)
     if (cache === undefined) return false
@@ -132,7 +132,7 @@ export class Writer {
     return true
   }
 
-  evict(place: Place, version: Version): boolean {
+  evict(place: KeyLocation, version: Version): boolean {
     const { holdings, evictionHistory, welcomeFrom } = this.#engine
     const { ledger } = holdings
     const cache = holdings.names.find(place.cache)
@@ -149,7 +149,7 @@ export class Writer {
     return true
   }
 
-  discard(place: Place, version: Version): boolean {
+  discard(place: KeyLocation, version: Version): boolean {
     const { holdings } = this.#engine
     const cache = holdings.names.find(place.cache)
     if (cache === undefined) return false
@@ -161,7 +161,7 @@ export class Writer {
     return true
   }
 
-  #put(key: KeyRange, draft: Draft, when: When): Written | 'stale' {
+  #put(key: KeyRange, draft: Draft, when: When): WriteResult | 'stale' {
     const { holdings, roles, tuner } = this.#engine
     const isEntry = draft.log !== tombstones
     const { token, value, expiresAt } = draft

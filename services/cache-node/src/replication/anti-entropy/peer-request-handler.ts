@@ -3,7 +3,7 @@
  * tokens that it owns. Otherwise two nodes with different rings could each drop entries because the other has them.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Place } from '../../store/store.ts'
+import type { KeyLocation } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
 import { copyBytes, keyReferenceBytes } from '../key-reference.ts'
@@ -131,7 +131,7 @@ export class PeerRequestHandler {
 
   /** Records that this replica holds the same as its coordinator. */
   #confirmComplete(token: number): void {
-    if (this.#options.ownership.state(token) === 'none') this.#core.store.floors.seal(token)
+    if (this.#options.ownership.state(token) === 'none') this.#core.store.floors.fixCeiling(token)
   }
 
   #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
@@ -226,7 +226,7 @@ export class PeerRequestHandler {
     return bytes
   }
 
-  #placeOf({ cache, key }: KeyReference): Place {
+  #placeOf({ cache, key }: KeyReference): KeyLocation {
     return { token: this.#core.ring.tokenOfBytes(key), cache, key }
   }
 }

@@ -1,6 +1,6 @@
 /** Execution of a command by the node that coordinates its token: reads at once, writes through their replicas. */
 import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
-import type { Absence } from '../../store/store.ts'
+import type { AbsenceReason } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import type { Counters } from './counters.ts'
@@ -20,7 +20,7 @@ export interface ExecutionOptions {
   readonly counters: Counters
 }
 
-const misses: Record<Absence, Outcome> = {
+const misses: Record<AbsenceReason, Outcome> = {
   evicted: { type: 'miss', reason: 'evicted' },
   expired: { type: 'miss', reason: 'expired' },
   deleted: { type: 'miss', reason: 'deleted' },

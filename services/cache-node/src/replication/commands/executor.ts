@@ -112,7 +112,7 @@ export class Executor implements Ahead {
       const key = keys[at] as CommandView
       if (key.to === 0) continue
       key.token = ring.tokenOfRange(key)
-      store.expect(key.token, key, key.isWrite)
+      store.queuePrefetch(key.token, key, key.isWrite)
     }
     store.prefetch()
   }

@@ -6,7 +6,7 @@
  * They are bounded in bytes and in age; what is let go is left to repair.
  */
 import type { Version } from '@ringhold/sdk/protocol'
-import type { Change, Place } from '../../store/store.ts'
+import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Repair } from '../anti-entropy/repair.ts'
 import type { Core } from '../context.ts'
 import type { Identity } from '../dedup/dedup-table.ts'
@@ -26,7 +26,7 @@ const batchMax = 256
 const slowestBytesPerMs = 2_048
 
 interface Hint {
-  readonly place: Place
+  readonly place: KeyLocation
   readonly version: Version
   readonly identity: Identity | undefined
   readonly at: number
@@ -98,7 +98,7 @@ export class Hints {
   }
 
   /** giveUp leaves it to repair what an owner missed. */
-  giveUp(owner: string, { token }: Pick<Place, 'token'>): void {
+  giveUp(owner: string, { token }: Pick<KeyLocation, 'token'>): void {
     this.#repair.ownerMissed(token, owner)
   }
 
@@ -107,7 +107,7 @@ export class Hints {
     const backlog = this.#backlogs.get(owner)
     if (backlog === undefined || backlog.underWay > 0 || this.#core.isAway(owner)) return
     const copies: Copy[] = []
-    const places: Place[] = []
+    const places: KeyLocation[] = []
     let bytes = 0
     while (copies.length + 1 < batchMax && bytes < this.#core.settings.pageBytesMax) {
       const hint = backlog.hints[backlog.underWay]
@@ -154,7 +154,7 @@ export class Hints {
     this.#drop(owner, backlog, old)
   }
 
-  #settled(owner: string, backlog: Backlog, { places, outcome }: { places: Place[]; outcome: AskSettled }): void {
+  #settled(owner: string, backlog: Backlog, { places, outcome }: { places: KeyLocation[]; outcome: AskSettled }): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
       backlog.underWay = 0

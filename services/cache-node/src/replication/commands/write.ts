@@ -1,5 +1,5 @@
 import type { RingholdError, Version } from '@ringhold/sdk/protocol'
-import type { Change, Place } from '../../store/store.ts'
+import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Identity } from '../dedup/dedup-table.ts'
 import type { Derived } from './derive.ts'
 import type { Done } from './executed.ts'
@@ -19,7 +19,7 @@ type Begun = Pick<Write, 'place' | 'keySlot' | 'change' | 'epoch' | 'settled' | 
 
 /** Write is one in flight: what it changes, and how far it is. */
 export class Write {
-  readonly place: Place
+  readonly place: KeyLocation
   readonly change: Change
   /** Of the ownership that it was begun under. */
   readonly epoch: number

@@ -21,7 +21,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
 import { type KeyRange, rangeOf } from '../../store/key-range.ts'
-import type { Change, Entry, Place, Refused, Written } from '../../store/store.ts'
+import type { Change, Entry, KeyLocation, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { isSameKey } from '../key-reference.ts'
 import type { Readiness } from '../ownership/decide.ts'
@@ -373,17 +373,17 @@ export class Writes {
 
   #put(token: number, key: KeyRange, entry: Entry): WriteOutcome {
     const { store, now } = this.#core
-    return this.#stored(store.supersede(token, key, entry, now), entry)
+    return this.#stored(store.writeIfNewer(token, key, entry, now), entry)
   }
 
-  #stored(written: Written | 'stale', { version }: { readonly version: Version }): WriteOutcome {
+  #stored(written: WriteResult | 'stale', { version }: { readonly version: Version }): WriteOutcome {
     const type = written === 'stale' ? 'replaced' : written
     if (type !== 'created' && type !== 'replaced') throw refusal(type)
     this.#options.counters.sets++
     return { type, version, copies: 1 }
   }
 
-  #bury(place: Place, tombstone: Change & { type: 'tombstone' }): WriteOutcome {
+  #bury(place: KeyLocation, tombstone: Change & { type: 'tombstone' }): WriteOutcome {
     const { store, now } = this.#core
     const type = this.#core.present(place) === undefined ? 'absent' : 'deleted'
     const applied = store.apply(place, tombstone, now)
@@ -430,7 +430,7 @@ function slotOf(key: Uint8Array): number {
   return hash32Bytes(key, slotSeed) & (slots - 1)
 }
 
-function refusal(why: Refused): RingholdError {
+function refusal(why: WriteRefusal): RingholdError {
   switch (why) {
     case 'full':
       return new RingholdError('RINGHOLD_OVERLOADED', {

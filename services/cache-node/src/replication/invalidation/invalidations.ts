@@ -13,7 +13,7 @@
  * replaces it if it has to be dropped before its grace period ends.
  */
 import { type CommandView, capabilities, defaultLimits, RingholdError, type Version } from '@ringhold/sdk/protocol'
-import { marksMax } from '../../store/hybrid-clock.ts'
+import { nodeIdsMax } from '../../store/hybrid-clock.ts'
 import type { Core } from '../context.ts'
 import type { Cut, PeerReply, PeerRequest } from '../wire/messages.ts'
 import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
@@ -213,9 +213,9 @@ export class Cuts {
       if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
       this.#core.hear(version)
       const keptUntil = now + ttlMs
-      if (!store.cut({ cache, tag, version, keptUntil, isComing, isMissed: !isComing && !cut.isDelivered }, now))
+      if (!store.invalidate({ cache, tag, version, keptUntil, isComing, isMissed: !isComing && !cut.isDelivered }, now))
         continue
-      if (store.cutOf(cache) === version && tag === undefined) {
+      if (store.clearedVersion(cache) === version && tag === undefined) {
         this.#clears.set(cache, { version, keptUntil, receivedAt: now })
       }
       // A value that is being loaded may have been read from its source before the invalidation.
@@ -229,10 +229,13 @@ export class Cuts {
   /** Returns whether the first phase of an invalidation arrives after its second one, as a delayed duplicate does. */
   #isFinished({ cache, tag, version }: Cut): boolean {
     const { store } = this.#core
-    const known = tag === undefined ? { version: store.cutOf(cache), isComing: false } : store.tagCutOf(cache, tag)
+    const known =
+      tag === undefined
+        ? { version: store.clearedVersion(cache), isComing: false }
+        : store.tagInvalidationOf(cache, tag)
     if (known === undefined || known.isComing || known.version < version) return false
     // The lowest bits of a version name the node that issued it.
-    return known.version % marksMax === version % marksMax
+    return known.version % nodeIdsMax === version % nodeIdsMax
   }
 
   #clearsSince(since: number): Cut[] {

@@ -256,7 +256,7 @@ export class Claims {
     this.#sync.released(claim.tokens)
     this.#ownership.release(claim.tokens, () => {
       // Deletes that were in flight have been applied since the tokens were released.
-      for (const token of held) if (!this.#ownership.holds(token)) this.#core.store.floors.seal(token)
+      for (const token of held) if (!this.#ownership.holds(token)) this.#core.store.floors.fixCeiling(token)
       const outcomes = this.#core.outcomes.of(claim.tokens)
       reply({ type: 'released', held, digests: this.#digests(claim.tokens), outcomes, ...this.#cuts.forClaim(claim) })
     })

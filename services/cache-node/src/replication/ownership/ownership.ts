@@ -142,8 +142,8 @@ export class Ownership {
     const { floors } = this.#core.store
     if (state === 'provisional') {
       if (!floors.wasComplete(token)) floors.startEmpty(token)
-      floors.open(token)
-    } else if (floors.isOpen(token)) floors.seal(token)
+      floors.removeCeiling(token)
+    } else if (floors.isOpen(token)) floors.fixCeiling(token)
   }
 
   /** Returns the tokens that are in any of the given states. */

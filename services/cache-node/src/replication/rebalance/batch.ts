@@ -10,7 +10,7 @@
  * A failed request is retried with backoff, so at most one page is repeated. If the source has a new incarnation, the
  * pull restarts, because the source may have lost its entries and its cursors.
  */
-import type { Place } from '../../store/store.ts'
+import type { KeyLocation } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { keyReferenceBytes, keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -41,9 +41,9 @@ export interface BatchHost {
   /** The size of the last page that was requested. The next batch begins with it. */
   pageBytes: number | undefined
   /** Returns whether a key version that the source listed should be fetched. */
-  readonly lacks: (place: Place, keyVersion: KeyVersion, pull: Pull) => boolean
+  readonly lacks: (place: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
-  readonly accepts: (place: Place, copy: Copy, pull: Pull) => boolean
+  readonly accepts: (place: KeyLocation, copy: Copy, pull: Pull) => boolean
   readonly ended: (batch: PullBatch, how: 'pulled' | 'lost') => void
 }
 

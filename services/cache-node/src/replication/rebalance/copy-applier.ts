@@ -1,5 +1,5 @@
 /** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
-import type { Place } from '../../store/store.ts'
+import type { KeyLocation } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { copyBytes } from '../key-reference.ts'
 import { changeOf } from '../record.ts'
@@ -12,7 +12,7 @@ import type { Copy, KeyReference } from '../wire/messages.ts'
 export const expiryMarginMs = 1_000
 
 /** Returns whether a received record may be applied if it is newer than the local one. */
-export type Acceptance = (place: Place, copy: Copy) => boolean
+export type Acceptance = (place: KeyLocation, copy: Copy) => boolean
 
 export class CopyApplier {
   readonly #core: Core
@@ -31,7 +31,7 @@ export class CopyApplier {
     return this.#rate.perSecond(this.#core.now)
   }
 
-  placeOf({ cache, key }: KeyReference): Place {
+  placeOf({ cache, key }: KeyReference): KeyLocation {
     return { token: this.#core.ring.tokenOfBytes(key), cache, key }
   }
 

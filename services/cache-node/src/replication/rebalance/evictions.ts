@@ -8,7 +8,7 @@
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
-import type { Place } from '../../store/store.ts'
+import type { KeyLocation } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { keyReferenceBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -63,7 +63,7 @@ export class EvictionNotices {
    * Notifies leaving nodes of a write that this node coordinated and replicated. The key's bytes are valid only during
    * the call.
    */
-  overwrote(place: Place, version: Version): void {
+  overwrote(place: KeyLocation, version: Version): void {
     // The notice covers only older versions, because a leaving replica may hold the new one too.
     for (const name of this.#leavers()) this.tell(name, { cache: place.cache, key: place.key, version: version - 1 })
   }
@@ -74,16 +74,16 @@ export class EvictionNotices {
   }
 
   /** Returns whether this node has evicted the key at the given version or a newer one. */
-  wasEvictedAtOrAbove(place: Place, version: Version): boolean {
-    return this.#wasEvicted(place) && version < (this.#core.store.welcomeFrom(place) ?? this.#highest + 1)
+  wasEvictedAtOrAbove(place: KeyLocation, version: Version): boolean {
+    return this.#wasEvicted(place) && version < (this.#core.store.evictionFloor(place) ?? this.#highest + 1)
   }
 
   /**
    * Returns whether this node, as a replica, evicted the key at the given version or a newer one. Such an entry is not
    * pulled again.
    */
-  wasEvictedAsReplica(place: Place, version: Version): boolean {
-    return this.#wasEvicted(place) && version < (this.#core.store.welcomeFrom(place) ?? this.#highestAlone + 1)
+  wasEvictedAsReplica(place: KeyLocation, version: Version): boolean {
+    return this.#wasEvicted(place) && version < (this.#core.store.evictionFloor(place) ?? this.#highestAlone + 1)
   }
 
   /** Whether the last tick found no evictions and no notices are pending. */
@@ -97,7 +97,7 @@ export class EvictionNotices {
     for (const [peer, outbox] of this.#outboxes) this.#send(peer, outbox)
   }
 
-  #wasEvicted(place: Place): boolean {
+  #wasEvicted(place: KeyLocation): boolean {
     const { store, now } = this.#core
     if (store.missReason(place, now) !== 'evicted') return false
     this.#collect()

@@ -4,7 +4,7 @@
  */
 
 import { hash32, hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
-import type { Place } from '../../store/store.ts'
+import type { KeyLocation } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -42,8 +42,8 @@ export class PullFilter {
    * and a coordinator tells the peer to evict them too. Newer versions are fetched, because they may have been written
    * across a network partition. A sync ignores evictions.
    */
-  lacks(place: Place, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
-    if (keyVersion.version <= this.#core.store.cutOf(place.cache)) return false
+  lacks(place: KeyLocation, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
+    if (keyVersion.version <= this.#core.store.clearedVersion(place.cache)) return false
     const here = this.#core.store.version(place, this.#core.now)
     if (here !== undefined) {
       if (here > keyVersion.version && !keyVersion.isTombstone) this.#tellOfDelete(source, place, keyVersion)
@@ -65,7 +65,7 @@ export class PullFilter {
    * written and removed in the meantime. Repair rejects records that expire soon, since they may already have expired
    * here.
    */
-  accepts(place: Place, copy: Copy, { source, purpose }: Pull): boolean {
+  accepts(place: KeyLocation, copy: Copy, { source, purpose }: Pull): boolean {
     if (copy.type === 'entry' && this.#isDeleted(source, place, copy)) return false
     // The source has missed an invalidation. The store takes the entry only to remove its older versions.
     if (
@@ -95,7 +95,7 @@ export class PullFilter {
   }
 
   /** Returns whether a record that arrived during a sync may be applied. */
-  acceptsFetched(place: Place, copy: Copy): boolean {
+  acceptsFetched(place: KeyLocation, copy: Copy): boolean {
     if (copy.type === 'entry' && this.#core.floors.isBelowFloor(place, copy.version)) return false
     if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
     if (copy.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(place)) return true
@@ -107,29 +107,31 @@ export class PullFilter {
    * Tells a peer to drop an entry that this coordinator has deleted. This is needed when a version floor keeps
    * tombstones out of the pulled pages.
    */
-  #tellOfDelete(source: string, place: Place, keyVersion: KeyVersion): void {
+  #tellOfDelete(source: string, place: KeyLocation, keyVersion: KeyVersion): void {
     const { floors, store, now } = this.#core
     if (!this.#ownership.holds(place.token) || !floors.isInUse(place.token)) return
     if (store.missReason(place, now) === 'deleted') this.#tell(source, place, keyVersion)
   }
 
   /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
-  #isDeleted(source: string, place: Place, keyVersion: KeyVersion): boolean {
+  #isDeleted(source: string, place: KeyLocation, keyVersion: KeyVersion): boolean {
     if (!this.#core.floors.isBelowFloor(place, keyVersion.version)) return false
     if (this.#ownership.holds(place.token)) this.#tell(source, place, keyVersion)
     return true
   }
 
   /** Tells a peer to evict an entry that no longer exists on this node. */
-  #tell(source: string, { token }: Place, keyVersion: KeyVersion): void {
+  #tell(source: string, { token }: KeyLocation, keyVersion: KeyVersion): void {
     this.#evictions.tell(source, keyVersion)
     this.#differences.evictionRequested(source, token)
   }
 
   /** Returns whether the record was overwritten by a value that has since expired or been evicted here. */
-  #isOverwritten(place: Place, { type, version }: Copy): boolean {
+  #isOverwritten(place: KeyLocation, { type, version }: Copy): boolean {
     const { store } = this.#core
-    return type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.welcomeFrom(place) ?? 0) - 1)
+    return (
+      type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 0) - 1)
+    )
   }
 
   /**
@@ -184,18 +186,18 @@ export class FetchedKeys {
   }
 
   /** Returns whether the key is known to have been fetched. */
-  has(place: Place): boolean {
+  has(place: KeyLocation): boolean {
     return this.#ofTokens.get(place.token)?.exact.has(keyReferenceText(place)) ?? false
   }
 
   /** Returns whether the key may be one of those that were fetched while the exact table was full. */
-  mayHaveOverflowed(place: Place): boolean {
+  mayHaveOverflowed(place: KeyLocation): boolean {
     const filter = this.#ofTokens.get(place.token)?.filter
     if (filter === undefined) return false
     return bitsOf(place, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
   }
 
-  add(place: Place): void {
+  add(place: KeyLocation): void {
     let keys = this.#ofTokens.get(place.token)
     if (keys === undefined) {
       keys = { exact: new Set(), bytes: 0, filter: undefined }
@@ -227,6 +229,6 @@ export class FetchedKeys {
   }
 }
 
-function bitsOf({ cache, key }: Place, filter: Uint8Array): number[] {
+function bitsOf({ cache, key }: KeyLocation, filter: Uint8Array): number[] {
   return Array.from({ length: bitsPerKey }, (_, seed) => hash32Bytes(key, hash32(cache, seed)) % (filter.length * 8))
 }

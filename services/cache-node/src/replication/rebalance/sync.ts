@@ -10,7 +10,7 @@
  * synced once they have been pulled.
  */
 import type { Version } from '@ringhold/sdk/protocol'
-import type { Place } from '../../store/store.ts'
+import type { KeyLocation } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { keyReferenceBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -42,7 +42,7 @@ interface Syncing {
 
 /** A key that a command is waiting for. */
 interface KeyWanted {
-  readonly place: Place
+  readonly place: KeyLocation
   readonly done: (isFetched: boolean) => void
   readonly until: number
   /** The attempt number, which selects among peers that hold the same entries. */
@@ -185,7 +185,7 @@ export class TokenSync implements PullListener {
    * if a source and its equivalents did not reply within the request timeout, in which case the local entry may be
    * stale.
    */
-  fetchKey(place: Place, done: (isFetched: boolean) => void): void {
+  fetchKey(place: KeyLocation, done: (isFetched: boolean) => void): void {
     const { askTimeoutMs, replicaTimeoutMs } = this.#core.settings
     const until = this.#core.now + Math.max(0, askTimeoutMs - replicaTimeoutMs)
     this.#fetch({ place, done, until, attempt: 0 })
@@ -284,7 +284,7 @@ export class TokenSync implements PullListener {
       syncing.sources.shift()
     }
     this.#settle(token)
-    if (this.#ownership.holds(token)) this.#core.store.floors.open(token)
+    if (this.#ownership.holds(token)) this.#core.store.floors.removeCeiling(token)
   }
 
   /** Returns the sources to fetch a key from. If one of the token's sources is lost, that is all peers. */
@@ -312,7 +312,7 @@ export class TokenSync implements PullListener {
     const { floors } = this.#core.store
     const syncing = this.#syncing.get(token)
     if (syncing === undefined) return
-    if (floors.dropped(token) > syncing.claimedAt) floors.seal(token)
+    if (floors.dropped(token) > syncing.claimedAt) floors.fixCeiling(token)
     this.#settle(token)
   }
 

@@ -3,7 +3,7 @@
  * file's business. Times to live travel as what remains, in milliseconds, so that clocks never matter to expiry.
  */
 import type { ByteCommand, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
-import type { Digest, StoreCut } from '../../store/store.ts'
+import type { Digest, StoreInvalidation } from '../../store/store.ts'
 import type { Identity, Noted } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 
@@ -60,7 +60,7 @@ export interface BucketSum {
 }
 
 /** Cut says that all entries of a cache up to a version are deleted, or those with a tag. */
-export interface Cut extends Pick<StoreCut, 'cache' | 'tag' | 'version'> {
+export interface Cut extends Pick<StoreInvalidation, 'cache' | 'tag' | 'version'> {
   /** How long it is to be remembered. */
   readonly ttlMs: number
   /** Whether a higher one is to follow in a moment: whoever takes this one deletes all that it has now. */

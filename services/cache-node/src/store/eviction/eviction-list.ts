@@ -1,10 +1,10 @@
-import type { Evicted, Evictions } from '../store.ts'
+import type { EvictedEntry, EvictionBatch } from '../store.ts'
 
 const listedMax = 16_384
 
 /** A bounded list of the evictions that replication has not collected yet. Those that do not fit are only counted. */
 export class EvictionList {
-  #evicted: Evicted[] = []
+  #evicted: EvictedEntry[] = []
   #unlisted = 0
 
   /** Whether the list is full, so that further evictions can only be counted. */
@@ -12,7 +12,7 @@ export class EvictionList {
     return this.#evicted.length >= listedMax
   }
 
-  add(evicted: Evicted): void {
+  add(evicted: EvictedEntry): void {
     this.#evicted.push(evicted)
   }
 
@@ -20,7 +20,7 @@ export class EvictionList {
     this.#unlisted++
   }
 
-  take(max: number): Evictions {
+  take(max: number): EvictionBatch {
     const evicted = this.#evicted.length <= max ? this.#evicted : this.#evicted.slice(0, max)
     const unlisted = this.#unlisted
     this.#evicted = this.#evicted.slice(evicted.length)
