@@ -3,8 +3,8 @@
  * a checksum of its key and version; every read checks it, and at the end every entry is read.
  */
 import { ByteStore } from '#node/store/byte-store.js'
-import { rangeOf } from '#node/store/key-range.js'
 import type { KeyLocation, ReadTarget } from '#node/store/store.js'
+import { rangeOf } from '#node/store/store.js'
 import { random } from './random.ts'
 
 const seconds = 1_000

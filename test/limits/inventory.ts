@@ -15,16 +15,16 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
-      'store/deletion-budgets#tombstonesShareMax',
+      'store/version-floors#tombstonesShareMax',
     ],
     'tombstones may take half of the memory while a peer has no version floors': [
-      'store/deletion-budgets#legacyTombstonesShareMax',
+      'store/version-floors#legacyTombstonesShareMax',
     ],
     'invalidations beyond the tag log delete the entries with their tags and no others': [
-      'store/deletion-budgets#tagLogShareMax',
+      'store/version-floors#tagLogShareMax',
     ],
     'the versions of expired entries raise a floor when their table overflows within the grace period': [
-      'store/deletion-budgets#expiredVersionsShareMax',
+      'store/version-floors#expiredVersionsShareMax',
     ],
     'the floors of more caches than have their own apply to all caches': ['store/version-floors#cacheFloorsMax'],
   },
@@ -207,7 +207,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/evictions': {
     'what a coordinator evicted and had no room to list is evicted by its replicas after a comparison': [
-      'store/eviction/eviction-list#listedMax',
+      'store/engine#listedMax',
     ],
   },
   'node/replication/limits': {
@@ -286,9 +286,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/store/roles': {
-    'the list is handed over in parts, in order, and what it had no room for is counted': [
-      'store/eviction/eviction-list#listedMax',
-    ],
+    'the list is handed over in parts, in order, and what it had no room for is counted': ['store/engine#listedMax'],
   },
   'node/replication/watches': {
     'nothing waits for a stream that is behind: the next number tells that it has missed something': [
@@ -343,12 +341,12 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'session/hit-frame': ['smallBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],
   'store/eviction/eviction': ['passedBytesMax', 'replicasMax', 'reservedMax'],
-  'store/eviction/shares': ['passesMax'],
+  'store/eviction/settings': ['passesMax'],
   'store/eviction/tuner': ['sampledEntriesMax'],
   'store/hash-index': ['loadMax'],
-  'store/look-ahead': ['keysAheadMax'],
+  'store/prefetcher': ['keysAheadMax'],
   'store/memory/entry': ['entryValueBytesMax', 'frequencyMax'],
-  'store/memory/piecewise': ['loopBytesMax'],
+  'store/memory/segment-copier': ['loopBytesMax'],
   'store/memory/segments': ['arenaShiftMax'],
   'store/reader': ['sharedValueBytesMax'],
   'store/writer': ['keyBytesMax'],

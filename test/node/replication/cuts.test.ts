@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
 import { broadcastMsMax } from '#node/replication/invalidation/broadcasts.js'
 import { invalidationRoundsMax } from '#node/replication/invalidation/invalidations.js'
-import { tagHash } from '#node/store/tag-hash.js'
+import { tagHash } from '#node/store/tag-log.js'
 import { SmallNet } from './small-net.ts'
 
 const keys = Array.from({ length: 60 }, (_, at) => `key-${at}`)

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { type Answer, Leases } from '#node/replication/commands/leases.js'
-import { tagHash } from '#node/store/tag-hash.js'
+import { tagHash } from '#node/store/tag-log.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 
 const place = (key: string, cache = 'default', token = 1) => ({ token, cache, key: new TextEncoder().encode(key) })

@@ -15,8 +15,8 @@ import type { Origin, Readiness } from '#node/replication/ownership/decide.js'
 import type { CopiesSettings } from '#node/replication/settings.js'
 import type { AskSettled, Envelope, PeerRequest } from '#node/replication/wire/messages.js'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
-import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
+import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { settledParts } from './settled-parts.ts'
 
 /** What becomes of a message: its delay, or 'lost', or 'refused' (requests only). */

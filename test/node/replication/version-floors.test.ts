@@ -2,7 +2,7 @@
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
-import { tagHash } from '#node/store/tag-hash.js'
+import { tagHash } from '#node/store/tag-log.js'
 import { SmallNet } from './small-net.ts'
 
 const named = (prefix: string) => Array.from({ length: 60 }, (_, at) => `${prefix}-${at}`)

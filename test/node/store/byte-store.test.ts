@@ -1,8 +1,8 @@
 import { test } from 'tap'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
-import { rangeOf } from '#node/store/key-range.js'
 import type { Entry, KeyLocation } from '#node/store/store.js'
-import { tagHash } from '#node/store/tag-hash.js'
+import { rangeOf } from '#node/store/store.js'
+import { tagHash } from '#node/store/tag-log.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 import { smallStore } from './small-store.ts'
 

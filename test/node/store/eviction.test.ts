@@ -2,7 +2,7 @@ import { encodeTag, keptType, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
 import type { KeyLocation } from '#node/store/store.js'
-import { tagHash } from '#node/store/tag-hash.js'
+import { tagHash } from '#node/store/tag-log.js'
 import { seededRandom } from '../../sim/random.ts'
 import { smallStore, smallStoreBytes } from './small-store.ts'
 

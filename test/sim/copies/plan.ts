@@ -4,7 +4,7 @@
  * Groce et al. 2012): runs with few kinds of faults go deeper than runs with a little of everything.
  */
 import type { CopiesSettings } from '#node/replication/settings.js'
-import type { DeletionBudgets } from '#node/store/deletion-budgets.js'
+import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { between, oneOf, type Random, type Range, streamOf, wholeBetween } from './streams.ts'
 
 /** Fault is something that goes wrong, at a time of the chaos; nodes are numbers from 1. `ms` is how long it lasts. */

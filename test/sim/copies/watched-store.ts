@@ -1,7 +1,6 @@
 /** A ByteStore that tells of everything that happens to the keys of the traffic in it. */
 import { ByteStore, type ByteStoreOptions, bytesMaxMin } from '#node/store/byte-store.js'
-import type { KeyRange } from '#node/store/key-range.js'
-import type { ApplyResult, Change, Entry, KeyLocation, WriteResult } from '#node/store/store.js'
+import type { ApplyResult, Change, Entry, KeyLocation, KeyRange, WriteResult } from '#node/store/store.js'
 
 /** Cause is why an entry is not there any more, or another one. */
 export type Cause = 'written' | 'removed' | 'evicted' | 'told' | 'dropped' | 'floored'

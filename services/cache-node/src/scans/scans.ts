@@ -18,7 +18,7 @@ import type { Copies, Moment } from '../replication/engine.ts'
 import type { Cutting } from '../replication/invalidation/invalidations.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
 import type { KeyPlace } from '../replication/wire/messages.ts'
-import { tagHash } from '../store/tag-hash.ts'
+import { tagHash } from '../store/tag-log.ts'
 import { PageQueue } from './page-queue.ts'
 
 export interface ScansOptions {

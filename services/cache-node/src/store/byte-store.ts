@@ -12,16 +12,13 @@
  */
 import type { MissReason, Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import { noCut } from './cache-names.ts'
-import { settle } from './deferred-cleanup.ts'
-import { type DeletionBudgets, legacyTombstonesShareMax } from './deletion-budgets.ts'
-import { Engine } from './engine.ts'
-import { type KeyRange, rangeOf } from './key-range.ts'
-import { keysOfToken } from './keys-of-token.ts'
-import type { BytesByKind, MissCounts } from './ledger.ts'
+import { neverInvalidated } from './cache-names.ts'
+import { cleanUp } from './deferred-cleanup.ts'
+import { StoreEngine } from './engine.ts'
+import type { BytesByKind, MissCounts } from './entry-table.ts'
 import { tombstones } from './memory/entry.ts'
-import { pageOf } from './pages.ts'
-import { Reader } from './reader.ts'
+import { keysOfToken, pageOf } from './pages.ts'
+import { StoreReader } from './reader.ts'
 import type {
   AbsenceReason,
   ApplyResult,
@@ -42,8 +39,10 @@ import type {
   TokenKeysRequest,
   WriteResult,
 } from './store.ts'
+import { type KeyRange, rangeOf } from './store.ts'
 import type { VersionFloors } from './version-floors.ts'
-import { Writer } from './writer.ts'
+import { type DeletionBudgets, legacyTombstonesShareMax } from './version-floors.ts'
+import { StoreWriter } from './writer.ts'
 
 /** The smallest memory limit that a ByteStore accepts. */
 export const bytesMaxMin = 16 * 1024 * 1024
@@ -58,7 +57,7 @@ const compactSliceBytes = 1_500_000
 const stepsPerFree = 4
 const stepsMin = 1_024
 /** The number of expired entries that `stats` frees first, so that they do not appear in the statistics. */
-const sweepOfStats = 1_000
+const expiriesPerStats = 1_000
 
 export interface ByteStoreOptions {
   /** The memory limit in bytes for values, keys, headers, the index and tombstones. It must be at least 16 MiB. */
@@ -98,18 +97,18 @@ export interface ByteStoreStats extends StoreStats {
 
 export class ByteStore implements ReplicatedStore {
   readonly floors: VersionFloors
-  readonly #engine: Engine
-  readonly #reader: Reader
-  readonly #writer: Writer
+  readonly #engine: StoreEngine
+  readonly #reader: StoreReader
+  readonly #writer: StoreWriter
 
   constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes, budgets }: ByteStoreOptions) {
     const least = segmentBytes === undefined ? bytesMaxMin : testBytesMaxMin
     if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
     const reserves = new Map([...shares].map(([cache, share]) => [cache, share * bytesMax]))
-    this.#engine = new Engine({ bytesMax, secret, now, reserves, segmentBytes, budgets })
+    this.#engine = new StoreEngine({ bytesMax, secret, now, reserves, segmentBytes, budgets })
     this.floors = this.#engine.floors
-    this.#reader = new Reader(this.#engine)
-    this.#writer = new Writer(this.#engine)
+    this.#reader = new StoreReader(this.#engine)
+    this.#writer = new StoreWriter(this.#engine)
   }
 
   read(place: KeyLocation, now: number): Entry | undefined {
@@ -117,17 +116,17 @@ export class ByteStore implements ReplicatedStore {
     return this.#reader.read(place)
   }
 
-  readInto(token: number, key: KeyRange, now: number, reading: ReadTarget): 'hit' | AbsenceReason {
+  readInto(token: number, key: KeyRange, now: number, target: ReadTarget): 'hit' | AbsenceReason {
     this.#engine.observe(now)
-    return this.#reader.readInto(token, key, reading)
+    return this.#reader.readInto(token, key, target)
   }
 
   queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void {
-    this.#engine.ahead.expect(token, key, isWrite)
+    this.#engine.prefetcher.add(token, key, isWrite)
   }
 
   prefetch(): void {
-    this.#engine.ahead.prefetch()
+    this.#engine.prefetcher.prefetch()
   }
 
   missReason(place: KeyLocation, now: number): MissReason | undefined {
@@ -145,7 +144,7 @@ export class ByteStore implements ReplicatedStore {
   }
 
   evictionFloor(place: KeyLocation): Version | undefined {
-    return this.#reader.welcomeFrom(place)
+    return this.#reader.evictionFloor(place)
   }
 
   write(place: KeyLocation, entry: Entry, now: number): WriteResult {
@@ -160,15 +159,15 @@ export class ByteStore implements ReplicatedStore {
 
   writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
     this.#engine.observe(now)
-    return this.#writer.supersede(token, key, entry)
+    return this.#writer.writeIfNewer(token, key, entry)
   }
 
   apply(place: KeyLocation, change: Change, now: number): ApplyResult {
     this.#engine.observe(now)
     const written =
       change.type === 'entry'
-        ? this.#writer.supersede(place.token, rangeOf(place), change)
-        : this.#writer.bury(place, change)
+        ? this.#writer.writeIfNewer(place.token, rangeOf(place), change)
+        : this.#writer.writeTombstone(place, change)
     return written === 'created' || written === 'replaced' ? 'applied' : written
   }
 
@@ -178,11 +177,11 @@ export class ByteStore implements ReplicatedStore {
   }
 
   digest(token: number): Digest {
-    return this.#engine.holdings.digests.of(token)
+    return this.#engine.entryTable.digests.of(token)
   }
 
   entriesDigest(token: number): Digest {
-    const { digests, tombstoneDigests } = this.#engine.holdings
+    const { digests, tombstoneDigests } = this.#engine.entryTable
     const [all, deleted] = [digests.of(token), tombstoneDigests.of(token)]
     if (deleted.entries === 0) return all
     const [low, high] = [(all.low - deleted.low) >>> 0, (all.high - deleted.high) >>> 0]
@@ -190,12 +189,12 @@ export class ByteStore implements ReplicatedStore {
   }
 
   tombstones(token: number): number {
-    return this.#engine.holdings.tombstones(token)
+    return this.#engine.entryTable.tombstones(token)
   }
 
   page(request: PageRequest, now: number): ChangePage {
     this.#engine.observe(now)
-    const { fields } = this.#engine.holdings
+    const { fields } = this.#engine.entryTable
     const { items, cursor } = pageOf(this.#engine, request, {
       itemAt: (address) => this.#reader.changeAt(address),
       bytesAt: (address) => fields.size(address),
@@ -205,7 +204,7 @@ export class ByteStore implements ReplicatedStore {
 
   list(request: PageRequest, now: number): KeyVersionPage {
     this.#engine.observe(now)
-    const { fields } = this.#engine.holdings
+    const { fields } = this.#engine.entryTable
     const { items, cursor } = pageOf(this.#engine, request, {
       itemAt: (address) => ({
         place: this.#engine.placeAt(address),
@@ -217,9 +216,9 @@ export class ByteStore implements ReplicatedStore {
     return { keyVersions: items, cursor }
   }
 
-  invalidate(cut: StoreInvalidation, now: number): boolean {
+  invalidate(invalidation: StoreInvalidation, now: number): boolean {
     this.#engine.observe(now)
-    return this.#engine.invalidations.add(cut, this.#engine.now)
+    return this.#engine.invalidations.add(invalidation, this.#engine.now)
   }
 
   tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isComing'> | undefined {
@@ -227,9 +226,12 @@ export class ByteStore implements ReplicatedStore {
   }
 
   isInvalidated(cache: string, { version, tags }: Pick<Entry, 'version' | 'tags'>): boolean {
-    const tally = this.#engine.holdings.names.find(cache)
-    if (tally === undefined) return false
-    return version <= tally.cut || (tags !== undefined && this.#engine.invalidations.coversTags(tally, tags, version))
+    const state = this.#engine.entryTable.names.find(cache)
+    if (state === undefined) return false
+    return (
+      version <= state.clearedUpTo ||
+      (tags !== undefined && this.#engine.invalidations.coversTags(state, tags, version))
+    )
   }
 
   get missedInvalidationsEnd(): number {
@@ -246,11 +248,11 @@ export class ByteStore implements ReplicatedStore {
   }
 
   clearedVersion(cache: string): Version {
-    return this.#engine.holdings.names.find(cache)?.cut ?? noCut
+    return this.#engine.entryTable.names.find(cache)?.clearedUpTo ?? neverInvalidated
   }
 
   lastInvalidatedVersion(cache: string): Version {
-    return this.#engine.holdings.names.find(cache)?.lastCut ?? noCut
+    return this.#engine.entryTable.names.find(cache)?.invalidatedUpTo ?? neverInvalidated
   }
 
   forgetClear(cache: string, since: number): boolean {
@@ -281,29 +283,29 @@ export class ByteStore implements ReplicatedStore {
   }
 
   cleanUp(): boolean {
-    return settle(this.#engine)
+    return cleanUp(this.#engine)
   }
 
   clear(): number {
     for (let token = 0; token < tokenCount; token++) this.floors.reset(token)
-    return this.#engine.holdings.clear()
+    return this.#engine.entryTable.clear()
   }
 
   drop(tokens: Iterable<number>): number {
     let dropped = 0
     for (const token of tokens) {
-      dropped += this.#engine.holdings.dropToken(token)
+      dropped += this.#engine.entryTable.dropToken(token)
       this.floors.reset(token)
     }
     // One cleanup slice is enough to free a small number of dropped entries right away.
-    settle(this.#engine)
+    cleanUp(this.#engine)
     return dropped
   }
 
   sweep(now: number, budget: number): number {
     this.#engine.observe(now)
     const slice = { frees: budget, steps: Math.max(stepsMin, budget * stepsPerFree) }
-    const { logs, wheel, names } = this.#engine.holdings
+    const { logs, wheel, names } = this.#engine.entryTable
     wheel.expire(this.#engine.now, slice, (address) => this.#engine.drop(address, 'expired'))
     slice.frees -= this.#engine.trimTombstones(0, slice.frees)
     this.#engine.invalidations.expire(this.#engine.now)
@@ -315,12 +317,12 @@ export class ByteStore implements ReplicatedStore {
   }
 
   compact(): boolean {
-    return this.#engine.holdings.compaction.step(compactSliceBytes)
+    return this.#engine.entryTable.compaction.step(compactSliceBytes)
   }
 
   /** Whether enough segment memory is unused to make compaction worthwhile. */
   get isFragmented(): boolean {
-    const { segments, bytes } = this.#engine.holdings
+    const { segments, bytes } = this.#engine.entryTable
     return (
       segments.taken * segments.bytes > this.#engine.bytesMax &&
       segments.taken * segments.bytes > bytes * fragmentedShare
@@ -329,44 +331,44 @@ export class ByteStore implements ReplicatedStore {
 
   /** The peak memory of all segments in bytes, which is what entries and the index add to the resident set size. */
   get peakSegmentBytes(): number {
-    const { segments } = this.#engine.holdings
+    const { segments } = this.#engine.entryTable
     return segments.peak * segments.bytes
   }
 
   /** Returns the highest number of index slots that any lookup would currently read. It scans the whole index. */
   longestProbe(): number {
-    return this.#engine.holdings.index.longestProbe()
+    return this.#engine.entryTable.index.longestProbe()
   }
 
   /** The number of entries evicted since the process started. */
   get evictions(): number {
-    return this.#engine.holdings.ledger.evictions
+    return this.#engine.entryTable.counters.evictions
   }
 
   stats(now: number): ByteStoreStats {
-    this.sweep(now, sweepOfStats)
-    const { ledger, logs, index, segments, wheel, names, compaction } = this.#engine.holdings
+    this.sweep(now, expiriesPerStats)
+    const { counters, logs, index, segments, wheel, names, compaction } = this.#engine.entryTable
     const caches = new Map<string, CacheStats>()
     for (const { name, entries, replicas, bytes } of names.values())
       if (entries > 0) caches.set(name, { entries, replicas, bytes })
     const takenBytes = segments.taken * segments.bytes
     return {
-      entries: ledger.entries,
-      bytes: this.#engine.holdings.bytes,
+      entries: counters.entries,
+      bytes: this.#engine.entryTable.bytes,
       bytesMax: this.#engine.bytesMax,
       caches,
-      evictions: ledger.evictions,
-      expirations: ledger.expirations,
-      tombstones: ledger.tombstones,
-      bytesByKind: { ...ledger.bytes, index: index.bytes },
-      hits: ledger.hits,
-      misses: { ...ledger.misses },
+      evictions: counters.evictions,
+      expirations: counters.expirations,
+      tombstones: counters.tombstones,
+      bytesByKind: { ...counters.bytes, index: index.bytes },
+      hits: counters.hits,
+      misses: { ...counters.misses },
       expiryLagMs: wheel.lagMs(this.#engine.now),
       indexLoad: index.load,
       fragmentation:
         takenBytes === 0 ? 0 : 1 - (index.bytes + logs.reduce((sum, log) => sum + log.bytes, 0)) / takenBytes,
       compactedBytes: compaction.movedBytes,
-      probationShare: this.#engine.tuner.shares.probation,
+      probationShare: this.#engine.tuner.settings.probation,
     }
   }
 }

@@ -1,15 +1,15 @@
 /** Assigns a 16-bit id to every non-empty cache, and keeps the cache's counters and invalidation versions. */
 import { cachesMax, type Version } from '@ringhold/sdk/protocol'
-import { cacheMarkOf } from './digests.ts'
+import { cacheChecksumOf } from './digests.ts'
 
 /** The version that stands for "never invalidated". It is lower than every real version. */
-export const noCut = -1
+export const neverInvalidated = -1
 
-export interface CacheTally {
+export interface CacheState {
   readonly id: number
   readonly name: string
   /** The checksum of the cache's name, which seeds the checksums of its keys (see digests.ts). */
-  readonly mark: number
+  readonly checksum: number
   /** The bytes reserved for this cache, which other caches cannot take through eviction. */
   readonly reservedBytes: number
   entries: number
@@ -18,37 +18,37 @@ export interface CacheTally {
   bytes: number
   tombstones: number
   /** Entries and tombstones up to this version count as deleted. */
-  cut: Version
+  clearedUpTo: Version
   /** The number of the cache's tags that have a record in the tag log. */
   tagRecords: number
   /** An upper bound on the versions of all invalidations of this cache and its tags. */
-  lastCut: Version
+  invalidatedUpTo: Version
 }
 
 export class CacheNames {
-  readonly #byName = new Map<string, CacheTally>()
-  readonly #byId: (CacheTally | undefined)[] = [undefined]
+  readonly #byName = new Map<string, CacheState>()
+  readonly #byId: (CacheState | undefined)[] = [undefined]
   readonly #free: number[] = []
   readonly #reserves: ReadonlyMap<string, number>
   /** The result of the last lookup. Consecutive commands are usually for the same cache. */
-  #last: CacheTally | undefined
+  #last: CacheState | undefined
 
   /** `reserves` holds the reserved bytes by cache name. */
   constructor(reserves: ReadonlyMap<string, number> = new Map()) {
     this.#reserves = reserves
   }
 
-  find(name: string): CacheTally | undefined {
+  find(name: string): CacheState | undefined {
     if (name !== this.#last?.name) this.#last = this.#byName.get(name)
     return this.#last
   }
 
-  of(id: number): CacheTally {
-    return this.#byId[id] as CacheTally
+  of(id: number): CacheState {
+    return this.#byId[id] as CacheState
   }
 
   /** Returns a cache's state, and creates it if necessary. Returns undefined if the cache limit has been reached. */
-  claim(name: string): CacheTally | undefined {
+  findOrCreate(name: string): CacheState | undefined {
     const present = this.find(name)
     if (present !== undefined) return present
     if (this.#free.length === 0 && this.#byId.length > cachesMax) this.prune()
@@ -56,11 +56,11 @@ export class CacheNames {
     if (id > cachesMax) return undefined
     const reservedBytes = this.#reserves.get(name) ?? 0
     const counts = { entries: 0, replicas: 0, bytes: 0, tombstones: 0 }
-    const cuts = { cut: noCut, tagRecords: 0, lastCut: noCut }
-    const tally = { id, name, mark: cacheMarkOf(name), reservedBytes, ...counts, ...cuts }
-    this.#byId[id] = tally
-    this.#byName.set(name, tally)
-    return tally
+    const invalidations = { clearedUpTo: neverInvalidated, tagRecords: 0, invalidatedUpTo: neverInvalidated }
+    const state = { id, name, checksum: cacheChecksumOf(name), reservedBytes, ...counts, ...invalidations }
+    this.#byId[id] = state
+    this.#byName.set(name, state)
+    return state
   }
 
   /**
@@ -69,8 +69,8 @@ export class CacheNames {
    */
   prune(): void {
     this.#last = undefined
-    for (const { id, name, entries, tombstones, lastCut } of this.#byName.values()) {
-      if (entries > 0 || tombstones > 0 || lastCut > noCut) continue
+    for (const { id, name, entries, tombstones, invalidatedUpTo } of this.#byName.values()) {
+      if (entries > 0 || tombstones > 0 || invalidatedUpTo > neverInvalidated) continue
       this.#byName.delete(name)
       this.#byId[id] = undefined
       this.#free.push(id)
@@ -78,16 +78,16 @@ export class CacheNames {
   }
 
   clear(): void {
-    for (const tally of this.#byName.values()) {
-      tally.entries = 0
-      tally.replicas = 0
-      tally.bytes = 0
-      tally.tombstones = 0
+    for (const state of this.#byName.values()) {
+      state.entries = 0
+      state.replicas = 0
+      state.bytes = 0
+      state.tombstones = 0
     }
     this.prune()
   }
 
-  values(): IterableIterator<CacheTally> {
+  values(): IterableIterator<CacheState> {
     return this.#byName.values()
   }
 }

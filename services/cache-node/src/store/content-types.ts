@@ -4,7 +4,8 @@
  *
  * This file also encodes the tags that precede a value, and interprets the content types that mark stale values.
  */
-import { missingType, staleMsOf } from '@ringhold/sdk/protocol'
+import { missingType, staleMsOf, unmarkedType } from '@ringhold/sdk/protocol'
+import type { Entry } from './store.ts'
 
 const knownMax = 1_024
 
@@ -67,4 +68,17 @@ export function withTags(tags: Uint8Array, value: Uint8Array): Uint8Array {
   bytes.set(tags, tagsHeadBytes)
   bytes.set(value, tagsHeadBytes + tags.length)
   return bytes
+}
+
+/**
+ * Returns an entry as ordinary reads see it, or undefined if they miss. Only `getOrSet` sees stale values, which are
+ * kept past their TTL, and cached misses. For other reads, a stale value has expired and a cached miss does not exist.
+ */
+export function freshOf<E extends Pick<Entry, 'contentType' | 'expiresAt'>>(entry: E, now: number): E | undefined {
+  const { contentType, expiresAt = Number.POSITIVE_INFINITY } = entry
+  if (contentType === missingType) return undefined
+  const staleMs = staleMsOf(contentType)
+  if (staleMs === undefined) return entry
+  const freshUntil = expiresAt - staleMs
+  return freshUntil > now ? { ...entry, contentType: unmarkedType(contentType), expiresAt: freshUntil } : undefined
 }

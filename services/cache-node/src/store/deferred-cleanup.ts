@@ -2,14 +2,14 @@
  * Does, in short slices, the work that is deferred when ring tokens are dropped (dropped-tokens.ts), caches or tags are
  * invalidated (invalidations.ts), or the node's roles change (roles.ts).
  */
-import type { Engine } from './engine.ts'
+import type { StoreEngine } from './engine.ts'
 import { main, replicas } from './memory/entry.ts'
 
 /**
  * The work limits of one cleanup slice. A slice takes about 0.5 ms, or 2 ms if it moves entries into memory that is
  * touched for the first time.
  */
-const slice = { bytes: 250_000, steps: 64, handoff: 1_500, releaseSteps: 128 }
+const slice = { bytes: 250_000, steps: 64, frees: 1_500, releaseSteps: 128 }
 /** The number of entries that one slice checks against invalidations. The slice always finishes its index table. */
 const sweptEntriesPerSlice = 3_000
 /**
@@ -21,28 +21,28 @@ const shortBytes = 40_000
 const moveCostBytes = 512
 
 /** Does one slice of deferred cleanup. Returns false when no work is left. */
-export function settle(engine: Engine): boolean {
-  const { holdings, roles } = engine
-  if (holdings.leaving.count > 0) {
-    holdings.releaseLeaving(slice.releaseSteps, slice.handoff)
+export function cleanUp(engine: StoreEngine): boolean {
+  const { entryTable, roles } = engine
+  if (entryTable.droppedTokens.count > 0) {
+    entryTable.releaseDropped(slice.releaseSteps, slice.frees)
     return true
   }
   if (engine.invalidations.hasWork(engine.now)) {
     sweepInvalidated(engine)
     return true
   }
-  const bytes = holdings.hasRoomFor(slice.bytes) ? slice.bytes : shortBytes
+  const bytes = entryTable.hasRoomFor(slice.bytes) ? slice.bytes : shortBytes
   // Compaction moves entries, so it must run before their addresses are collected.
-  holdings.ensureSegments(bytes)
+  entryTable.ensureSegments(bytes)
   for (let step = 0, left = bytes; step < slice.steps && left > 0; step++) {
-    const addresses = roles.next(holdings.index)
+    const addresses = roles.next(entryTable.index)
     if (addresses === undefined) return false
-    left -= relogAll(engine, addresses, bytes)
+    left -= moveToRoleLogs(engine, addresses, bytes)
   }
   return true
 }
 
-function sweepInvalidated({ invalidations, now }: Engine): void {
+function sweepInvalidated({ invalidations, now }: StoreEngine): void {
   for (let entries = 0; entries < sweptEntriesPerSlice && invalidations.hasWork(now); )
     entries += invalidations.step(now)
 }
@@ -51,21 +51,21 @@ function sweepInvalidated({ invalidations, now }: Engine): void {
  * Moves about `bytes` of the given entries to the log that matches their role, as far as free segments allow. Returns
  * the cost of the work in bytes.
  */
-function relogAll({ holdings, roles }: Engine, addresses: readonly number[], bytes: number): number {
-  const { fields } = holdings
+function moveToRoleLogs({ entryTable, roles }: StoreEngine, addresses: readonly number[], bytes: number): number {
+  const { fields } = entryTable
   let cost = 0
   for (const address of addresses) {
     const isReplica = !roles.coordinates(fields.token(address))
     if (!fields.isCurrent(address) || fields.isTombstone(address) || isReplica === (fields.log(address) === replicas))
       continue
     const size = fields.size(address)
-    const hasRoom = holdings.canRelog
+    const hasRoom = entryTable.canMoveToLog
     // The next step handles the remaining entries. An entry stays in its log if compaction cannot free space for it.
     if (cost > 0 && (!hasRoom || cost > bytes)) return cost
     if (!hasRoom) continue
-    holdings.relog(address, isReplica ? replicas : main)
+    entryTable.moveToLog(address, isReplica ? replicas : main)
     cost += size + moveCostBytes
   }
-  roles.pass()
+  roles.advance()
   return cost
 }

@@ -8,18 +8,13 @@
  * A client that deliberately builds colliding keys can only prevent the repair of its own entries.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
+import type { Digest } from './store.ts'
 
 const c1 = 0xcc9e2d51
 const c2 = 0x1b873593
 
-export interface Digest {
-  readonly entries: number
-  readonly low: number
-  readonly high: number
-}
-
 /** The shared digest of an empty token. Most tokens of a small store are empty. */
-const nothing: Digest = { entries: 0, low: 0, high: 0 }
+const emptyDigest: Digest = { entries: 0, low: 0, high: 0 }
 
 export class Digests {
   /** The two sums and the count of each token, stored side by side so that a write causes only one CPU cache miss. */
@@ -28,7 +23,7 @@ export class Digests {
   of(token: number): Digest {
     const at = 3 * token
     const entries = this.#records[at + 2] as number
-    if (entries === 0) return nothing
+    if (entries === 0) return emptyDigest
     return { entries, low: this.#records[at] as number, high: this.#records[at + 1] as number }
   }
 
@@ -50,7 +45,7 @@ export class Digests {
   }
 
   /** Resets a token's digest to that of an empty token. */
-  forget(token: number): void {
+  reset(token: number): void {
     this.#records.fill(0, 3 * token, 3 * token + 3)
   }
 
@@ -70,8 +65,8 @@ export class Digests {
 }
 
 /** Returns the checksum of a key's bytes, seeded with the checksum of its cache's name. */
-export function keyMark(cacheMark: number, bytes: Uint8Array, from: number, length: number): number {
-  let mark = cacheMark ^ length
+export function keyChecksum(cacheChecksum: number, bytes: Uint8Array, from: number, length: number): number {
+  let checksum = cacheChecksum ^ length
   const whole = from + (length & ~3)
   for (let at = from; at < whole; at += 4) {
     const word =
@@ -79,18 +74,18 @@ export function keyMark(cacheMark: number, bytes: Uint8Array, from: number, leng
       ((bytes[at + 1] as number) << 8) |
       ((bytes[at + 2] as number) << 16) |
       ((bytes[at + 3] as number) << 24)
-    mark ^= Math.imul(word, c1)
-    mark = Math.imul((mark << 13) | (mark >>> 19), c2)
+    checksum ^= Math.imul(word, c1)
+    checksum = Math.imul((checksum << 13) | (checksum >>> 19), c2)
   }
-  for (let at = whole; at < from + length; at++) mark = Math.imul(mark ^ (bytes[at] as number), 0x01000193)
-  return mix(mark)
+  for (let at = whole; at < from + length; at++) checksum = Math.imul(checksum ^ (bytes[at] as number), 0x01000193)
+  return mix(checksum)
 }
 
 /** Returns the checksum of a cache name, which must be ASCII. */
-export function cacheMarkOf(name: string): number {
-  let mark = 0x811c9dc5
-  for (let index = 0; index < name.length; index++) mark = Math.imul(mark ^ name.charCodeAt(index), 0x01000193)
-  return mix(mark)
+export function cacheChecksumOf(name: string): number {
+  let checksum = 0x811c9dc5
+  for (let index = 0; index < name.length; index++) checksum = Math.imul(checksum ^ name.charCodeAt(index), 0x01000193)
+  return mix(checksum)
 }
 
 function mix(value: number): number {

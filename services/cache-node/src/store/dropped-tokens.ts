@@ -12,7 +12,7 @@
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type HashIndex, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
-import type { Entries } from './memory/entry.ts'
+import type { EntryFields } from './memory/entry.ts'
 
 /** The number of index buckets that one step scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
@@ -33,7 +33,7 @@ export class DroppedTokens {
    * Drops a token's entries by incrementing its generation. Returns false if the generation would wrap around, in which
    * case the caller must first free the entries dropped earlier.
    */
-  raise(token: number, entries: number): boolean {
+  drop(token: number, entries: number): boolean {
     if (this.#raised[token] === generationsMax) return false
     this.generations[token] = (this.generations[token] as number) + 1
     this.#raised[token] = (this.#raised[token] as number) + 1
@@ -57,21 +57,21 @@ export class DroppedTokens {
   }
 
   /** Returns the addresses of the next dropped entries to free. Successive calls cycle through the whole index. */
-  next(index: HashIndex, fields: Entries): readonly number[] {
+  next(index: HashIndex, fields: EntryFields): readonly number[] {
     const found: number[] = []
-    for (let skipped = 0; skipped < tableCount && !this.#hasAny(this.#table); skipped++) this.#goOn()
+    for (let skipped = 0; skipped < tableCount && !this.#hasAny(this.#table); skipped++) this.#nextTable()
     const table = this.#table
     const range = { from: this.#bucket, count: bucketsPerStep }
     const bucket = index.scan(table, range, (tag, address) => {
       if ((this.#counts[tokenOfTag(table, tag)] as number) > 0 && !fields.isCurrent(address)) found.push(address)
     })
-    if (bucket === undefined) this.#goOn()
+    if (bucket === undefined) this.#nextTable()
     else this.#bucket = bucket
     return found
   }
 
   /** Returns the addresses of all dropped entries of one token that have not been freed yet. */
-  of(token: number, index: HashIndex, fields: Entries): readonly number[] {
+  of(token: number, index: HashIndex, fields: EntryFields): readonly number[] {
     const table = Math.floor(token / tokensPerTable)
     const found: number[] = []
     index.each(table, (tag, address) => {
@@ -87,7 +87,7 @@ export class DroppedTokens {
     return false
   }
 
-  #goOn(): void {
+  #nextTable(): void {
     this.#table = (this.#table + 1) % tableCount
     this.#bucket = 0
   }

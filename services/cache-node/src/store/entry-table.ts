@@ -9,20 +9,28 @@
  *                       └─ cache names, counters      statistics
  */
 import type { ByteRange } from '@ringhold/sdk/ring'
-import { CacheNames, type CacheTally } from './cache-names.ts'
-import { Digests, keyMark } from './digests.ts'
+import { CacheNames, type CacheState } from './cache-names.ts'
+import { Digests, keyChecksum } from './digests.ts'
 import { DroppedTokens } from './dropped-tokens.ts'
 import { groupOf, Reservations } from './eviction/reservations.ts'
 import { HashIndex, tagOf } from './hash-index.ts'
 import { KeyHash } from './key-hash.ts'
-import { Ledger } from './ledger.ts'
 import { Compaction } from './memory/compaction.ts'
-import { type Draft, Entries, headerBytes, main, probation, replicas, tombstones } from './memory/entry.ts'
-import type { EntryHead } from './memory/entry-head.ts'
+import {
+  type EntryDraft,
+  EntryFields,
+  type EntryHeader,
+  headerBytes,
+  main,
+  probation,
+  replicas,
+  tombstones,
+} from './memory/entry.ts'
 import { Log } from './memory/log.ts'
-import { Piecewise } from './memory/piecewise.ts'
+import { SegmentCopier } from './memory/segment-copier.ts'
 import { Segments } from './memory/segments.ts'
-import { Wheel } from './memory/wheel.ts'
+import { TimingWheel } from './memory/timing-wheel.ts'
+import type { AbsenceReason } from './store.ts'
 
 /** The number of segments that a write leaves free for compaction and index growth. */
 const spareSegments = 4
@@ -33,7 +41,7 @@ const paceBytesMin = 16_384
 /** The maximum number of bytes that compaction moves before it checks again whether enough segments are free. */
 const compactionSliceBytes = 262_144
 
-export interface HoldingsOptions {
+export interface EntryTableOptions {
   readonly bytesMax: number
   readonly secret: readonly [number, number]
   readonly now: number
@@ -43,36 +51,36 @@ export interface HoldingsOptions {
   readonly segmentBytes?: number | undefined
 }
 
-export class Holdings {
+export class EntryTable {
   readonly segments: Segments
-  readonly fields: Entries
+  readonly fields: EntryFields
   readonly logs: readonly Log[]
   readonly index: HashIndex
-  readonly wheel: Wheel
+  readonly wheel: TimingWheel
   readonly digests = new Digests()
   /** The part of the digests that tombstones contribute. */
   readonly tombstoneDigests = new Digests()
-  readonly leaving = new DroppedTokens()
+  readonly droppedTokens = new DroppedTokens()
   readonly names: CacheNames
   readonly reservations: Reservations
-  readonly ledger = new Ledger()
+  readonly counters = new StoreCounters()
   readonly compaction: Compaction
-  readonly #pieces: Piecewise
+  readonly #copier: SegmentCopier
   readonly #hash: KeyHash
 
-  constructor({ bytesMax, secret, now, reserves, segmentBytes }: HoldingsOptions) {
+  constructor({ bytesMax, secret, now, reserves, segmentBytes }: EntryTableOptions) {
     this.names = new CacheNames(reserves)
     this.reservations = new Reservations(this.names, reserves)
     this.segments = new Segments(bytesMax, segmentBytes)
-    this.fields = new Entries(this.segments, this.leaving)
-    this.#pieces = new Piecewise(this.segments)
-    const memory = { segments: this.segments, fields: this.fields, pieces: this.#pieces }
+    this.fields = new EntryFields(this.segments, this.droppedTokens)
+    this.#copier = new SegmentCopier(this.segments)
+    const memory = { segments: this.segments, fields: this.fields, copier: this.#copier }
     this.logs = [probation, main, tombstones, replicas].map(
       () => new Log(memory, (segment) => this.compaction.leave(segment)),
     )
     this.compaction = new Compaction(memory, this.logs, (address, log, after) => this.#moveTo(address, log, after))
     this.index = new HashIndex(this.segments, this.fields, bytesMax)
-    this.wheel = new Wheel(this.fields, now)
+    this.wheel = new TimingWheel(this.fields, now)
     this.#hash = new KeyHash(secret)
   }
 
@@ -89,7 +97,7 @@ export class Holdings {
     return (young.bytes + old.bytes) / (young.entries + old.entries)
   }
 
-  hashOf(cache: CacheTally, { bytes, from, to }: ByteRange): number {
+  hashOf(cache: CacheState, { bytes, from, to }: ByteRange): number {
     return this.#hash.of(cache.id, bytes, from, to - from)
   }
 
@@ -101,14 +109,14 @@ export class Holdings {
   }
 
   /** Returns the checksum that identifies the key of the entry at an address in digests. */
-  markAt(address: number): number {
+  checksumAt(address: number): number {
     const { fields, segments } = this
     const from = segments.byteIn(address) + fields.headerLength(address)
     const cache = this.names.of(fields.cache(address))
-    return keyMark(cache.mark, segments.bytesOf(address), from, fields.keyLength(address))
+    return keyChecksum(cache.checksum, segments.bytesOf(address), from, fields.keyLength(address))
   }
 
-  find(token: number, hash: number, cache: CacheTally, key: ByteRange): number {
+  find(token: number, hash: number, cache: CacheState, key: ByteRange): number {
     return this.index.find(token, tagOf(token, hash), cache.id, key)
   }
 
@@ -134,7 +142,7 @@ export class Holdings {
   }
 
   /** Whether `moveToLog` may be called. If not, call `ensureSegments` first, which changes the addresses of entries. */
-  get canRelog(): boolean {
+  get canMoveToLog(): boolean {
     return this.segments.room > 0
   }
 
@@ -143,7 +151,7 @@ export class Holdings {
   }
 
   /** Adds an entry and returns its address. The key must be absent, and enough segments must be free. */
-  put(draft: Draft): number {
+  put(draft: EntryDraft): number {
     const { fields } = this
     const { bytes: key, from, to } = draft.key
     const header = draft.expiresAt === undefined ? headerBytes.plain : headerBytes.expiring
@@ -152,15 +160,15 @@ export class Holdings {
     const log = this.logs[draft.log] as Log
     const address = log.append(size, front)
     fields.write(address, draft)
-    this.#pieces.write(address, header, key, from, to)
-    this.#pieces.write(address, front, draft.value)
+    this.#copier.write(address, header, key, from, to)
+    this.#copier.write(address, front, draft.value)
     this.index.add(draft.token, tagOf(draft.token, draft.hash), address)
     if (draft.expiresAt !== undefined) this.wheel.add(address)
     const cache = this.names.of(draft.cache)
-    const mark = markOf(cache, draft.key)
-    this.digests.add(draft.token, mark, draft.version)
-    if (draft.log === tombstones) this.tombstoneDigests.add(draft.token, mark, draft.version)
-    this.#tally(address, cache, 1)
+    const checksum = checksumOf(cache, draft.key)
+    this.digests.add(draft.token, checksum, draft.version)
+    if (draft.log === tombstones) this.tombstoneDigests.add(draft.token, checksum, draft.version)
+    this.#updateCounters(address, cache, 1)
     this.#noteGroup(address, cache)
     return address
   }
@@ -169,20 +177,20 @@ export class Holdings {
    * Overwrites an entry in place with a new version of the same key. Returns false, and changes nothing, if the value's
    * length or the log differs, or if only one of the two versions expires.
    */
-  overwrite(address: number, head: EntryHead, draft: Draft): boolean {
+  overwrite(address: number, head: EntryHeader, draft: EntryDraft): boolean {
     const { fields } = this
     const isAlike = (head.deadline === undefined) === (draft.expiresAt === undefined) && head.log === draft.log
     if (!isAlike || head.valueLength !== draft.value.length) return false
-    const mark = markOf(this.names.of(draft.cache), draft.key)
-    this.digests.remove(draft.token, mark, head.version)
-    this.digests.add(draft.token, mark, draft.version)
+    const checksum = checksumOf(this.names.of(draft.cache), draft.key)
+    this.digests.remove(draft.token, checksum, head.version)
+    this.digests.add(draft.token, checksum, draft.version)
     fields.setStamp(address, draft)
     if (draft.expiresAt !== undefined) {
       this.wheel.remove(address)
       fields.setDeadline(address, draft.expiresAt)
       this.wheel.add(address)
     }
-    this.#pieces.write(address, head.valueAt, draft.value)
+    this.#copier.write(address, head.valueAt, draft.value)
     return true
   }
 
@@ -191,15 +199,15 @@ export class Holdings {
     const { fields } = this
     const token = fields.token(address)
     const cache = this.names.of(fields.cache(address))
-    const mark = this.markAt(address)
+    const checksum = this.checksumAt(address)
     if (fields.expires(address)) this.wheel.remove(address)
     this.index.remove(token, tagOf(token, hash), address)
     if (fields.isCurrent(address)) {
-      this.digests.remove(token, mark, fields.version(address))
-      if (fields.isTombstone(address)) this.tombstoneDigests.remove(token, mark, fields.version(address))
+      this.digests.remove(token, checksum, fields.version(address))
+      if (fields.isTombstone(address)) this.tombstoneDigests.remove(token, checksum, fields.version(address))
     } else this.#countAgain(address, token)
-    this.#tally(address, cache, -1)
-    this.#logOf(address).bury(address)
+    this.#updateCounters(address, cache, -1)
+    this.#logOf(address).release(address)
   }
 
   /** Returns the number of tombstones of a ring token. */
@@ -211,19 +219,20 @@ export class Holdings {
   dropToken(token: number): number {
     const { entries } = this.digests.of(token)
     if (entries === 0) return 0
-    while (!this.leaving.raise(token, entries)) this.#releaseAll(this.leaving.of(token, this.index, this.fields))
+    while (!this.droppedTokens.drop(token, entries))
+      this.#releaseAll(this.droppedTokens.of(token, this.index, this.fields))
     const tombstones = this.tombstones(token)
-    this.tombstoneDigests.forget(token)
-    this.ledger.leave({ entries: entries - tombstones, tombstones })
-    this.digests.forget(token)
+    this.tombstoneDigests.reset(token)
+    this.counters.leave({ entries: entries - tombstones, tombstones })
+    this.digests.reset(token)
     return entries
   }
 
   /** Frees some entries of dropped tokens, and returns their number. Each step scans at most 512 entries. */
-  releaseLeaving(steps: number, freesMax: number): number {
+  releaseDropped(steps: number, freesMax: number): number {
     let freed = 0
-    for (let step = 0; step < steps && freed < freesMax && this.leaving.count > 0; step++) {
-      const addresses = this.leaving.next(this.index, this.fields)
+    for (let step = 0; step < steps && freed < freesMax && this.droppedTokens.count > 0; step++) {
+      const addresses = this.droppedTokens.next(this.index, this.fields)
       this.#releaseAll(addresses)
       freed += addresses.length
     }
@@ -240,21 +249,22 @@ export class Holdings {
    */
   #countAgain(address: number, token: number): void {
     const isTombstone = this.fields.isTombstone(address)
-    this.ledger.leave(isTombstone ? { entries: 0, tombstones: -1 } : { entries: -1, tombstones: 0 })
-    this.leaving.released(token)
+    this.counters.leave(isTombstone ? { entries: 0, tombstones: -1 } : { entries: -1, tombstones: 0 })
+    this.droppedTokens.released(token)
   }
 
   /** Drops all entries and tombstones at once, and returns their number. */
   clear(): number {
-    const dropped = this.index.entries - this.leaving.count
+    const dropped = this.index.entries - this.droppedTokens.count
     for (const log of this.logs) log.clear()
-    for (const book of [this.index, this.wheel, this.digests, this.names, this.ledger, this.leaving]) book.clear()
+    for (const part of [this.index, this.wheel, this.digests, this.names, this.counters, this.droppedTokens])
+      part.clear()
     this.tombstoneDigests.clear()
     return dropped
   }
 
   /** Moves an entry, including its value, to the head of another log or of its own log. */
-  relog(address: number, number: number): void {
+  moveToLog(address: number, number: number): void {
     const log = this.logs[number] as Log
     const cache = this.names.of(this.fields.cache(address))
     cache.replicas += Number(number === replicas) - Number(this.fields.log(address) === replicas)
@@ -264,18 +274,18 @@ export class Holdings {
   /** Returns a copy of an entry's key. */
   key(address: number): Uint8Array {
     const key = new Uint8Array(this.fields.keyLength(address))
-    this.#pieces.read(address, this.fields.headerLength(address), key.length, key, 0)
+    this.#copier.read(address, this.fields.headerLength(address), key.length, key, 0)
     return key
   }
 
   /** Copies the value of an entry into the array `to`, starting at offset `at`. */
   readValue(
     address: number,
-    { valueAt, valueLength }: Pick<EntryHead, 'valueAt' | 'valueLength'>,
+    { valueAt, valueLength }: Pick<EntryHeader, 'valueAt' | 'valueLength'>,
     to: Uint8Array,
     at: number,
   ): void {
-    this.#pieces.read(address, valueAt, valueLength, to, at)
+    this.#copier.read(address, valueAt, valueLength, to, at)
   }
 
   #logOf(address: number): Log {
@@ -294,28 +304,81 @@ export class Holdings {
     this.index.replace(token, tagOf(token, hash), address, target)
   }
 
-  #noteGroup(address: number, cache: CacheTally): void {
+  #noteGroup(address: number, cache: CacheState): void {
     const { groups } = this.segments
     const segment = this.segments.segmentOf(address)
     groups[segment] = (groups[segment] as number) | groupOf(cache)
   }
 
-  #tally(address: number, cache: CacheTally, sign: 1 | -1): void {
-    const { fields, ledger } = this
+  #updateCounters(address: number, cache: CacheState, sign: 1 | -1): void {
+    const { fields, counters } = this
     const size = fields.size(address)
     if (fields.isTombstone(address)) {
       cache.tombstones += sign
-      ledger.tombstone(sign, size)
+      counters.tombstone(sign, size)
     } else {
       cache.entries += sign
       if (fields.log(address) === replicas) cache.replicas += sign
       cache.bytes += sign * size
-      ledger.entry(sign, size, { key: fields.keyLength(address), value: fields.valueLength(address) })
+      counters.entry(sign, size, { key: fields.keyLength(address), value: fields.valueLength(address) })
     }
   }
 }
 
 /** Returns the checksum that identifies a key in digests. */
-export function markOf(cache: CacheTally, { bytes, from, to }: ByteRange): number {
-  return keyMark(cache.mark, bytes, from, to - from)
+export function checksumOf(cache: CacheState, { bytes, from, to }: ByteRange): number {
+  return keyChecksum(cache.checksum, bytes, from, to - from)
+}
+
+/** The store's memory use in bytes, broken down by kind of data. */
+export interface BytesByKind {
+  values: number
+  keys: number
+  /** Entry headers and alignment padding. */
+  headers: number
+  tombstones: number
+  index: number
+}
+
+/** The number of misses for each reason. */
+export type MissCounts = Record<AbsenceReason, number>
+
+/** Running totals of what the store holds, and of its hits, misses, evictions and expirations. */
+export class StoreCounters {
+  readonly bytes: BytesByKind = { values: 0, keys: 0, headers: 0, tombstones: 0, index: 0 }
+  readonly misses: MissCounts = { evicted: 0, expired: 0, deleted: 0, never: 0 }
+  entries = 0
+  tombstones = 0
+  hits = 0
+  evictions = 0
+  expirations = 0
+
+  /** Counts an entry that is added (`sign` is 1) or removed (`sign` is -1). */
+  entry(sign: 1 | -1, size: number, lengths: { readonly key: number; readonly value: number }): void {
+    this.entries += sign
+    this.bytes.keys += sign * lengths.key
+    this.bytes.values += sign * lengths.value
+    this.bytes.headers += sign * (size - lengths.key - lengths.value)
+  }
+
+  /** Resets the counts of stored data. Event counts, such as hits and evictions, are kept. */
+  clear(): void {
+    this.entries = 0
+    this.tombstones = 0
+    Object.assign(this.bytes, { values: 0, keys: 0, headers: 0, tombstones: 0 })
+  }
+
+  tombstone(sign: 1 | -1, size: number): void {
+    this.tombstones += sign
+    this.bytes.tombstones += sign * size
+  }
+
+  /**
+   * Subtracts the entries and tombstones of a dropped token from the counts. Their bytes are subtracted later, as each
+   * one is freed.
+   */
+  leave({ entries, tombstones }: { readonly entries: number; readonly tombstones: number }): void {
+    this.entries -= entries
+    this.tombstones -= tombstones
+  }
 }

@@ -13,9 +13,9 @@ const per32Bits = 2 ** -32
 const secondMs = 1_000
 
 /** The 64-bit fingerprint of a key, made of two independent 32-bit hashes. */
-export interface KeySign {
+export interface KeyFingerprint {
   readonly hash: number
-  readonly mark: number
+  readonly checksum: number
 }
 
 /** Called when a record is displaced from a full set, with its ring token, its version and its approximate time. */
@@ -24,7 +24,7 @@ export type OnDisplaced = (token: number, version: Version, notedAt: number) => 
 export class ExpiredVersions {
   readonly #sets: number
   /** The key fingerprints, as two numbers per slot: the hash and the checksum. */
-  readonly #signs: Uint32Array
+  readonly #fingerprints: Uint32Array
   readonly #versions: Float64Array
   readonly #tokens: Uint16Array
   /** The time at which each version was recorded, in whole seconds on the monotonic clock. */
@@ -34,7 +34,7 @@ export class ExpiredVersions {
 
   constructor(bytes: number, onDisplaced?: OnDisplaced) {
     this.#sets = Math.max(1, Math.floor(bytes / (ways * bytesPerWay)))
-    this.#signs = new Uint32Array(2 * this.#sets * ways)
+    this.#fingerprints = new Uint32Array(2 * this.#sets * ways)
     this.#versions = new Float64Array(this.#sets * ways)
     this.#tokens = new Uint16Array(this.#sets * ways)
     this.#seconds = new Int32Array(this.#sets * ways)
@@ -46,35 +46,35 @@ export class ExpiredVersions {
     return this.#isEmpty
   }
 
-  note(sign: KeySign, version: Version, token: number, now: number): void {
+  note(fingerprint: KeyFingerprint, version: Version, token: number, now: number): void {
     this.#isEmpty = false
-    const known = this.#find(sign)
-    const slot = known < 0 ? this.#freeSlot(sign) : known
-    this.#signs[2 * slot] = sign.hash
-    this.#signs[2 * slot + 1] = sign.mark
+    const known = this.#find(fingerprint)
+    const slot = known < 0 ? this.#freeSlot(fingerprint) : known
+    this.#fingerprints[2 * slot] = fingerprint.hash
+    this.#fingerprints[2 * slot + 1] = fingerprint.checksum
     this.#versions[slot] = known < 0 ? version : Math.max(version, this.#versions[slot] as number)
     this.#tokens[slot] = token
     this.#seconds[slot] = Math.floor(now / secondMs)
   }
 
   /** Returns the highest version recorded for a key, or undefined if there is none or it has been displaced. */
-  versionOf(sign: KeySign): Version | undefined {
-    const slot = this.#find(sign)
+  versionOf(fingerprint: KeyFingerprint): Version | undefined {
+    const slot = this.#find(fingerprint)
     return slot < 0 ? undefined : this.#versions[slot]
   }
 
-  #find(sign: KeySign): number {
-    const [hash, mark] = [sign.hash >>> 0, sign.mark >>> 0]
-    const from = this.#setOf(sign)
+  #find(fingerprint: KeyFingerprint): number {
+    const [hash, checksum] = [fingerprint.hash >>> 0, fingerprint.checksum >>> 0]
+    const from = this.#setOf(fingerprint)
     for (let slot = from; slot < from + ways; slot++) {
-      if (this.#signs[2 * slot] !== hash || this.#signs[2 * slot + 1] !== mark) continue
+      if (this.#fingerprints[2 * slot] !== hash || this.#fingerprints[2 * slot + 1] !== checksum) continue
       if ((this.#versions[slot] as number) > 0) return slot
     }
     return -1
   }
 
-  #freeSlot(sign: KeySign): number {
-    const from = this.#setOf(sign)
+  #freeSlot(fingerprint: KeyFingerprint): number {
+    const from = this.#setOf(fingerprint)
     const seconds = this.#seconds
     let oldest = from
     for (let slot = from; slot < from + ways; slot++) {
@@ -88,7 +88,7 @@ export class ExpiredVersions {
     return oldest
   }
 
-  #setOf({ hash }: KeySign): number {
+  #setOf({ hash }: KeyFingerprint): number {
     return Math.floor((hash >>> 0) * this.#sets * per32Bits) * ways
   }
 }

@@ -47,7 +47,7 @@ const per32Bits = 2 ** -32
 export const tokensPerTable = tokenCount / tableCount
 
 /** Checks whether the entry at an address has the key that is being looked up. */
-export interface Probe {
+export interface KeyMatcher {
   hasKey(address: number, cache: number, key: ByteRange): boolean
 }
 
@@ -84,7 +84,7 @@ export class HashIndex {
   /** The number of entries and tombstones in the index. */
   entries = 0
   readonly #segments: Segments
-  readonly #probe: Probe
+  readonly #matcher: KeyMatcher
   readonly #pageShift: number
   readonly #pageBytes: number
   readonly #pages: number[][] = Array.from({ length: tableCount }, () => [])
@@ -93,9 +93,9 @@ export class HashIndex {
   readonly #counts = new Uint32Array(tableCount)
   readonly #allocator: IndexPages
 
-  constructor(segments: Segments, probe: Probe, bytesMax: number) {
+  constructor(segments: Segments, matcher: KeyMatcher, bytesMax: number) {
     this.#segments = segments
-    this.#probe = probe
+    this.#matcher = matcher
     this.#pageShift = pageShifts.find(({ belowBytes }) => bytesMax < belowBytes)?.shift ?? 0
     this.#pageBytes = 4 << (bucketShift + this.#pageShift)
     this.#allocator = new IndexPages(segments, this.#pageBytes, (owner, page) => {
@@ -129,7 +129,7 @@ export class HashIndex {
       for (let slot = at; slot < at + slots; slot++) {
         if (((words[slot] as number) | 0) !== tag) continue
         const address = words[slot + slots] as number
-        if (address !== 0 && this.#probe.hasKey(address, cache, key)) return address
+        if (address !== 0 && this.#matcher.hasKey(address, cache, key)) return address
       }
       bucket = secondBucket(tag, buckets)
     }
@@ -137,7 +137,7 @@ export class HashIndex {
   }
 
   /** Returns the address of the first of a tag's two buckets, or 0 if the token's table has no buckets yet. */
-  placeOf(token: number, tag: number): number {
+  bucketAddressOf(token: number, tag: number): number {
     const table = token >>> tableShift
     const buckets = (this.#heads[2 * table] as number) << this.#pageShift
     if (buckets === 0) return 0
@@ -337,8 +337,8 @@ export class HashIndex {
     const more = Math.max(1, Math.min(perSegment, Math.ceil(pages.length * growth)))
     for (let page = 0; page < more; page++) pages.push(this.#takePage(pages.length * tableCount + table))
     this.#notePages(table)
-    const homeless = this.#rescale(pages, before, pages.length << this.#pageShift)
-    this.#settle(table, homeless)
+    const unplaced = this.#rescale(pages, before, pages.length << this.#pageShift)
+    this.#reinsert(table, unplaced)
   }
 
   #shrink(table: number): void {
@@ -349,7 +349,7 @@ export class HashIndex {
     while (pages.length > keep) this.#allocator.free(pages.pop() as number)
     this.#notePages(table)
     for (const page of pages) this.#clear(page)
-    this.#settle(table, moved)
+    this.#reinsert(table, moved)
   }
 
   #notePages(table: number): void {
@@ -358,7 +358,7 @@ export class HashIndex {
     this.#heads[2 * table + 1] = pages[0] as number
   }
 
-  #settle(table: number, entries: number[]): void {
+  #reinsert(table: number, entries: number[]): void {
     const pages = this.#pages[table] as number[]
     for (let index = 0; index < entries.length; index += 2) {
       while (!this.#put(pages, entries[index] as number, entries[index + 1] as number)) this.#grow(table)
@@ -370,7 +370,7 @@ export class HashIndex {
    * bucket was full.
    */
   #rescale(pages: number[], before: number, after: number): number[] {
-    const homeless: number[] = []
+    const unplaced: number[] = []
     for (let bucket = before - 1; bucket >= 0; bucket--) {
       const page = pages[bucket >>> this.#pageShift] as number
       const words = this.#segments.wordsOf(page)
@@ -384,10 +384,10 @@ export class HashIndex {
         if (target === bucket) continue
         words[slot] = 0
         words[slot + slots] = 0
-        if (!this.#putInto(pages, target, tag, address)) homeless.push(tag, address)
+        if (!this.#putInto(pages, target, tag, address)) unplaced.push(tag, address)
       }
     }
-    return homeless
+    return unplaced
   }
 
   /** `owner` encodes the table and the position of the page in it. */

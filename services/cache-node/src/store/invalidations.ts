@@ -8,12 +8,11 @@
  * arrive faster than the background sweep runs, each one does a share of the round itself, so none is ever refused.
  */
 import type { Version } from '@ringhold/sdk/protocol'
-import { type CacheTally, noCut } from './cache-names.ts'
-import type { Holdings } from './entry-table.ts'
+import { type CacheState, neverInvalidated } from './cache-names.ts'
+import type { EntryTable } from './entry-table.ts'
 import { tableCount } from './hash-index.ts'
 import type { MissedInvalidations, StoreInvalidation } from './store.ts'
-import { someTagHash } from './tag-hash.ts'
-import { TagLog, type TagRecord } from './tag-log.ts'
+import { someTagHash, TagLog, type TagRecord } from './tag-log.ts'
 import type { VersionFloors } from './version-floors.ts'
 
 /**
@@ -24,8 +23,8 @@ const restMs = { min: 1_000, max: 60_000 }
 /** The maximum number of expired tag invalidations that one call of `expire` drops. */
 const expiriesPerCall = 4_096
 
-export interface InvalidationsOptions {
-  readonly holdings: Holdings
+export interface StoreInvalidationsOptions {
+  readonly entryTable: EntryTable
   readonly floors: VersionFloors
   /** The capacity of the tag log. */
   readonly tagRecordsMax: number
@@ -35,16 +34,16 @@ export interface InvalidationsOptions {
 }
 
 /** One pass of the sweep. It covers the tag log up to `position`, and cache clears applied before `begunAt`. */
-interface Round {
+interface SweepRound {
   readonly position: number
   readonly begunAt: number
 }
 
-export class Invalidations {
-  readonly #options: InvalidationsOptions
+export class StoreInvalidations {
+  readonly #options: StoreInvalidationsOptions
   readonly #log: TagLog
-  #round: Round | undefined
-  #completed: Round = { position: 0, begunAt: Number.NEGATIVE_INFINITY }
+  #round: SweepRound | undefined
+  #completed: SweepRound = { position: 0, begunAt: Number.NEGATIVE_INFINITY }
   #table = 0
   /** The time at which the next sweep round starts, or undefined if none is needed. */
   #dueAt: number | undefined
@@ -52,7 +51,7 @@ export class Invalidations {
   /** The number of index tables that incoming invalidations must sweep inline, because the background sweep lags. */
   #owedTables = 0
 
-  constructor(options: InvalidationsOptions) {
+  constructor(options: StoreInvalidationsOptions) {
     this.#options = options
     this.#log = new TagLog(options.tagRecordsMax, options.secret)
   }
@@ -63,33 +62,37 @@ export class Invalidations {
   }
 
   /** Applies an invalidation, and returns whether it covers more than the invalidations that are already known. */
-  add(cut: StoreInvalidation, now: number): boolean {
-    const { holdings, floors } = this.#options
-    const { cache, tag, version, keptUntil = Number.POSITIVE_INFINITY, isMissed = false } = cut
-    const tally = holdings.names.claim(cache)
-    if (tally !== undefined && version <= tally.cut) return false
-    if (tally !== undefined && tag !== undefined) return this.#addTag(tally, { ...cut, tag }, now)
-    if (tally === undefined) {
+  add(invalidation: StoreInvalidation, now: number): boolean {
+    const { entryTable, floors } = this.#options
+    const { cache, tag, version, keptUntil = Number.POSITIVE_INFINITY, isMissed = false } = invalidation
+    const state = entryTable.names.findOrCreate(cache)
+    if (state !== undefined && version <= state.clearedUpTo) return false
+    if (state !== undefined && tag !== undefined) return this.#addTag(state, { ...invalidation, tag }, now)
+    if (state === undefined) {
       // The cache limit has been reached, so the store holds no entries of this cache and needs only a version floor.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
     }
-    tally.cut = version
-    tally.lastCut = Math.max(tally.lastCut, version)
-    if (tally.entries + tally.tombstones > 0) this.#dueAt = now
+    state.clearedUpTo = version
+    state.invalidatedUpTo = Math.max(state.invalidatedUpTo, version)
+    if (state.entries + state.tombstones > 0) this.#dueAt = now
     return true
   }
 
   /** Returns whether any of the packed tags was invalidated at or after the given version. */
-  coversTags({ id, tagRecords, lastCut }: CacheTally, tags: Uint8Array, version: Version): boolean {
-    return tagRecords > 0 && version <= lastCut && someTagHash(tags, (tag) => version <= this.#log.versionOf(id, tag))
+  coversTags({ id, tagRecords, invalidatedUpTo }: CacheState, tags: Uint8Array, version: Version): boolean {
+    return (
+      tagRecords > 0 &&
+      version <= invalidatedUpTo &&
+      someTagHash(tags, (tag) => version <= this.#log.versionOf(id, tag))
+    )
   }
 
   /** Returns the current record of a tag. */
   recordOf(cache: string, tag: number): TagRecord | undefined {
-    const tally = this.#options.holdings.names.find(cache)
-    return tally && this.#log.get(tally.id, tag)
+    const state = this.#options.entryTable.names.find(cache)
+    return state && this.#log.get(state.id, tag)
   }
 
   /**
@@ -97,7 +100,7 @@ export class Invalidations {
    * `isWholeLog`, it also returns those that no member missed.
    */
   missed(from: number, max: number, isWholeLog: boolean): MissedInvalidations {
-    const { names } = this.#options.holdings
+    const { names } = this.#options.entryTable
     const log = this.#log
     const cuts: Required<StoreInvalidation>[] = []
     let position = Math.max(from, log.start)
@@ -112,14 +115,14 @@ export class Invalidations {
 
   /** Forgets a cache clear that was applied at time `since`. Returns false if its entries have not been swept yet. */
   forgetClear(cache: string, since: number): boolean {
-    const tally = this.#options.holdings.names.find(cache)
-    if (tally === undefined) return true
-    if (tally.entries + tally.tombstones > 0 && this.#completed.begunAt <= since) {
+    const state = this.#options.entryTable.names.find(cache)
+    if (state === undefined) return true
+    if (state.entries + state.tombstones > 0 && this.#completed.begunAt <= since) {
       this.#dueAt ??= this.#restsUntil
       return false
     }
-    tally.cut = noCut
-    if (tally.tagRecords === 0) tally.lastCut = noCut
+    state.clearedUpTo = neverInvalidated
+    if (state.tagRecords === 0) state.invalidatedUpTo = neverInvalidated
     return true
   }
 
@@ -141,7 +144,7 @@ export class Invalidations {
       this.#round = { position: this.#log.end, begunAt: now }
       this.#dueAt = undefined
     }
-    const entries = this.#options.holdings.index.countOf(this.#table)
+    const entries = this.#options.entryTable.index.countOf(this.#table)
     if (entries > 0) this.#options.sweepTable(this.#table)
     if (++this.#table < tableCount) return entries
     this.#table = 0
@@ -153,18 +156,18 @@ export class Invalidations {
     return entries
   }
 
-  #addTag(tally: CacheTally, cut: StoreInvalidation & { readonly tag: number }, now: number): boolean {
-    const { tag, version, keptUntil = Number.POSITIVE_INFINITY, isComing = false, isMissed = false } = cut
+  #addTag(state: CacheState, invalidation: StoreInvalidation & { readonly tag: number }, now: number): boolean {
+    const { tag, version, keptUntil = Number.POSITIVE_INFINITY, isComing = false, isMissed = false } = invalidation
     const log = this.#log
-    const before = log.get(tally.id, tag)
+    const before = log.get(state.id, tag)
     const isHigher = before === undefined || version > before.version
     if (!isHigher && (before.isMissed || !isMissed)) return false
     // Count the record first, so that dropping the cache's last other record does not reset `invalidatedUpTo`.
-    tally.tagRecords++
-    tally.lastCut = Math.max(tally.lastCut, version)
+    state.tagRecords++
+    state.invalidatedUpTo = Math.max(state.invalidatedUpTo, version)
     this.#makeRoom(now)
     const record = {
-      cache: tally.id,
+      cache: state.id,
       tag,
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
@@ -172,7 +175,7 @@ export class Invalidations {
       // A member that missed the earlier invalidation needs it until this one has reached all members.
       isMissed: isMissed || (isComing && before?.isMissed === true),
     }
-    if (log.append(record)) tally.tagRecords--
+    if (log.append(record)) state.tagRecords--
     if (record.isMissed) this.#options.floors.noteMissedInvalidation(record.version)
     if (this.#round === undefined) this.#dueAt ??= this.#restsUntil
     return isHigher
@@ -194,9 +197,9 @@ export class Invalidations {
   #dropOldest(now: number): void {
     const record = this.#log.shift()
     if (record === undefined) return
-    const { holdings, floors } = this.#options
-    const tally = holdings.names.of(record.cache)
-    if (record.keptUntil > now) floors.dropInvalidation(tally.name, record.version, record)
-    if (--tally.tagRecords === 0) tally.lastCut = tally.cut
+    const { entryTable, floors } = this.#options
+    const state = entryTable.names.of(record.cache)
+    if (record.keptUntil > now) floors.dropInvalidation(state.name, record.version, record)
+    if (--state.tagRecords === 0) state.invalidatedUpTo = state.clearedUpTo
   }
 }

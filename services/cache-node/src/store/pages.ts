@@ -11,23 +11,23 @@
  * A key's table and hash never change during the life of the process. A cursor therefore stays valid across writes,
  * compaction and evictions, and the store keeps no state for it.
  */
-import type { Engine } from './engine.ts'
-import { type HashIndex, hashCount, hashOfTag, tableCount, tokenOfTag, tokensPerTable } from './hash-index.ts'
-import type { PageRequest } from './store.ts'
+import type { StoreEngine } from './engine.ts'
+import { type HashIndex, hashCount, hashOfTag, tableCount, tableOf, tokenOfTag, tokensPerTable } from './hash-index.ts'
+import type { PageRequest, TokenKeysRequest } from './store.ts'
 
 /** Defines a page's items: how to build one from an entry's address, and how many bytes it counts for. */
-export interface Kind<Item> {
+export interface PageItems<Item> {
   readonly itemAt: (address: number) => Item
   readonly bytesAt: (address: number) => number
 }
 
 /** Returns one page of items and the next cursor. It implements `ReplicatedStore.page` and `ReplicatedStore.list`. */
 export function pageOf<Item>(
-  engine: Engine,
+  engine: StoreEngine,
   { tokens, cursor = 0, changesMax, bytesMax, aliveAt = engine.now, omitsTombstones }: PageRequest,
-  { itemAt, bytesAt }: Kind<Item>,
+  { itemAt, bytesAt }: PageItems<Item>,
 ): { readonly items: Item[]; readonly cursor: number | undefined } {
-  const { index, fields } = engine.holdings
+  const { index, fields } = engine.entryTable
   const items: Item[] = []
   let bytes = 0
   let from: number | undefined = cursor
@@ -36,7 +36,7 @@ export function pageOf<Item>(
     let last: number | undefined
     for (const { hash, address } of step.found) {
       if (fields.isTombstone(address) && omitsTombstones?.(fields.token(address))) continue
-      if (!fields.isCurrent(address) || engine.isCut(address)) continue
+      if (!fields.isCurrent(address) || engine.isInvalidated(address)) continue
       // Entries with the same hash must be on the same page, because the cursor cannot point between them.
       const isFull = items.length >= changesMax || bytes + bytesAt(address) > bytesMax
       if (isFull && items.length > 0 && hash !== last) return { items, cursor: step.cursorBefore(hash) }
@@ -51,20 +51,20 @@ export function pageOf<Item>(
 }
 
 /** An entry that may go on a page, given by its key hash and its address. */
-interface Found {
+interface PageCandidate {
   readonly hash: number
   readonly address: number
 }
 
-interface Selection {
+interface PageSelection {
   readonly tokens: (token: number) => boolean
   readonly cursor: number
   readonly changesMax: number
 }
 
 /** The entries between two cursors, sorted by key hash. */
-interface Step {
-  readonly found: readonly Found[]
+interface PageStep {
+  readonly found: readonly PageCandidate[]
   /** Returns the cursor that points just before the entry with this hash. */
   readonly cursorBefore: (hash: number) => number
   /** The cursor at the end of the step, or undefined if the step reached the end of the index. */
@@ -72,7 +72,7 @@ interface Step {
 }
 
 /** Collects the next entries after a cursor, from one index table at most. */
-function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: Selection): Step {
+function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: PageSelection): PageStep {
   const table = Math.floor(cursor / hashCount)
   const from = cursor % hashCount
   const first = table * tokensPerTable
@@ -81,7 +81,7 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: Selection): 
   const expected = (index.countOf(table) * selected) / tokensPerTable
   const width = expected <= changesMax ? hashCount : Math.ceil((hashCount * changesMax) / expected)
   const to = Math.min(hashCount, from + width)
-  const found: Found[] = []
+  const found: PageCandidate[] = []
   if (selected > 0) {
     index.each(table, (tag, address) => {
       const hash = hashOfTag(tag)
@@ -95,4 +95,51 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: Selection): 
     cursorBefore: (hash) => table * hashCount + hash,
     end: end === tableCount * hashCount ? undefined : end,
   }
+}
+
+/** The number of pages' worth of keys that are collected before they are sorted and trimmed to one page. */
+const keptPages = 4
+
+/**
+ * Implements `ReplicatedStore.keys`: returns a page of one ring token's keys in byte order. The cursor is a key, so it
+ * has the same meaning on every node and stays valid across writes, compaction and evictions.
+ *
+ * A token holds 1/16,384 of all keys, so every page scans all of the token's keys. If a client builds many keys that
+ * share a token, the scan takes proportionally longer, but its memory stays bounded.
+ */
+export function keysOfToken(engine: StoreEngine, { token, cache, prefix, after, max }: TokenKeysRequest): Uint8Array[] {
+  const { entryTable, now } = engine
+  const { index, fields, names } = entryTable
+  const id = names.find(cache)?.id
+  const found: Uint8Array[] = []
+  if (id === undefined) return found
+  const table = tableOf(token)
+  const keepFirst = () => found.sort(compareBytes).splice(max)
+  index.each(table, (tag, address) => {
+    if (tokenOfTag(table, tag) !== token || fields.cache(address) !== id || fields.isTombstone(address)) return
+    if (
+      !fields.isCurrent(address) ||
+      engine.isInvalidated(address) ||
+      engine.isStale(address) ||
+      (fields.expires(address) && fields.deadline(address) <= now)
+    )
+      return
+    const key = entryTable.key(address)
+    if (!startsWith(key, prefix) || (after !== undefined && compareBytes(key, after) <= 0)) return
+    if (found.push(key) > max * keptPages) keepFirst()
+  })
+  keepFirst()
+  return found
+}
+
+function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
+  if (key.length < prefix.length) return false
+  for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false
+  return true
+}
+
+function compareBytes(a: Uint8Array, b: Uint8Array): number {
+  const length = Math.min(a.length, b.length)
+  for (let at = 0; at < length; at++) if (a[at] !== b[at]) return (a[at] as number) - (b[at] as number)
+  return a.length - b.length
 }

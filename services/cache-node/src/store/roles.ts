@@ -59,7 +59,7 @@ export class Roles {
   }
 
   /** Moves the scan forward after the caller has handled the addresses that `next` returned. */
-  pass(): void {
+  advance(): void {
     this.#bucket = this.#following ?? 0
     if (this.#following !== undefined) return
     const table = this.#table

@@ -5,25 +5,32 @@
  *             └──► free memory (dead entries first, then eviction) ─► free a segment (compaction) ─► append
  */
 import type { Version } from '@ringhold/sdk/protocol'
-import type { CacheTally } from './cache-names.ts'
+import type { CacheState } from './cache-names.ts'
 import { inlineType, inlineTypeCharsMax, tagged, withInlineType, withTags } from './content-types.ts'
-import type { Engine } from './engine.ts'
+import type { StoreEngine } from './engine.ts'
 import { Eviction } from './eviction/eviction.ts'
-import { fullUntilShare, maySkipProbation } from './eviction/shares.ts'
-import { type KeyRange, rangeOf } from './key-range.ts'
-import { type Draft, entryValueBytesMax, main, probation, replicas, tombstones } from './memory/entry.ts'
-import { EntryHead } from './memory/entry-head.ts'
+import { fullUntilShare, maySkipProbation } from './eviction/settings.ts'
+import {
+  type EntryDraft,
+  EntryHeader,
+  entryValueBytesMax,
+  main,
+  probation,
+  replicas,
+  tombstones,
+} from './memory/entry.ts'
 import type { Entry, KeyLocation, Tombstone, WriteResult } from './store.ts'
+import { type KeyRange, rangeOf } from './store.ts'
 
 /** The maximum key length in bytes that an entry's header can represent. */
 const keyBytesMax = 1_023
 /** The number of expired entries that a write may free before it evicts, and the number that it may examine. */
-const expiryOfWrite = { frees: 16, steps: 64 }
+const expiryPerWrite = { frees: 16, steps: 64 }
 /** The number of scan steps, of 512 entries each, that a write may spend on finding invalidated or stale entries. */
-const looksOfWrite = 8
-const entriesPerLook = 512
+const scanStepsPerWrite = 8
+const entriesPerScanStep = 512
 /** The number of entries of dropped tokens that a write may free before it evicts, and the scan steps it may take. */
-const releasesOfWrite = { frees: 16, steps: 4 }
+const releasesPerWrite = { frees: 16, steps: 4 }
 /** The number of old tombstones that one delete may drop. This many of the smallest make space for the largest. */
 const tombstonesDroppedPerDelete = 32
 /**
@@ -37,12 +44,12 @@ const nowhere = { bytes: nothing, from: 0, to: 0 }
 type When = 'always' | 'above'
 
 /** How a write obtained its memory. 'reserved' means that it got none, because other caches' shares take too much. */
-type Room = 'free' | 'evicted' | 'reserved'
+type MemorySource = 'free' | 'evicted' | 'reserved'
 
-export class Writer {
-  readonly #engine: Engine
+export class StoreWriter {
+  readonly #engine: StoreEngine
   readonly #eviction: Eviction
-  readonly #draft: Draft = {
+  readonly #draft: EntryDraft = {
     log: probation,
     frequency: 0,
     token: 0,
@@ -56,11 +63,11 @@ export class Writer {
   }
 
   /** The header of the existing entry for the key that is being written. */
-  readonly #head = new EntryHead()
+  readonly #head = new EntryHeader()
   /** Whether the store has had to evict, and has not freed much memory since (see `fullUntilShare`). */
   #isFull = false
 
-  constructor(engine: Engine) {
+  constructor(engine: StoreEngine) {
     this.#engine = engine
     this.#eviction = new Eviction(engine)
   }
@@ -71,7 +78,7 @@ export class Writer {
   }
 
   /** Stores an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
-  supersede(token: number, key: KeyRange, entry: Entry): WriteResult | 'stale' {
+  writeIfNewer(token: number, key: KeyRange, entry: Entry): WriteResult | 'stale' {
     return this.#write(token, key, entry, 'above')
   }
 
@@ -88,13 +95,13 @@ export class Writer {
     draft.contentType = tags === undefined ? contentType : contentType | tagged
     draft.version = entry.version
     // An entry whose tag was invalidated while it was in transit still replaces the older version, but expires at once.
-    draft.expiresAt = tags !== undefined && this.#isCut(key.cache, tags, entry.version) ? 0 : entry.expiresAt
+    draft.expiresAt = tags !== undefined && this.#isInvalidated(key.cache, tags, entry.version) ? 0 : entry.expiresAt
     return this.#put(key, draft, when)
   }
 
   /** Writes a tombstone if its version is higher than the stored one. It is never refused for lack of memory. */
-  bury(place: KeyLocation, { version, keptUntil }: Tombstone): WriteResult | 'stale' {
-    const { holdings, evictionHistory, floors } = this.#engine
+  writeTombstone(place: KeyLocation, { version, keptUntil }: Tombstone): WriteResult | 'stale' {
+    const { entryTable, evictionHistory, floors } = this.#engine
     floors.noteDelete(place.token, version)
     const draft = this.#draft
     const key = rangeOf(place)
@@ -111,68 +118,68 @@ export class Writer {
       floors.dropRecord(place.token, version, keptUntil)
       return 'created'
     }
-    const cache = holdings.names.find(place.cache)
+    const cache = entryTable.names.find(place.cache)
     if (cache !== undefined && (written === 'created' || written === 'replaced')) {
-      evictionHistory.note(holdings.hashOf(cache, key), 'deleted', holdings.ledger.entries)
+      evictionHistory.note(entryTable.hashOf(cache, key), 'deleted', entryTable.counters.entries)
     }
     return written
   }
 
   remove(place: KeyLocation): boolean {
-    const { holdings, evictionHistory, tuner } = this.#engine
-    const cache = holdings.names.find(place.cache)
+    const { entryTable, evictionHistory, tuner } = this.#engine
+    const cache = entryTable.names.find(place.cache)
     if (cache === undefined) return false
     const key = rangeOf(place)
-    const address = this.#engine.live(place.token, key, cache, this.#head)
+    const address = this.#engine.findLive(place.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones) return false
-    holdings.release(address, hash)
-    evictionHistory.note(hash, 'deleted', holdings.ledger.entries)
+    entryTable.release(address, hash)
+    evictionHistory.note(hash, 'deleted', entryTable.counters.entries)
     if (tuner.isSampled(hash)) tuner.remove(hash)
     return true
   }
 
   evict(place: KeyLocation, version: Version): boolean {
-    const { holdings, evictionHistory, welcomeFrom } = this.#engine
-    const { ledger } = holdings
-    const cache = holdings.names.find(place.cache)
+    const { entryTable, evictionHistory, evictionFloors } = this.#engine
+    const { counters } = entryTable
+    const cache = entryTable.names.find(place.cache)
     if (cache === undefined) return false
     const key = rangeOf(place)
-    const address = this.#engine.live(place.token, key, cache, this.#head)
+    const address = this.#engine.findLive(place.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
-    holdings.release(address, hash)
-    evictionHistory.note(hash, 'evicted', ledger.entries)
+    entryTable.release(address, hash)
+    evictionHistory.note(hash, 'evicted', counters.entries)
     // This node was not short of memory, so the same version may return if the node that evicted it gets it back.
-    welcomeFrom.note(this.#engine.signOf(cache, key, hash), version, place.token, this.#engine.now)
-    ledger.evictions++
+    evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, place.token, this.#engine.now)
+    counters.evictions++
     return true
   }
 
   discard(place: KeyLocation, version: Version): boolean {
-    const { holdings } = this.#engine
-    const cache = holdings.names.find(place.cache)
+    const { entryTable } = this.#engine
+    const cache = entryTable.names.find(place.cache)
     if (cache === undefined) return false
     const key = rangeOf(place)
-    const address = this.#engine.live(place.token, key, cache, this.#head)
+    const address = this.#engine.findLive(place.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.version !== version) return false
-    holdings.release(address, hash)
+    entryTable.release(address, hash)
     return true
   }
 
-  #put(key: KeyRange, draft: Draft, when: When): WriteResult | 'stale' {
-    const { holdings, roles, tuner } = this.#engine
+  #put(key: KeyRange, draft: EntryDraft, when: When): WriteResult | 'stale' {
+    const { entryTable, roles, tuner } = this.#engine
     const isEntry = draft.log !== tombstones
     const { token, value, expiresAt } = draft
     const keyLength = key.to - key.from
-    const size = holdings.sizeOf(keyLength, value.length, expiresAt === undefined ? 'stays' : 'expires')
+    const size = entryTable.sizeOf(keyLength, value.length, expiresAt === undefined ? 'stays' : 'expires')
     const refusal = this.#refusal(keyLength, value.length, size)
     if (refusal !== undefined) return when === 'above' && this.#isStale(key, draft) ? 'stale' : refusal
-    const cache = holdings.names.claim(key.cache)
+    const cache = entryTable.names.findOrCreate(key.cache)
     if (cache === undefined) return 'caches'
-    if (draft.version <= cache.cut) return 'stale'
-    const present = this.#engine.live(token, key, cache, this.#head)
+    if (draft.version <= cache.clearedUpTo) return 'stale'
+    const present = this.#engine.findLive(token, key, cache, this.#head)
     const { hash } = this.#head
     if (when === 'above' && present !== 0 && this.#head.version >= draft.version) return 'stale'
     const replaces = present !== 0 && this.#head.log !== tombstones
@@ -186,77 +193,82 @@ export class Writer {
     if (expiresAt !== undefined && expiresAt <= this.#engine.now) {
       if (present !== 0) this.#engine.drop(present, 'expired')
       if (isEntry)
-        this.#engine.expiredVersions.note(this.#engine.signOf(cache, key, hash), draft.version, token, this.#engine.now)
-    } else if (present === 0 || !isEntry || !holdings.overwrite(present, this.#head, draft)) {
-      if (present !== 0) holdings.release(present, hash)
+        this.#engine.expiredVersions.note(
+          this.#engine.fingerprintOf(cache, key, hash),
+          draft.version,
+          token,
+          this.#engine.now,
+        )
+    } else if (present === 0 || !isEntry || !entryTable.overwrite(present, this.#head, draft)) {
+      if (present !== 0) entryTable.release(present, hash)
       if (!isEntry) this.#engine.trimTombstones(size, tombstonesDroppedPerDelete)
       const isNew = !replaces && isEntry && isOwn
-      const isRecent = present === 0 && this.#engine.evictionHistory.claim(hash)
+      const isRecent = present === 0 && this.#engine.evictionHistory.readmit(hash)
       if (!this.#append(draft, size, { isNew, isRecent })) {
         if (!isEntry) return 'full'
         this.#engine.evictUnstored(draft)
       }
     }
-    if (isOwn && tuner.isSampled(hash)) this.#tellTuner(hash, isEntry ? size : 0)
+    if (isOwn && tuner.isSampled(hash)) this.#reportToTuner(hash, isEntry ? size : 0)
     return replaces ? 'replaced' : 'created'
   }
 
-  #isCut(cache: string, tags: Uint8Array, version: Version): boolean {
-    const tally = this.#engine.holdings.names.find(cache)
-    return tally !== undefined && this.#engine.invalidations.coversTags(tally, tags, version)
+  #isInvalidated(cache: string, tags: Uint8Array, version: Version): boolean {
+    const state = this.#engine.entryTable.names.find(cache)
+    return state !== undefined && this.#engine.invalidations.coversTags(state, tags, version)
   }
 
-  #isStale(key: KeyRange, { token, version }: Draft): boolean {
-    const { holdings } = this.#engine
-    const cache = holdings.names.find(key.cache)
+  #isStale(key: KeyRange, { token, version }: EntryDraft): boolean {
+    const { entryTable } = this.#engine
+    const cache = entryTable.names.find(key.cache)
     if (cache === undefined) return false
-    const present = this.#engine.live(token, key, cache, this.#head)
+    const present = this.#engine.findLive(token, key, cache, this.#head)
     return present !== 0 && this.#head.version >= version
   }
 
   /** Gives a new version the eviction queue and the access count of the entry that it replaces. */
-  #inherit(draft: Draft): void {
+  #inherit(draft: EntryDraft): void {
     const { log, frequency } = this.#head
     draft.log = log === replicas ? main : log
     draft.frequency = frequency
   }
 
   /** Stores the draft, or returns false if that would take memory that other caches have reserved. */
-  #append(draft: Draft, size: number, { isNew, isRecent }: { isNew: boolean; isRecent: boolean }): boolean {
-    const { holdings } = this.#engine
-    const isWanted = isRecent && this.#engine.tuner.shares.maySkip && maySkipProbation(size, holdings.meanBytes)
-    const cache = holdings.names.of(draft.cache)
+  #append(draft: EntryDraft, size: number, { isNew, isRecent }: { isNew: boolean; isRecent: boolean }): boolean {
+    const { entryTable } = this.#engine
+    const isWanted = isRecent && this.#engine.tuner.settings.maySkip && maySkipProbation(size, entryTable.meanBytes)
+    const cache = entryTable.names.of(draft.cache)
     const room = this.#makeRoom(size, draft.log === tombstones ? undefined : cache)
     if (room === 'reserved') return false
     // An entry within its cache's memory share is never evicted, so it skips the probation queue.
     if (isNew) draft.log = this.#logFor(isWanted || cache.bytes + size <= cache.reservedBytes, room === 'free')
-    holdings.ensureSegments(size)
-    holdings.put(draft)
+    entryTable.ensureSegments(size)
+    entryTable.put(draft)
     return true
   }
 
   #refusal(keyLength: number, valueLength: number, size: number): 'too-large' | 'full' | undefined {
-    const { bytesMax, holdings } = this.#engine
+    const { bytesMax, entryTable } = this.#engine
     if (keyLength > keyBytesMax || valueLength > entryValueBytesMax) return 'too-large'
-    if (size + holdings.index.bytes > bytesMax) return 'too-large'
+    if (size + entryTable.index.bytes > bytesMax) return 'too-large'
     while (!this.#mayFit(size)) {
-      if (holdings.leaving.count === 0) return 'full'
-      holdings.releaseLeaving(releasesOfWrite.steps, releasesOfWrite.frees)
+      if (entryTable.droppedTokens.count === 0) return 'full'
+      entryTable.releaseDropped(releasesPerWrite.steps, releasesPerWrite.frees)
     }
     return undefined
   }
 
   /** Returns whether an entry of this size fits beside the index and the tombstones, which cannot be evicted. */
   #mayFit(size: number): boolean {
-    const { bytesMax, holdings } = this.#engine
-    return size + holdings.index.bytes + (holdings.logs[tombstones]?.bytes ?? 0) <= bytesMax
+    const { bytesMax, entryTable } = this.#engine
+    return size + entryTable.index.bytes + (entryTable.logs[tombstones]?.bytes ?? 0) <= bytesMax
   }
 
   /** Returns the log for a new entry (see eviction/settings.ts). While the store is filling up, main fills first. */
   #logFor(isWanted: boolean, hadRoom: boolean): number {
-    const { holdings, tuner, ownBytesMax } = this.#engine
-    const { probation: share, maySkip } = tuner.shares
-    const mainBytes = holdings.logs[main]?.bytes ?? 0
+    const { entryTable, tuner, ownBytesMax } = this.#engine
+    const { probation: share, maySkip } = tuner.settings
+    const mainBytes = entryTable.logs[main]?.bytes ?? 0
     const fills = (maySkip ? hadRoom : !this.#isFull) && mainBytes < ownBytesMax * (1 - share)
     return isWanted || share === 0 || fills ? main : probation
   }
@@ -265,51 +277,51 @@ export class Writer {
    * Frees memory until `size` more bytes fit. `writer` is the cache of the new entry, and undefined for a tombstone. If
    * all entries are within their caches' shares, only those of `writer` are evicted.
    */
-  #makeRoom(size: number, writer: CacheTally | undefined): Room {
-    const { holdings, bytesMax, now, tuner } = this.#engine
-    const bytes = holdings.bytes + size
+  #makeRoom(size: number, writer: CacheState | undefined): MemorySource {
+    const { entryTable, bytesMax, now, tuner } = this.#engine
+    const bytes = entryTable.bytes + size
     if (bytes > bytesMax * wakeShare) tuner.wake()
     if (bytes < bytesMax * fullUntilShare) this.#isFull = false
-    let room: Room = 'free'
-    while (holdings.bytes + size > bytesMax) {
-      if (this.#freeUnseen()) continue
+    let room: MemorySource = 'free'
+    while (entryTable.bytes + size > bytesMax) {
+      if (this.#freeDeadEntries()) continue
       // Do not evict anything for an entry that would still not fit afterwards.
       if (room === 'free' && writer !== undefined && size > this.#bytesOpenTo(writer)) return 'reserved'
       room = 'evicted'
       this.#isFull = true
-      if (this.#eviction.evictOne(tuner.shares, now)) continue
-      if (writer === undefined || !this.#eviction.evictOne(tuner.shares, now, writer)) return 'reserved'
+      if (this.#eviction.evictOne(tuner.settings, now)) continue
+      if (writer === undefined || !this.#eviction.evictOne(tuner.settings, now, writer)) return 'reserved'
     }
     return room
   }
 
   /** Returns about how many bytes a cache could use if everything that it may evict were evicted. */
-  #bytesOpenTo(writer: CacheTally): number {
-    const { holdings, bytesMax } = this.#engine
-    const { index, logs, reservations } = holdings
+  #bytesOpenTo(writer: CacheState): number {
+    const { entryTable, bytesMax } = this.#engine
+    const { index, logs, reservations } = entryTable
     const reserved = reservations.bytesKeptFrom(writer, index.bytes / Math.max(1, index.entries))
     return bytesMax - reserved - (logs[tombstones]?.bytes ?? 0)
   }
 
   /** Frees some dropped, expired, invalidated or stale entries. Returns false if a short scan finds none. */
-  #freeUnseen(): boolean {
-    const { holdings, now, invalidations, staleSweep, types } = this.#engine
-    const { bytes } = holdings
-    if (holdings.leaving.count > 0) holdings.releaseLeaving(releasesOfWrite.steps, releasesOfWrite.frees)
-    if (holdings.wheel.isBehind(now)) {
-      holdings.wheel.expire(now, { ...expiryOfWrite }, (address) => this.#engine.drop(address, 'expired'))
+  #freeDeadEntries(): boolean {
+    const { entryTable, now, invalidations, staleSweep, types } = this.#engine
+    const { bytes } = entryTable
+    if (entryTable.droppedTokens.count > 0) entryTable.releaseDropped(releasesPerWrite.steps, releasesPerWrite.frees)
+    if (entryTable.wheel.isBehind(now)) {
+      entryTable.wheel.expire(now, { ...expiryPerWrite }, (address) => this.#engine.drop(address, 'expired'))
     }
     if (types.areMarked) staleSweep.beginLater()
-    for (let looks = 0; looks < looksOfWrite && holdings.bytes === bytes; looks++) {
-      if (invalidations.hasWork(now)) looks += Math.floor(invalidations.step(now) / entriesPerLook)
+    for (let steps = 0; steps < scanStepsPerWrite && entryTable.bytes === bytes; steps++) {
+      if (invalidations.hasWork(now)) steps += Math.floor(invalidations.step(now) / entriesPerScanStep)
       else if (staleSweep.hasWork(now)) this.#engine.evictStale()
       else break
     }
-    return holdings.bytes < bytes
+    return entryTable.bytes < bytes
   }
 
   /** Reports a write to the eviction tuner. A size of 0 stands for a delete. */
-  #tellTuner(hash: number, size: number): void {
+  #reportToTuner(hash: number, size: number): void {
     const { tuner, ownBytesMax } = this.#engine
     if (size === 0) tuner.remove(hash)
     else tuner.write(hash, size, ownBytesMax)

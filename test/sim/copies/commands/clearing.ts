@@ -4,7 +4,7 @@
  */
 import type { ByteCommand } from '@ringhold/sdk/protocol'
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
-import { tagHash } from '#node/store/tag-hash.js'
+import { tagHash } from '#node/store/tag-log.js'
 import type { SimClient } from '../sim-client.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'

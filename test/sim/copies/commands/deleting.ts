@@ -6,7 +6,7 @@
  * - A key that was not deleted is still there at the end, unless links were broken or too many processes crashed.
  */
 import { type ByteCommand, encodeTag, packTags } from '@ringhold/sdk/protocol'
-import { tagHash } from '#node/store/tag-hash.js'
+import { tagHash } from '#node/store/tag-log.js'
 import { cacheName as cache, contentType, keysOf, type SimKey } from '../keys.ts'
 import { breaksLinks } from '../plan.ts'
 import type { Ending, SimClient } from '../sim-client.ts'

@@ -1,6 +1,6 @@
 /** Commands whose write follows from what the key has: what they leave there, and what their caller hears. */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
-import { freshOf } from '../../store/fresh-entry.ts'
+import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 

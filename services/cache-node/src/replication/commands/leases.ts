@@ -12,7 +12,7 @@
  * of two that share them one waits for the other, or loads once more.
  */
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
-import { tagHashes } from '../../store/tag-hash.ts'
+import { tagHashes } from '../../store/tag-log.ts'
 import { InvalidatedTags } from './invalidated-tags.ts'
 
 /** KeyPlace is a key of a cache, and the token that it belongs to. */

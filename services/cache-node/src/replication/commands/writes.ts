@@ -20,8 +20,8 @@ import {
   withUnknownOutcome,
 } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
-import { type KeyRange, rangeOf } from '../../store/key-range.ts'
 import type { Change, Entry, KeyLocation, WriteRefusal, WriteResult } from '../../store/store.ts'
+import { type KeyRange, rangeOf } from '../../store/store.ts'
 import type { Core } from '../context.ts'
 import { isSameKey } from '../key-reference.ts'
 import type { Readiness } from '../ownership/decide.ts'

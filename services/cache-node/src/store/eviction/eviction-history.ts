@@ -21,23 +21,23 @@ const per32Bits = 2 ** -32
  * The reason why an entry left the store. 'retired' means evicted from the main queue. Unlike an entry that was
  * 'evicted' from probation, a retired entry does not skip probation when it returns.
  */
-export type EvictionRecord = 'retired' | 'deleted' | 'evicted' | 'expired'
+export type RemovalReason = 'retired' | 'deleted' | 'evicted' | 'expired'
 
-const evictionHistory: readonly EvictionRecord[] = ['retired', 'deleted', 'evicted', 'expired']
+const reasons: readonly RemovalReason[] = ['retired', 'deleted', 'evicted', 'expired']
 
 export class EvictionHistory {
-  readonly #marks: Uint32Array
+  readonly #records: Uint32Array
   readonly #sets: number
   #age = agesPerHistory
   #sinceAge = 0
 
   constructor(bytes: number) {
     this.#sets = Math.max(64, Math.floor(bytes / (4 * ways)))
-    this.#marks = new Uint32Array(this.#sets * ways)
+    this.#records = new Uint32Array(this.#sets * ways)
   }
 
   /** Records why a key left the store. `entries` is the store's entry count, which determines how fast records age. */
-  note(hash: number, departure: EvictionRecord, entries: number): void {
+  note(hash: number, departure: RemovalReason, entries: number): void {
     if (departure === 'evicted' && ++this.#sinceAge >= (entries * historyShare) / agesPerHistory) {
       this.#sinceAge = 0
       this.#age = (this.#age + 1) & ageMask
@@ -47,36 +47,36 @@ export class EvictionHistory {
     let slot = from
     let oldest = -1
     for (let way = from; way < from + ways; way++) {
-      const mark = this.#marks[way] as number
-      const age = mark === 0 || mark >>> 12 === fingerprint ? Number.POSITIVE_INFINITY : this.#ageOf(mark)
+      const record = this.#records[way] as number
+      const age = record === 0 || record >>> 12 === fingerprint ? Number.POSITIVE_INFINITY : this.#ageOf(record)
       if (age <= oldest) continue
       oldest = age
       slot = way
     }
-    this.#marks[slot] = (fingerprint << 12) | (this.#age << 2) | evictionHistory.indexOf(departure)
+    this.#records[slot] = (fingerprint << 12) | (this.#age << 2) | reasons.indexOf(departure)
   }
 
   /** Returns why a key last left the store, or undefined if that is unknown or has been forgotten. */
   reasonOf(hash: number): MissReason | undefined {
     const slot = this.#find(hash)
     if (slot < 0) return undefined
-    const departure = evictionHistory[(this.#marks[slot] as number) & 3] as EvictionRecord
+    const departure = reasons[(this.#records[slot] as number) & 3] as RemovalReason
     return departure === 'retired' ? 'evicted' : departure
   }
 
   /**
    * Removes the record of a key that is being written again. Returns whether it was recently evicted from probation.
    */
-  claim(hash: number): boolean {
+  readmit(hash: number): boolean {
     const slot = this.#find(hash)
     if (slot < 0) return false
-    const mark = this.#marks[slot] as number
-    this.#marks[slot] = 0
-    return evictionHistory[mark & 3] === 'evicted' && this.#ageOf(mark) <= agesPerHistory
+    const record = this.#records[slot] as number
+    this.#records[slot] = 0
+    return reasons[record & 3] === 'evicted' && this.#ageOf(record) <= agesPerHistory
   }
 
-  #ageOf(mark: number): number {
-    return (this.#age - ((mark >>> 2) & ageMask)) & ageMask
+  #ageOf(record: number): number {
+    return (this.#age - ((record >>> 2) & ageMask)) & ageMask
   }
 
   #setOf(hash: number): number {
@@ -87,8 +87,8 @@ export class EvictionHistory {
     const fingerprint = fingerprintOf(hash)
     const from = this.#setOf(hash)
     for (let way = from; way < from + ways; way++) {
-      const mark = this.#marks[way] as number
-      if (mark >>> 12 === fingerprint && mark !== 0) return way
+      const record = this.#records[way] as number
+      if (record >>> 12 === fingerprint && record !== 0) return way
     }
     return -1
   }

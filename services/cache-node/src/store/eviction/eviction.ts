@@ -14,11 +14,11 @@
  *
  * Source: Yang et al., FIFO queues are all you need for cache eviction, 2023.
  */
-import type { CacheTally } from '../cache-names.ts'
-import type { Engine } from '../engine.ts'
+import type { CacheState } from '../cache-names.ts'
+import type { StoreEngine } from '../engine.ts'
 import { main, probation, replicas } from '../memory/entry.ts'
 import type { Log } from '../memory/log.ts'
-import { passesMax, readsToPass, type Shares } from './shares.ts'
+import { type EvictionSettings, passesMax, readsToSurvive } from './settings.ts'
 
 /** The maximum number of bytes that one eviction may reinsert. It bounds the latency of a write. */
 const passedBytesMax = 16 * 1024 * 1024
@@ -28,32 +28,32 @@ const reservedMax = 16
 const replicasMax = 1_024
 
 export class Eviction {
-  readonly #engine: Engine
-  #shares: Shares | undefined
+  readonly #engine: StoreEngine
+  #settings: EvictionSettings | undefined
   /**
    * Whether probation is still larger than newly chosen settings allow. Its excess then moves to main even if unread.
    */
   #isShifting = false
 
-  constructor(engine: Engine) {
+  constructor(engine: StoreEngine) {
     this.#engine = engine
   }
 
   /** Evicts one entry, or returns false if all entries are protected. The memory share of `exempt` is ignored. */
-  evictOne(shares: Shares, now: number, exempt?: CacheTally): boolean {
-    const { holdings, roles } = this.#engine
-    const { fields, logs, reservations } = holdings
+  evictOne(settings: EvictionSettings, now: number, exempt?: CacheState): boolean {
+    const { entryTable, roles } = this.#engine
+    const { fields, logs, reservations } = entryTable
     const [inProbation, inMain] = [logs[probation] as Log, logs[main] as Log]
     reservations.update(exempt)
-    const probationBytes = (inProbation.bytes + inMain.bytes - reservations.ownBytes) * shares.probation
-    if (shares !== this.#shares) this.#isShifting = true
-    this.#shares = shares
+    const probationBytes = (inProbation.bytes + inMain.bytes - reservations.ownBytes) * settings.probation
+    if (settings !== this.#settings) this.#isShifting = true
+    this.#settings = settings
     const meanBytes = (inProbation.bytes + inMain.bytes) / (inProbation.entries + inMain.entries)
     let passedBytes = this.#promoteProtected()
     let replicasPassed = 0
     for (let passes = 0; ; passes++) {
       if (inProbation.entries + inMain.entries === reservations.ownEntries) return this.#evictReplica()
-      if (!holdings.canRelog) holdings.ensureSegments(0)
+      if (!entryTable.canMoveToLog) entryTable.ensureSegments(0)
       const isOver = inProbation.entries > 0 && inProbation.bytes >= probationBytes
       if (!isOver) this.#isShifting = false
       const address = isOver ? this.#victimIn(inProbation, inMain) : this.#victimIn(inMain, inProbation)
@@ -65,40 +65,40 @@ export class Eviction {
       const frequency = fields.frequency(address)
       const size = fields.size(address)
       if (!roles.coordinates(fields.token(address)) && replicasPassed < replicasMax && passedBytes < passedBytesMax) {
-        holdings.relog(address, replicas)
+        entryTable.moveToLog(address, replicas)
         replicasPassed++
         passedBytes += size
         continue
       }
       const mayPass = passes - replicasPassed < passesMax && passedBytes + size <= passedBytesMax
-      if (!mayPass || (frequency < readsToPass(size, meanBytes) && !this.#isShifting)) {
+      if (!mayPass || (frequency < readsToSurvive(size, meanBytes) && !this.#isShifting)) {
         this.#engine.drop(address, fromProbation ? 'evicted' : 'retired')
         return true
       }
-      fields.setFrequency(address, fromProbation || shares.probation === 0 ? 0 : Math.max(0, frequency - 1))
-      holdings.relog(address, main)
+      fields.setFrequency(address, fromProbation || settings.probation === 0 ? 0 : Math.max(0, frequency - 1))
+      entryTable.moveToLog(address, main)
       passedBytes += size
     }
   }
 
   /** Moves some protected entries from the tail of probation to main, and returns their bytes. */
   #promoteProtected(): number {
-    const { holdings } = this.#engine
-    const { fields, logs, reservations } = holdings
+    const { entryTable } = this.#engine
+    const { fields, logs, reservations } = entryTable
     let bytes = 0
     for (let moved = 0; moved < Math.min(reservedMax, reservations.ownEntries) && bytes < passedBytesMax; moved++) {
-      if (!holdings.canRelog) holdings.ensureSegments(0)
+      if (!entryTable.canMoveToLog) entryTable.ensureSegments(0)
       const address = (logs[probation] as Log).oldest()
       if (address === 0 || reservations.accepts(fields.cache(address))) break
       bytes += fields.size(address)
-      holdings.relog(address, main)
+      entryTable.moveToLog(address, main)
     }
     return bytes
   }
 
   /** Evicts the oldest replica that is not protected, and returns false if there is none. */
   #evictReplica(): boolean {
-    const { logs, reservations } = this.#engine.holdings
+    const { logs, reservations } = this.#engine.entryTable
     const log = logs[replicas] as Log
     if (log.entries === reservations.replicaEntries) return false
     this.#engine.drop(this.#victimIn(log, log), 'evicted')
@@ -117,7 +117,7 @@ export class Eviction {
   }
 
   #oldestEvictable(log: Log): number {
-    const { fields, reservations } = this.#engine.holdings
+    const { fields, reservations } = this.#engine.entryTable
     const address = log.oldest()
     return address === 0 || reservations.accepts(fields.cache(address)) ? address : log.cursor.next(reservations)
   }

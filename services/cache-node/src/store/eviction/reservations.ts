@@ -4,7 +4,7 @@
  *
  * `update` computes the totals from the counters of the caches that have a share, without reading any entry.
  */
-import type { CacheNames, CacheTally } from '../cache-names.ts'
+import type { CacheNames, CacheState } from '../cache-names.ts'
 import type { CacheFilter } from '../memory/log-cursor.ts'
 
 /** The group bit shared by all caches that have no memory share. */
@@ -15,12 +15,12 @@ const unreservedGroup = 1
 const reservedGroups = 30
 
 /** Returns the bit that stands for a cache in `Segments.groups`. */
-export function groupOf({ id, reservedBytes }: CacheTally): number {
+export function groupOf({ id, reservedBytes }: CacheState): number {
   return reservedBytes === 0 ? unreservedGroup : 2 << (id % reservedGroups)
 }
 
 /** Returns whether a non-empty cache uses no more memory than its reserved share. */
-export function isWithinShare({ bytes, reservedBytes }: CacheTally): boolean {
+export function isWithinShare({ bytes, reservedBytes }: CacheState): boolean {
   return bytes <= reservedBytes
 }
 
@@ -35,7 +35,7 @@ export class Reservations implements CacheFilter {
   replicaEntries = 0
   readonly #names: CacheNames
   readonly #caches: readonly string[]
-  #exempt: CacheTally | undefined
+  #exempt: CacheState | undefined
 
   /** `reserves` holds the reserved bytes by cache name. */
   constructor(names: CacheNames, reserves: ReadonlyMap<string, number> = new Map()) {
@@ -44,7 +44,7 @@ export class Reservations implements CacheFilter {
   }
 
   /** Recomputes the totals of protected entries. The entries of `exempt` are not protected until the next call. */
-  update(exempt: CacheTally | undefined): void {
+  update(exempt: CacheState | undefined): void {
     this.#exempt = exempt
     this.groups = unreservedGroup
     this.ownEntries = 0
@@ -72,7 +72,7 @@ export class Reservations implements CacheFilter {
   }
 
   /** Returns about how many bytes a write to `writer` cannot free: other caches' shares in use, with their index. */
-  bytesKeptFrom(writer: CacheTally, indexBytesPerEntry: number): number {
+  bytesKeptFrom(writer: CacheState, indexBytesPerEntry: number): number {
     let bytes = 0
     for (const name of this.#caches) {
       const cache = this.#names.find(name)
@@ -82,7 +82,7 @@ export class Reservations implements CacheFilter {
     return bytes
   }
 
-  #protects(cache: CacheTally): boolean {
+  #protects(cache: CacheState): boolean {
     return isWithinShare(cache) && cache !== this.#exempt
   }
 }

@@ -10,8 +10,14 @@
  * setting. Keys written before that enter the simulations when they are read.
  */
 
-import { type Shares, sharesTable } from './shares.ts'
-import { SimulatedCache } from './simulated-cache.ts'
+import {
+  candidateSettings,
+  type EvictionSettings,
+  fullUntilShare,
+  maySkipProbation,
+  passesMax,
+  readsToSurvive,
+} from './settings.ts'
 
 const sampledEntriesMax = 1_024
 /** Hits are simulated once the sample fills this fraction of its capacity. Before that, all settings perform alike. */
@@ -20,21 +26,21 @@ const watchedShare = 0.5
 const windowShare = 0.25
 const windowMin = 200
 /** The factor by which hit counts decay at each decision, so that roughly the last ten windows count. */
-const fading = 0.9
+const decay = 0.9
 /** The gain in hit ratio that another setting must show before the tuner switches, because switching has a cost. */
 const lead = 0.005
 
 export class Tuner {
-  readonly #simulations = sharesTable.map((shares) => new SimulatedCache(shares))
-  #present = 0
+  readonly #simulations = candidateSettings.map((settings) => new SimulatedCache(settings))
+  #current = 0
   #rate = 1
   /** A key is sampled if these bits of its hash are 0. Before `wake`, the mask covers all bits. */
   #mask = -1
   #reads = 0
   #window = 0
 
-  get shares(): Shares {
-    return sharesTable[this.#present] as Shares
+  get settings(): EvictionSettings {
+    return candidateSettings[this.#current] as EvictionSettings
   }
 
   /** Returns whether the key with this hash is in the sample. For most operations, this check is the only cost. */
@@ -81,14 +87,178 @@ export class Tuner {
     const size = (this.#simulations[0] as SimulatedCache).entries
     if (++this.#window < Math.max(windowMin, size * windowShare)) return
     this.#window = 0
-    let best = this.#present
+    let best = this.#current
     for (const [index, simulated] of this.#simulations.entries()) {
       if (simulated.hits > (this.#simulations[best] as SimulatedCache).hits) best = index
     }
     const gain =
-      (this.#simulations[best] as SimulatedCache).hits - (this.#simulations[this.#present] as SimulatedCache).hits
-    if (gain > lead * this.#reads) this.#present = best
-    for (const simulated of this.#simulations) simulated.hits *= fading
-    this.#reads *= fading
+      (this.#simulations[best] as SimulatedCache).hits - (this.#simulations[this.#current] as SimulatedCache).hits
+    if (gain > lead * this.#reads) this.#current = best
+    for (const simulated of this.#simulations) simulated.hits *= decay
+    this.#reads *= decay
+  }
+}
+
+const ghostShare = 0.9
+
+interface Item {
+  readonly hash: number
+  bytes: number
+  frequency: number
+  log: Queue
+  gone: boolean
+}
+
+/** A FIFO queue that does not shift its array on every removal. */
+class Queue {
+  bytes = 0
+  #items: Item[] = []
+  #taken = 0
+
+  push(item: Item): void {
+    item.log = this
+    this.#items.push(item)
+    this.bytes += item.bytes
+  }
+
+  take(): Item | undefined {
+    while (this.#taken < this.#items.length) {
+      const item = this.#items[this.#taken++] as Item
+      if (this.#taken > 1_024 && this.#taken * 2 > this.#items.length) {
+        this.#items = this.#items.slice(this.#taken)
+        this.#taken = 0
+      }
+      if (item.gone) continue
+      this.bytes -= item.bytes
+      return item
+    }
+    return undefined
+  }
+
+  keep(stays: (item: Item) => boolean): void {
+    this.#items = this.#items.slice(this.#taken).filter((item) => !item.gone && stays(item))
+    this.#taken = 0
+    this.bytes = this.#items.reduce((sum, item) => sum + item.bytes, 0)
+  }
+}
+
+/**
+ * Simulates the store's eviction under one setting, on a sample of the keys and without values. It counts the sampled
+ * reads that would have hit if the store had always used that setting. It must follow the rules in eviction.ts.
+ *
+ * Source: Waldspurger et al., Cache Modeling and Optimization using Miniature Simulations, 2017.
+ */
+export class SimulatedCache {
+  /** The number of simulated hits. The tuner decays it over time. */
+  hits = 0
+  readonly #probationShare: number
+  readonly #maySkip: boolean
+  readonly #items = new Map<number, Item>()
+  readonly #probation = new Queue()
+  readonly #main = new Queue()
+  /** The ghost queue: maps the hash of each recently evicted key to its eviction's sequence number, oldest first. */
+  readonly #ghosts = new Map<number, number>()
+  #evictions = 0
+  #isFull = false
+
+  constructor(settings: EvictionSettings) {
+    this.#probationShare = settings.probation
+    this.#maySkip = settings.maySkip
+  }
+
+  get entries(): number {
+    return this.#items.size
+  }
+
+  get bytes(): number {
+    return this.#probation.bytes + this.#main.bytes
+  }
+
+  /** Simulates a read, and returns whether it hit. */
+  read(hash: number): boolean {
+    const item = this.#items.get(hash)
+    if (item === undefined) return false
+    if (item.frequency < 3) item.frequency++
+    this.hits++
+    return true
+  }
+
+  write(hash: number, bytes: number, bytesMax: number): void {
+    const present = this.#items.get(hash)
+    if (present !== undefined) {
+      present.log.bytes += bytes - present.bytes
+      present.bytes = bytes
+    }
+    const wasFull = this.#makeRoom(present === undefined ? bytesMax - bytes : bytesMax)
+    if (present !== undefined) return
+    const evicted = this.#ghosts.get(hash)
+    this.#ghosts.delete(hash)
+    const isRecent = evicted !== undefined && this.#evictions - evicted <= this.#items.size * ghostShare
+    const isWanted = isRecent && this.#maySkip && maySkipProbation(bytes, this.#meanBytes())
+    const hasRoom = this.#maySkip ? !wasFull : !this.#isFull
+    const fills = hasRoom && this.#main.bytes < bytesMax * (1 - this.#probationShare)
+    const toMain = isWanted || this.#probationShare === 0 || fills
+    const queue = toMain ? this.#main : this.#probation
+    const item: Item = { hash, bytes, frequency: 0, log: queue, gone: false }
+    this.#items.set(hash, item)
+    queue.push(item)
+  }
+
+  remove(hash: number): void {
+    const item = this.#items.get(hash)
+    if (item === undefined) return
+    item.gone = true
+    item.log.bytes -= item.bytes
+    this.#items.delete(hash)
+  }
+
+  /** Removes the keys that are no longer in the sample after the sampling rate was lowered. */
+  keep(isSampled: (hash: number) => boolean): void {
+    for (const hash of this.#items.keys()) if (!isSampled(hash)) this.#items.delete(hash)
+    for (const hash of this.#ghosts.keys()) if (!isSampled(hash)) this.#ghosts.delete(hash)
+    this.#probation.keep(({ hash }) => isSampled(hash))
+    this.#main.keep(({ hash }) => isSampled(hash))
+  }
+
+  #meanBytes(): number {
+    return this.bytes / this.#items.size
+  }
+
+  #makeRoom(room: number): boolean {
+    let wasFull = false
+    if (this.bytes < room * fullUntilShare) this.#isFull = false
+    while (this.bytes > room && this.#items.size > 0) {
+      wasFull = true
+      this.#evict()
+    }
+    if (wasFull) this.#isFull = true
+    return wasFull
+  }
+
+  #evict(): void {
+    const meanBytes = this.#meanBytes()
+    for (let passes = 0; ; passes++) {
+      const probation = this.#probation.bytes
+      const wanted = (probation + this.#main.bytes) * this.#probationShare
+      const fromProbation = this.#main.bytes === 0 || (probation > 0 && probation >= wanted)
+      const item = (fromProbation ? this.#probation : this.#main).take()
+      if (item === undefined) return
+      if (passes < passesMax && item.frequency >= readsToSurvive(item.bytes, meanBytes)) {
+        item.frequency = fromProbation || this.#probationShare === 0 ? 0 : item.frequency - 1
+        this.#main.push(item)
+        continue
+      }
+      this.#items.delete(item.hash)
+      if (fromProbation) this.#remember(item.hash)
+      return
+    }
+  }
+
+  #remember(hash: number): void {
+    this.#ghosts.set(hash, this.#evictions++)
+    for (const [oldest, evicted] of this.#ghosts) {
+      if (this.#evictions - evicted <= this.#items.size * ghostShare) break
+      this.#ghosts.delete(oldest)
+    }
   }
 }

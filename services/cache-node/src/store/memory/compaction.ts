@@ -10,9 +10,9 @@
  * bytes to free a segment. It skips the tail, where entries are evicted, and the head, where they are appended. If
  * eviction reaches a run that is in progress, the run is safely abandoned.
  */
-import type { Entries } from './entry.ts'
+import type { EntryFields } from './entry.ts'
 import type { Log, Memory } from './log.ts'
-import type { Piecewise } from './piecewise.ts'
+import type { SegmentCopier } from './segment-copier.ts'
 import { restBytes, type Segments } from './segments.ts'
 
 /** The fixed cost of finding one entry and updating references to it, expressed as bytes copied in the same time. */
@@ -21,7 +21,7 @@ const entryCostBytes = 512
 /** Moves an entry behind the entries of the segment `after` in its log, and updates all references to its address. */
 export type Mover = (address: number, log: Log, after: number) => void
 
-interface Run {
+interface CompactionRun {
   readonly log: Log
   readonly last: number
   source: number
@@ -35,16 +35,16 @@ export class Compaction {
   /** The total number of bytes that compaction has moved. */
   movedBytes = 0
   readonly #segments: Segments
-  readonly #fields: Entries
-  readonly #pieces: Piecewise
+  readonly #fields: EntryFields
+  readonly #copier: SegmentCopier
   readonly #logs: readonly Log[]
   readonly #move: Mover
-  #run: Run | undefined
+  #run: CompactionRun | undefined
 
   constructor(memory: Memory, logs: readonly Log[], move: Mover) {
     this.#segments = memory.segments
     this.#fields = memory.fields
-    this.#pieces = memory.pieces
+    this.#copier = memory.copier
     this.#logs = logs
     this.#move = move
   }
@@ -52,7 +52,7 @@ export class Compaction {
   /** Compacts for about as long as it takes to move `bytes` bytes. Returns false if no segment can be reclaimed. */
   step(bytes: number): boolean {
     for (let left = bytes; left > 0; ) {
-      if (this.#run === undefined && this.#giveEmpty()) return true
+      if (this.#run === undefined && this.#freeEmptySegments()) return true
       this.#run ??= this.#cheapestRun()
       if (this.#run === undefined) return false
       left -= this.#advance(this.#run, left)
@@ -69,29 +69,29 @@ export class Compaction {
   }
 
   /** Frees the segments that have no live entries, and returns whether there were any. */
-  #giveEmpty(): boolean {
+  #freeEmptySegments(): boolean {
     const { next, live } = this.#segments
-    let isGiven = false
+    let isFreed = false
     for (const log of this.#logs) {
       for (let segment = next[log.tail] as number; segment !== 0 && segment !== log.head; ) {
         const following = next[segment] as number
         if (live[segment] === 0) {
           log.unlink(segment)
-          isGiven = true
+          isFreed = true
         }
         segment = following
       }
     }
-    return isGiven
+    return isFreed
   }
 
   /**
    * Returns the run of adjacent segments that frees a segment by moving the fewest bytes. It slides a window over each
    * log.
    */
-  #cheapestRun(): Run | undefined {
+  #cheapestRun(): CompactionRun | undefined {
     const { next, live, start, spill, bytes: capacity } = this.#segments
-    let cheapest: Run | undefined
+    let cheapest: CompactionRun | undefined
     let fewest = Number.POSITIVE_INFINITY
     for (const log of this.#logs) {
       if (log.tail === log.head) continue
@@ -119,7 +119,7 @@ export class Compaction {
   }
 
   /** Moves up to about `bytes` of live entries out of the source segment, and returns the cost in bytes. */
-  #advance(run: Run, bytes: number): number {
+  #advance(run: CompactionRun, bytes: number): number {
     if (!run.isFilling && !this.#begin(run)) return entryCostBytes
     const { used, previous, next } = this.#segments
     const { log, source } = run
@@ -127,7 +127,7 @@ export class Compaction {
     while (run.offset < (used[source] as number)) {
       const address = this.#segments.addressOf(source, run.offset)
       run.offset = log.after(address)
-      if (this.#fields.isGone(address)) continue
+      if (this.#fields.isFreed(address)) continue
       const size = this.#fields.size(address)
       this.#move(address, log, previous[source] as number)
       this.movedBytes += size
@@ -145,7 +145,7 @@ export class Compaction {
    * Inserts an empty target segment before the source, and moves into it the part of the previous entry that spilled
    * into the source. Returns false if the source is skipped or the run is abandoned.
    */
-  #begin(run: Run): boolean {
+  #begin(run: CompactionRun): boolean {
     const segments = this.#segments
     const { start, used, live, spill, previous, next, bytes: capacity } = segments
     const { source, log } = run
@@ -162,7 +162,7 @@ export class Compaction {
     }
     const target = log.insertAfter(previous[source] as number)
     if (spill[source] !== 0) {
-      this.#pieces.move(segments.addressOf(source, 0), segments.addressOf(target, 0), rest)
+      this.#copier.move(segments.addressOf(source, 0), segments.addressOf(target, 0), rest)
       used[target] = rest
       start[target] = rest
       live[target] = rest

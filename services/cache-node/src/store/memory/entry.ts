@@ -16,7 +16,6 @@
  */
 import type { ByteRange } from '@ringhold/sdk/ring'
 import type { DroppedTokens } from '../dropped-tokens.ts'
-import type { EntryHead } from './entry-head.ts'
 import type { Segments } from './segments.ts'
 
 /** The ids of the four logs that hold entries. */
@@ -32,7 +31,7 @@ export const frequencyMax = 3
 const logShift = 2
 const logMask = 0b1100
 const expiresFlag = 0b1_0000
-const goneFlag = 0b10_0000
+const freedFlag = 0b10_0000
 const keyLengthMask = 0x3ff
 const tokenShift = 10
 const tokenMask = 0x3fff
@@ -55,7 +54,7 @@ const double = new Float64Array(1)
 const halves = new Uint32Array(double.buffer)
 
 /** An entry that is about to be stored and has no address yet. One instance is reused to avoid allocations. */
-export interface Draft {
+export interface EntryDraft {
   log: number
   frequency: number
   token: number
@@ -70,24 +69,24 @@ export interface Draft {
 }
 
 /** Reads and writes the header fields of entries, given their addresses. */
-export class Entries {
+export class EntryFields {
   /** The XOR of the prefetched words. It is stored only so that V8 does not optimize the reads away. */
   ahead = 0
   readonly #segments: Segments
-  readonly #leaving: Pick<DroppedTokens, 'generations' | 'count'>
+  readonly #droppedTokens: Pick<DroppedTokens, 'generations' | 'count'>
 
-  constructor(segments: Segments, leaving: Pick<DroppedTokens, 'generations' | 'count'>) {
+  constructor(segments: Segments, droppedTokens: Pick<DroppedTokens, 'generations' | 'count'>) {
     this.#segments = segments
-    this.#leaving = leaving
+    this.#droppedTokens = droppedTokens
   }
 
-  write(address: number, draft: Draft): void {
+  write(address: number, draft: EntryDraft): void {
     const words = this.#segments.wordsOf(address)
     const at = this.#segments.wordIn(address)
     const { expiresAt } = draft
     const expires = expiresAt === undefined ? 0 : expiresFlag
     words[at] = (draft.value.length << lengthShift) | draft.frequency | (draft.log << logShift) | expires
-    const generation = this.#leaving.generations[draft.token] as number
+    const generation = this.#droppedTokens.generations[draft.token] as number
     words[at + 1] = (generation << generationShift) | (draft.token << tokenShift) | (draft.key.to - draft.key.from)
     words[at + 2] = (draft.cache << 16) | draft.contentType
     words[at + 3] = draft.version
@@ -99,7 +98,7 @@ export class Entries {
   }
 
   /** Decodes an entry's whole header into `head`, which is faster than reading its fields one by one. */
-  readHead(address: number, head: EntryHead): void {
+  readHead(address: number, head: EntryHeader): void {
     const words = this.#segments.wordsOf(address)
     const at = this.#segments.wordIn(address)
     const first = words[at] as number
@@ -143,12 +142,12 @@ export class Entries {
     if ((first & frequencyMask) !== frequencyMask) words[at] = first + 1
   }
 
-  isGone(address: number): boolean {
-    return (this.#word(address, 0) & goneFlag) !== 0
+  isFreed(address: number): boolean {
+    return (this.#word(address, 0) & freedFlag) !== 0
   }
 
-  setGone(address: number): void {
-    this.#setWord(address, 0, this.#word(address, 0) | goneFlag)
+  setFreed(address: number): void {
+    this.#setWord(address, 0, this.#word(address, 0) | freedFlag)
   }
 
   /** Returns whether the entry is current, meaning that its ring token has not been dropped since it was written. */
@@ -184,7 +183,7 @@ export class Entries {
     return this.#word(address, 4) * two32 + this.#word(address, 3)
   }
 
-  setStamp(address: number, { version, contentType }: Pick<Draft, 'version' | 'contentType'>): void {
+  setStamp(address: number, { version, contentType }: Pick<EntryDraft, 'version' | 'contentType'>): void {
     const words = this.#segments.wordsOf(address)
     const at = this.#segments.wordIn(address)
     words[at + 2] = ((words[at + 2] as number) & ~contentTypeMask) | contentType
@@ -244,7 +243,7 @@ export class Entries {
   }
 
   #isCurrent(second: number): boolean {
-    const { count, generations } = this.#leaving
+    const { count, generations } = this.#droppedTokens
     // Usually no dropped entries are waiting to be freed, so the token's generation need not be loaded.
     return count === 0 || second >>> generationShift === generations[(second >>> tokenShift) & tokenMask]
   }
@@ -272,4 +271,20 @@ function putDouble(words: Uint32Array, at: number, value: number): void {
   double[0] = value
   words[at] = halves[0] as number
   words[at + 1] = halves[1] as number
+}
+
+/** A decoded copy of an entry's header. One instance is reused for every lookup to avoid allocations. */
+export class EntryHeader {
+  log = 0
+  frequency = 0
+  keyLength = 0
+  valueLength = 0
+  contentType = 0
+  version = 0
+  /** The entry's expiry time, or undefined if it never expires. For a tombstone, the end of its grace period. */
+  deadline: number | undefined = undefined
+  /** The keyed hash of the key that was looked up. */
+  hash = 0
+  /** The offset of the value within the entry, which is the length of the header plus the key. */
+  valueAt = 0
 }

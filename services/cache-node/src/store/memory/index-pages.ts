@@ -36,7 +36,7 @@ export class IndexPages {
   /** Returns the address of a new, uninitialized page. `owner` is a 32-bit number that is passed back to `onMove`. */
   take(owner: number): number {
     if (this.count % this.#pagesPerSegment === 0) {
-      const segment = this.#segments.take()
+      const segment = this.#segments.allocate()
       this.#taken.push(segment)
       this.#owners.set(segment, new Uint32Array(this.#pagesPerSegment))
     }
@@ -59,13 +59,13 @@ export class IndexPages {
       this.#onMove(owner, page)
     }
     this.count--
-    if (this.count % this.#pagesPerSegment === 0) this.#giveLastSegment()
+    if (this.count % this.#pagesPerSegment === 0) this.#freeLastSegment()
   }
 
   /** Frees all pages. */
   clear(): void {
     this.count = 0
-    while (this.#taken.length > 0) this.#giveLastSegment()
+    while (this.#taken.length > 0) this.#freeLastSegment()
   }
 
   #lastPage(): number {
@@ -81,9 +81,9 @@ export class IndexPages {
     return (this.#segments.offsetOf(page) - lineOffset) / this.#pageBytes
   }
 
-  #giveLastSegment(): void {
+  #freeLastSegment(): void {
     const segment = this.#taken.pop() as number
     this.#owners.delete(segment)
-    this.#segments.give(segment)
+    this.#segments.free(segment)
   }
 }

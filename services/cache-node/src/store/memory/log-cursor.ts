@@ -11,7 +11,7 @@
  * Entries behind the cursor can become evictable: their cache outgrows its share, or compaction moves them there. The
  * cursor therefore starts again at the tail whenever it has returned as many bytes as the log holds.
  */
-import type { Entries } from './entry.ts'
+import type { EntryFields } from './entry.ts'
 import type { Log, Memory } from './log.ts'
 import type { Segments } from './segments.ts'
 
@@ -26,7 +26,7 @@ export interface CacheFilter {
 export class LogCursor {
   readonly #log: Log
   readonly #segments: Segments
-  readonly #fields: Entries
+  readonly #fields: EntryFields
   /** The segment that the cursor is in, or 0 if it is at the log's tail. */
   #segment = 0
   #offset = 0
@@ -92,7 +92,7 @@ export class LogCursor {
     }
     while (this.#offset < end) {
       const address = this.#segments.addressOf(segment, this.#offset)
-      if (!this.#fields.isGone(address)) {
+      if (!this.#fields.isFreed(address)) {
         const cache = this.#fields.cache(address)
         if (filter.accepts(cache)) return address
         this.#skippedGroups |= filter.groupOf(cache)

@@ -14,16 +14,16 @@
  * Appending never searches for free space, and the live bytes of every segment are known. A freed entry (×) stays in
  * place until eviction or compaction frees its segment.
  */
-import type { Entries } from './entry.ts'
+import type { EntryFields } from './entry.ts'
 import { LogCursor } from './log-cursor.ts'
-import type { Piecewise } from './piecewise.ts'
+import type { SegmentCopier } from './segment-copier.ts'
 import type { Segments } from './segments.ts'
 
 /** The segments of a store, with the accessors for the headers and the bytes of the entries in them. */
 export interface Memory {
   readonly segments: Segments
-  readonly fields: Entries
-  readonly pieces: Piecewise
+  readonly fields: EntryFields
+  readonly copier: SegmentCopier
 }
 
 export class Log {
@@ -36,16 +36,16 @@ export class Log {
   #tail = 0
   #hand = 0
   readonly #segments: Segments
-  readonly #fields: Entries
-  readonly #pieces: Piecewise
-  readonly #onGive: (segment: number) => void
+  readonly #fields: EntryFields
+  readonly #copier: SegmentCopier
+  readonly #onFree: (segment: number) => void
 
-  constructor(memory: Memory, onGive: (segment: number) => void) {
+  constructor(memory: Memory, onFree: (segment: number) => void) {
     this.cursor = new LogCursor(this, memory)
     this.#segments = memory.segments
     this.#fields = memory.fields
-    this.#pieces = memory.pieces
-    this.#onGive = onGive
+    this.#copier = memory.copier
+    this.#onFree = onFree
   }
 
   get head(): number {
@@ -112,14 +112,14 @@ export class Log {
       }
       const filled = used[to] as number
       const count = Math.min(left, capacity - offset, capacity - filled)
-      this.#pieces.move(segments.addressOf(from, offset), segments.addressOf(to, filled), count)
+      this.#copier.move(segments.addressOf(from, offset), segments.addressOf(to, filled), count)
       used[to] = filled + count
       live[to] = (live[to] as number) + count
       live[from] = (live[from] as number) - count
       offset += count
       left -= count
     }
-    this.#fields.setGone(address)
+    this.#fields.setFreed(address)
     source.bytes -= size
     source.entries--
     this.bytes += size
@@ -130,7 +130,7 @@ export class Log {
   /** Inserts a new segment after `segment` and returns it. After the head, or in an empty log, it becomes the head. */
   insertAfter(segment: number): number {
     const { next, previous } = this.#segments
-    const fresh = this.#segments.take()
+    const fresh = this.#segments.allocate()
     const following = segment === 0 ? this.#tail : (next[segment] as number)
     previous[fresh] = segment
     next[fresh] = following
@@ -145,10 +145,10 @@ export class Log {
   }
 
   /** Marks an entry as freed, and subtracts its size from the live bytes of the log and its segments. */
-  bury(address: number): void {
+  release(address: number): void {
     const { live, spill, next, bytes: capacity } = this.#segments
     const size = this.#fields.size(address)
-    this.#fields.setGone(address)
+    this.#fields.setFreed(address)
     this.bytes -= size
     this.entries--
     let segment = this.#segments.segmentOf(address)
@@ -166,7 +166,7 @@ export class Log {
    */
   oldest(): number {
     if (this.entries === 0) {
-      this.#giveAll()
+      this.#freeAll()
       return 0
     }
     const { used, start, next, previous } = this.#segments
@@ -174,13 +174,13 @@ export class Log {
       const tail = this.#tail
       while (this.#hand < (used[tail] as number)) {
         const address = this.#segments.addressOf(tail, this.#hand)
-        if (!this.#fields.isGone(address)) return address
+        if (!this.#fields.isFreed(address)) return address
         this.#hand = this.after(address)
       }
       const following = next[tail] as number
       this.#tail = following
       this.#hand = start[following] as number
-      this.#give(tail)
+      this.#freeSegment(tail)
       previous[following] = 0
     }
   }
@@ -197,14 +197,14 @@ export class Log {
     const following = next[segment] as number
     next[before] = following
     previous[following] = before
-    this.#give(segment)
+    this.#freeSegment(segment)
   }
 
   /** Forgets all entries of the log and frees all of its segments. */
   clear(): void {
     this.bytes = 0
     this.entries = 0
-    this.#giveAll()
+    this.#freeAll()
   }
 
   /** Returns the segment if `front` more bytes fit into it, and otherwise a new segment behind it. */
@@ -213,20 +213,20 @@ export class Log {
     return segment !== 0 && capacity - (used[segment] as number) >= front ? segment : this.insertAfter(segment)
   }
 
-  #giveAll(): void {
+  #freeAll(): void {
     this.cursor.rewind()
     while (this.#tail !== 0) {
       const tail = this.#tail
       this.#tail = this.#segments.next[tail] as number
-      this.#give(tail)
+      this.#freeSegment(tail)
     }
     this.#head = 0
     this.#hand = 0
   }
 
-  #give(segment: number): void {
-    this.#segments.give(segment)
+  #freeSegment(segment: number): void {
+    this.#segments.free(segment)
     this.cursor.leave(segment)
-    this.#onGive(segment)
+    this.#onFree(segment)
   }
 }

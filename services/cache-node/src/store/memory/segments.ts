@@ -62,7 +62,7 @@ export class Segments {
   readonly groups: Uint32Array
 
   /** The number of times that a segment has been freed. */
-  gives = 0
+  freeCount = 0
   readonly #segmentShift: number
   readonly #arenaShift: number
   readonly #addressToArena: number
@@ -119,7 +119,7 @@ export class Segments {
   }
 
   /** Allocates a segment, from the reserve if necessary. */
-  take(): number {
+  allocate(): number {
     const segment = this.#free.pop() ?? this.#touchFresh()
     this.#taken++
     this.next[segment] = 0
@@ -132,8 +132,8 @@ export class Segments {
     return segment
   }
 
-  give(segment: number): void {
-    this.gives++
+  free(segment: number): void {
+    this.freeCount++
     this.#taken--
     this.#free.push(segment)
   }

@@ -10,20 +10,20 @@
  * Unlinking an entry takes constant time when it is overwritten, deleted, evicted or moved. Expiry is incremental:
  * every call has a budget of entries. Time must not go backwards, and new deadlines must not be in the past.
  */
-import type { Entries } from './entry.ts'
+import type { EntryFields } from './entry.ts'
 
 const bucketCount = 4_096
 const secondMs = 1_000
 const spreadLeadSeconds = 60
 
 /** The number of entries that one expiry call may free, and the number that it may visit. The call decrements both. */
-export interface Slice {
+export interface ExpiryBudget {
   frees: number
   steps: number
 }
 
-export class Wheel {
-  readonly #fields: Entries
+export class TimingWheel {
+  readonly #fields: EntryFields
   readonly #near = new Uint32Array(bucketCount)
   readonly #far = new Uint32Array(bucketCount)
   /** The second whose bucket is processed next. All entries that expired before it have been freed. */
@@ -31,7 +31,7 @@ export class Wheel {
   /** The next far bucket to move to the near ring, counted from time 0. Earlier deadlines are in the near ring. */
   #round: number
 
-  constructor(fields: Entries, now: number) {
+  constructor(fields: EntryFields, now: number) {
     this.#fields = fields
     this.#second = secondOf(now)
     this.#round = roundOf(this.#second) + 1
@@ -63,13 +63,13 @@ export class Wheel {
   }
 
   /** Passes expired entries to `free`, which must remove them, until none are left or the budget is used up. */
-  expire(now: number, slice: Slice, free: (address: number) => void): void {
-    this.#spread(now, slice)
+  expire(now: number, budget: ExpiryBudget, free: (address: number) => void): void {
+    this.#spread(now, budget)
     const current = secondOf(now)
     // After a long pause, every bucket of the ring is overdue, so one full revolution is enough.
     if (current - this.#second > bucketCount) this.#second = current - bucketCount
     for (;;) {
-      if (!this.#empty(this.#second % bucketCount, now, slice, free) || this.#second >= current) return
+      if (!this.#empty(this.#second % bucketCount, now, budget, free) || this.#second >= current) return
       this.#second++
     }
   }
@@ -89,13 +89,13 @@ export class Wheel {
     return Math.max(0, now - (this.#second + 1) * secondMs)
   }
 
-  #empty(bucket: number, now: number, slice: Slice, free: (address: number) => void): boolean {
+  #empty(bucket: number, now: number, budget: ExpiryBudget, free: (address: number) => void): boolean {
     for (let address = this.#near[bucket] as number; address !== 0; ) {
-      if (slice.frees <= 0 || slice.steps <= 0) return false
+      if (budget.frees <= 0 || budget.steps <= 0) return false
       const next = this.#fields.next(address)
-      slice.steps--
+      budget.steps--
       if (this.#fields.deadline(address) <= now) {
-        slice.frees--
+        budget.frees--
         free(address)
       }
       address = next
@@ -103,13 +103,13 @@ export class Wheel {
     return true
   }
 
-  #spread(now: number, slice: Slice): void {
+  #spread(now: number, budget: ExpiryBudget): void {
     while (secondOf(now) + spreadLeadSeconds >= this.#round * bucketCount) {
       for (let address = this.#far[this.#round % bucketCount] as number; address !== 0; ) {
-        if (slice.steps <= 0) return
+        if (budget.steps <= 0) return
         const next = this.#fields.next(address)
         const due = secondOf(this.#fields.deadline(address))
-        slice.steps--
+        budget.steps--
         if (roundOf(due) <= this.#round) {
           this.remove(address)
           this.#link(this.#near, due % bucketCount, address)

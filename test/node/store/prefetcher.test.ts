@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { keysAheadMax } from '#node/store/look-ahead.js'
+import { keysAheadMax } from '#node/store/prefetcher.js'
 import type { Entry, KeyLocation, ReadTarget } from '#node/store/store.js'
 import { smallStore } from './small-store.ts'
 

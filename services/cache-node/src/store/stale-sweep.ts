@@ -11,39 +11,39 @@ const bucketsPerStep = 64
 const restsPerSweep = 20
 const restMs = { min: 1_000, max: 60_000 }
 
-export class IndexSweep {
+export class StaleSweep {
   #table = tableCount
   #bucket = 0
   #hasFound = false
-  #isPutOff = false
+  #isRequested = false
   #begunAt = 0
   #restsUntil = Number.NEGATIVE_INFINITY
 
   /** Returns whether a sweep is in progress, after starting one if it is due. */
   hasWork(now: number): boolean {
-    if (this.#isPutOff && this.#isOver && now >= this.#restsUntil) this.#begin(now)
+    if (this.#isRequested && this.#isOver && now >= this.#restsUntil) this.#begin(now)
     return !this.#isOver
   }
 
   /** Starts another sweep of the index. */
   #begin(now: number): void {
     this.#hasFound = true
-    this.#isPutOff = false
+    this.#isRequested = false
     this.#begunAt = now
     if (this.#isOver) this.#table = 0
   }
 
   /** Requests another sweep, which starts when the pause after the previous one is over. */
   beginLater(): void {
-    this.#isPutOff = true
+    this.#isRequested = true
   }
 
   /** Scans the next buckets, and returns the addresses of the entries to evict. The list may be empty. */
-  next(index: HashIndex, now: number, isToGo: (address: number) => boolean): readonly number[] {
+  next(index: HashIndex, now: number, shouldEvict: (address: number) => boolean): readonly number[] {
     const found: number[] = []
     const range = { from: this.#bucket, count: bucketsPerStep }
     const bucket = index.scan(this.#table, range, (_tag, address) => {
-      if (isToGo(address)) found.push(address)
+      if (shouldEvict(address)) found.push(address)
     })
     this.#bucket = bucket ?? 0
     if (bucket === undefined) this.#table++

@@ -13,7 +13,7 @@
  * - When a loop is larger than the cache, a returning entry only displaces another that would have returned too. It is
  *   then best if no entry skips probation.
  */
-export interface Shares {
+export interface EvictionSettings {
   /** The fraction of memory that the probation queue may take before entries are evicted from it. */
   readonly probation: number
   /**
@@ -23,7 +23,7 @@ export interface Shares {
   readonly maySkip: boolean
 }
 
-export const sharesTable: readonly Shares[] = [
+export const candidateSettings: readonly EvictionSettings[] = [
   { probation: 0.1, maySkip: true },
   { probation: 0, maySkip: true },
   { probation: 0.01, maySkip: true },
@@ -35,7 +35,7 @@ export const sharesTable: readonly Shares[] = [
  * Returns how many reads an entry needs to survive eviction: one, or up to three if it is much larger than average.
  * With mixed sizes, this measured 2 to 3 percentage points more hits than requiring one read for all entries.
  */
-export function readsToPass(bytes: number, meanBytes: number): number {
+export function readsToSurvive(bytes: number, meanBytes: number): number {
   if (bytes <= 2 * meanBytes) return 1
   return bytes <= 4 * meanBytes ? 2 : 3
 }

@@ -7,7 +7,7 @@ import type { Segments } from './segments.ts'
 /** Up to this length, a loop is faster than a bulk copy. On Node 20, it takes 1 ns per byte against 32 ns per call. */
 const loopBytesMax = 24
 
-export class Piecewise {
+export class SegmentCopier {
   readonly #segments: Segments
 
   constructor(segments: Segments) {

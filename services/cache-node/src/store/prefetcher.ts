@@ -15,11 +15,11 @@
  * compares the key and checks the entry's freed flag. It ignores the whole batch once any segment has been freed,
  * because that memory may have been reused.
  */
-import type { CacheTally } from './cache-names.ts'
-import type { Holdings } from './entry-table.ts'
+import type { CacheState } from './cache-names.ts'
+import type { EntryTable } from './entry-table.ts'
 import { tagOf } from './hash-index.ts'
-import type { KeyRange } from './key-range.ts'
 import { entryLines } from './memory/entry.ts'
+import type { KeyRange } from './store.ts'
 
 /** The maximum number of keys in a prefetch batch, chosen so that the loaded memory fits into the CPU's L1 cache. */
 export const keysAheadMax = 32
@@ -27,10 +27,10 @@ export const keysAheadMax = 32
 const batchBits = 25
 const keyBits = Math.log2(keysAheadMax)
 
-export class LookAhead {
+export class Prefetcher {
   /** The XOR of the prefetched words. It is stored only so that V8 does not optimize the reads away. */
   seen = 0
-  readonly #holdings: Holdings
+  readonly #entryTable: EntryTable
   readonly #caches = new Int32Array(keysAheadMax)
   readonly #tokens = new Int32Array(keysAheadMax)
   readonly #hashes = new Int32Array(keysAheadMax)
@@ -42,19 +42,19 @@ export class LookAhead {
   #count = 0
   #writes = 0
   #isFetched = false
-  #gives = 0
+  #freeCount = 0
 
-  constructor(holdings: Holdings) {
-    this.#holdings = holdings
+  constructor(entryTable: EntryTable) {
+    this.#entryTable = entryTable
   }
 
   /** Adds a key to the batch and gives it a ticket. The key is ignored if the batch is full or its cache is unknown. */
-  expect(token: number, key: KeyRange, isWrite: boolean): void {
+  add(token: number, key: KeyRange, isWrite: boolean): void {
     if (this.#isFetched) this.#begin()
-    const cache = this.#holdings.names.find(key.cache)
+    const cache = this.#entryTable.names.find(key.cache)
     if (cache === undefined || this.#count === keysAheadMax) return
     const at = this.#count++
-    const hash = this.#holdings.hashOf(cache, key)
+    const hash = this.#entryTable.hashOf(cache, key)
     this.#caches[at] = cache.id
     this.#tokens[at] = token
     this.#hashes[at] = hash
@@ -65,11 +65,11 @@ export class LookAhead {
 
   /** Loads the index buckets, digests and entries of the batch's keys into the CPU cache. */
   prefetch(): void {
-    const { index, segments, digests } = this.#holdings
+    const { index, segments, digests } = this.#entryTable
     const addresses = this.#addresses
     const count = this.#count
     for (let at = 0; at < count; at++) {
-      addresses[at] = index.placeOf(this.#tokens[at] as number, this.#tags[at] as number)
+      addresses[at] = index.bucketAddressOf(this.#tokens[at] as number, this.#tags[at] as number)
     }
     let seen = segments.touch(addresses, count, 1) ^ digests.touch(this.#written, this.#writes)
     for (let at = 0; at < count; at++) {
@@ -77,7 +77,7 @@ export class LookAhead {
     }
     seen ^= segments.touch(addresses, count, entryLines)
     this.seen = seen
-    this.#gives = segments.gives
+    this.#freeCount = segments.freeCount
     this.#isFetched = true
   }
 
@@ -85,7 +85,7 @@ export class LookAhead {
    * Returns whether a ticket belongs to the last prefetched batch and to this cache. Only then may it be passed to
    * `hashOf` and `find`.
    */
-  isOf(ticket: number, cache: CacheTally): boolean {
+  isValid(ticket: number, cache: CacheState): boolean {
     return ticket >> keyBits === this.#batch && this.#isFetched && this.#caches[ticket % keysAheadMax] === cache.id
   }
 
@@ -94,10 +94,10 @@ export class LookAhead {
   }
 
   /** Returns the prefetched address of a key's entry if the entry is still there, and 0 otherwise. */
-  claim(key: KeyRange, cache: CacheTally): number {
-    const { fields, segments } = this.#holdings
+  find(key: KeyRange, cache: CacheState): number {
+    const { fields, segments } = this.#entryTable
     const address = this.#addresses[key.ticket % keysAheadMax] as number
-    if (address === 0 || segments.gives !== this.#gives || fields.isGone(address)) return 0
+    if (address === 0 || segments.freeCount !== this.#freeCount || fields.isFreed(address)) return 0
     return fields.hasKey(address, cache.id, key) ? address : 0
   }
 
