@@ -1,4 +1,4 @@
-/** A real browser: chromium as the system has it. */
+/** Helpers for running tests in the system's Chromium. */
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import type { Test } from 'tap'
 import { patienceMs } from '#support/until.js'
@@ -6,13 +6,13 @@ import { patienceMs } from '#support/until.js'
 const executablePath = process.env.CHROMIUM ?? '/usr/bin/chromium'
 
 export async function startBrowser(t: Test): Promise<Browser> {
-  // Its sandbox does not start for root, which CI is.
+  // Chromium's sandbox does not start under root, and CI runs as root.
   const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] })
   t.teardown(() => browser.close())
   return browser
 }
 
-/** withPage opens a page, uses it, and checks that it complained of nothing. */
+/** Opens a page, passes it to `use`, and asserts that it logged no errors or warnings. */
 export async function withPage(
   t: Test,
   browser: Browser,
@@ -28,7 +28,7 @@ export async function withPage(
     })
     page.on('pageerror', ({ message }) => complaints.push(message))
     await use(page)
-    t.strictSame(complaints, [], 'the page complains of nothing')
+    t.strictSame(complaints, [], 'the page logs no errors or warnings')
   } finally {
     await context.close()
   }

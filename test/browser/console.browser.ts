@@ -1,4 +1,4 @@
-/** The console in a real browser, over a live fleet. */
+/** Tests the web console in a real browser, against a live fleet. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { Ring } from '@ringhold/sdk/ring'
@@ -50,11 +50,11 @@ test('the console shows a live fleet', async (t) => {
     await withPage(t, browser, { colorScheme, viewport: { width, height: 800 }, use })
   }
 
-  await t.test('what users stored stays text', async (t) => {
+  await t.test('cached keys and values are rendered as text, never as HTML', async (t) => {
     const use = async (page: Page) => {
       await page.goto(url)
       await openView(page, 'keys')
-      await page.getByLabel('Keys that begin with').fill('<img')
+      await page.getByLabel('Key prefix').fill('<img')
       await page.getByRole('button', { name: 'Find' }).click()
       await page.getByRole('button', { name: odd }).click()
       await page.getByText('Version').waitFor()
@@ -67,7 +67,7 @@ test('the console shows a live fleet', async (t) => {
     await withPage(t, browser, { use })
   })
 
-  await t.test('a key is stored, changed and deleted, and never over what somebody else has stored', async (t) => {
+  await t.test("a key can be saved, edited and deleted, without overwriting another client's write", async (t) => {
     const use = async (page: Page) => {
       const value = page.getByLabel('Value', { exact: true })
       await page.goto(url)
@@ -75,13 +75,13 @@ test('the console shows a live fleet', async (t) => {
       await page.getByRole('button', { name: 'New key' }).click()
       await page.getByLabel('Key', { exact: true }).fill('user:42')
       await value.fill('Ada')
-      await page.getByRole('button', { name: 'Store' }).click()
-      await page.getByText('Stored.').waitFor()
+      await page.getByRole('button', { name: 'Save' }).click()
+      await page.getByText('Saved.').waitFor()
       t.match(await fleet.call(['get', 'user:42']), { stdout: /^Ada/ })
       await fleet.call(['set', 'user:42', 'Grace'])
       await value.fill('Ida')
-      await page.getByRole('button', { name: 'Store' }).click()
-      await page.getByText('Not stored').waitFor()
+      await page.getByRole('button', { name: 'Save' }).click()
+      await page.getByText('Not saved').waitFor()
       await page.getByRole('button', { name: 'Delete', exact: true }).click()
       await value.waitFor({ state: 'hidden' })
       t.match(await fleet.call(['get', 'user:42']), { code: 3 })
@@ -89,35 +89,40 @@ test('the console shows a live fleet', async (t) => {
     await withPage(t, browser, { use })
   })
 
-  await t.test('with the keyboard alone a node is killed, is seen dead within 3 s, and comes back', async (t) => {
-    const use = async (page: Page) => {
-      await page.goto(url)
-      await page.waitForSelector('main table')
-      const tabTo = async (name: string) => {
-        for (let tries = 0; tries < 40; tries++) {
-          await page.keyboard.press('Tab')
-          const focused = await page.evaluate('document.activeElement.ariaLabel ?? document.activeElement.textContent')
-          if (focused === name) return page.keyboard.press('Enter')
+  await t.test(
+    'a node can be killed and restarted with the keyboard alone, and is shown as dead within 3 s',
+    async (t) => {
+      const use = async (page: Page) => {
+        await page.goto(url)
+        await page.waitForSelector('main table')
+        const tabTo = async (name: string) => {
+          for (let tries = 0; tries < 40; tries++) {
+            await page.keyboard.press('Tab')
+            const focused = await page.evaluate(
+              'document.activeElement.ariaLabel ?? document.activeElement.textContent',
+            )
+            if (focused === name) return page.keyboard.press('Enter')
+          }
+          throw new Error(`the keyboard does not lead to ${name}`)
         }
-        throw new Error(`the keyboard does not lead to ${name}`)
+        await tabTo('Experiment')
+        await page.getByRole('button', { name: 'Kill node-2' }).waitFor()
+        await tabTo('Kill node-2')
+        const killedAt = performance.now()
+        await page.locator('tr', { hasText: 'node-2' }).getByText('dead').waitFor()
+        const seenMs = Math.round(performance.now() - killedAt)
+        t.ok(seenMs <= 3_000, `seen dead after ${seenMs} ms`)
+        await openView(page, 'ring')
+        t.equal(await page.locator('main tbody tr').count(), 2)
+        await openView(page, 'experiment')
+        await tabTo('Start node-2')
+        await page.locator('#condition', { hasText: 'Healthy' }).waitFor()
       }
-      await tabTo('Experiment')
-      await page.getByRole('button', { name: 'Kill node-2' }).waitFor()
-      await tabTo('Kill node-2')
-      const killedAt = performance.now()
-      await page.locator('tr', { hasText: 'node-2' }).getByText('dead').waitFor()
-      const seenMs = Math.round(performance.now() - killedAt)
-      t.ok(seenMs <= 3_000, `seen dead after ${seenMs} ms`)
-      await openView(page, 'ring')
-      t.equal(await page.locator('main tbody tr').count(), 2)
-      await openView(page, 'experiment')
-      await tabTo('Start node-2')
-      await page.locator('#condition', { hasText: 'All is well' }).waitFor()
-    }
-    await withPage(t, browser, { use })
-  })
+      await withPage(t, browser, { use })
+    },
+  )
 
-  await t.test('a node leads to the console, where who comes without the key may only look', async (t) => {
+  await t.test('a node redirects browsers to the console, which is read-only without the console key', async (t) => {
     const use = async (page: Page) => {
       await page.goto(fleet.node('node-1').url)
       await page.waitForSelector('main table')
@@ -129,7 +134,7 @@ test('the console shows a live fleet', async (t) => {
   })
 })
 
-/** How many times as long as on two idle cores things take now: there, a ring of a hundred takes 13 ms. */
+/** Returns how much slower this machine is now than two idle cores, on which building a 100-node ring takes 13 ms. */
 function slowness(): number {
   const members = Array.from({ length: 100 }, (_, at) => ({ name: `node-${at}` }))
   const tookMs = Array.from({ length: 5 }, (_, seed) => {
@@ -140,7 +145,7 @@ function slowness(): number {
   return Math.max(1, Math.min(...tookMs) / 13)
 }
 
-test('a hundred nodes take at most 50 ms for a frame', async (t) => {
+test('a frame takes at most 50 ms with 100 nodes', async (t) => {
   const [fleet, browser] = await Promise.all([startFleet(t, ['--nodes', '1']), startBrowser(t)])
   const use = async (page: Page) => {
     await page.addInitScript(pretendFleet, { nodes: 100, everyMs: 250 })
@@ -148,7 +153,7 @@ test('a hundred nodes take at most 50 ms for a frame', async (t) => {
     const session = await page.context().newCDPSession(page)
     await session.send('Performance.enable')
     let last = { ms: 0, frames: 0 }
-    /** What a frame took since the last time that was asked; too few frames tell nothing. */
+    /** Returns the mean time per frame since the last measurement, or Infinity if too few frames were drawn to tell. */
     const frameMs = async () => {
       const { metrics } = await session.send('Performance.getMetrics')
       const ms = 1_000 * (metrics.find(({ name }) => name === 'TaskDuration')?.value ?? Number.NaN)
@@ -162,7 +167,7 @@ test('a hundred nodes take at most 50 ms for a frame', async (t) => {
       await openView(page, view)
       await page.locator('main', { hasText: 'node-100' }).waitFor()
       await frameMs()
-      // Others may use the processor too: one good second in a minute shows what the page can do.
+      // Other processes may compete for the CPU, so one fast second within a minute is enough to pass.
       const withinLimit = async () => {
         const took = (await frameMs()) / slowness()
         return took <= 50 && took

@@ -1,4 +1,7 @@
-/** pretendFleet runs in the page before it: what it then hears is made up, and never the same. `frames` counts what is drawn. */
+/**
+ * Replaces the page's EventSource with a feed of random fleet data, and counts drawn frames in the global `frames`. It
+ * runs in the browser before the page's own scripts.
+ */
 export function pretendFleet({ nodes, everyMs }: { readonly nodes: number; readonly everyMs: number }): void {
   const names = Array.from({ length: nodes }, (_, at) => `node-${at + 1}`)
   const some = (most: number) => Math.floor(Math.random() * most)
@@ -16,16 +19,16 @@ export function pretendFleet({ nodes, everyMs }: { readonly nodes: number; reado
   class MadeUpFeed extends EventTarget {
     constructor() {
       super()
-      const tell = (type: string, data: unknown) =>
+      const emit = (type: string, data: unknown) =>
         this.dispatchEvent(new MessageEvent(type, { data: JSON.stringify(data) }))
       setTimeout(() =>
-        tell(
+        emit(
           'history',
           Array.from({ length: 180 }, (_, at) => sampleAt(Date.now() - (180 - at) * 5_000)),
         ),
       )
       setInterval(() => {
-        // Now and then a node goes or comes back, so that the ring changes too.
+        // One node periodically dies and returns, so that the ring changes too.
         const gone = turn++ % 16 < 8 ? 'node-7' : ''
         const pictures = names.map((name) => ({
           ...{ name, url: `http://${name}:7001`, zone: '', weight: 1, isOnRing: name !== gone },
@@ -40,8 +43,8 @@ export function pretendFleet({ nodes, everyMs }: { readonly nodes: number; reado
           },
         }))
         const condition = { level: 'good', text: `This is made up.` }
-        tell('sample', sampleAt(Date.now()))
-        tell('picture', {
+        emit('sample', sampleAt(Date.now()))
+        emit('picture', {
           fleet: 'made-up',
           ringSeed: 7,
           copies: 2,

@@ -6,7 +6,7 @@ import { makeCertificates } from '#cli/fleet/certificates.js'
 import { startNode } from '#node/index.js'
 import { called, startFleet } from './ringhold.ts'
 
-test('a new token opens the nodes that have its line, by the option and by the environment', async (t) => {
+test('a new access token authenticates with --token and with RINGHOLD_TOKEN', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-token-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const tokens = join(folder, 'tokens')
@@ -31,7 +31,7 @@ test('a new token opens the nodes that have its line, by the option and by the e
   t.match(await run(['clear', '--token', token]), { code: 1, stderr: /RINGHOLD_FORBIDDEN/ })
 })
 
-test('a local fleet speaks TLS by the files of the launcher, whose console and other commands find it all the same', async (t) => {
+test('a local fleet uses the TLS files passed to up, and the console and other commands can connect to it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-tls-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   await makeCertificates(folder, [['n1']])

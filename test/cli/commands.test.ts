@@ -6,17 +6,17 @@ import { test } from 'tap'
 import { until } from '#support/until.js'
 import { called, startFleet } from './ringhold.ts'
 
-test('the commands against a fleet', async (t) => {
+test('commands work against a running fleet', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '3'])
   const topology = (await (await fetch(`${fleet.node('node-1').url}/v1/topology`)).json()) as Topology
   const names = ['node-1', 'node-2', 'node-3']
 
-  t.test('up says who is there once all agree', async (t) => {
+  t.test('up lists the nodes once they agree on the ring', async (t) => {
     const ready = fleet.events.find(({ event }) => event === 'ready')
     t.match(ready, { fleet: 'ringhold', ring: topology.ring, nodes: names.map((name) => ({ name, phase: 'running' })) })
   })
 
-  t.test('members lists what each node sees', async (t) => {
+  t.test("members lists each node's view", async (t) => {
     const document = await fleet.json<{ members: { sees: object }[] }>(['members'])
     t.match(document, {
       agree: true,
@@ -27,47 +27,47 @@ test('the commands against a fleet', async (t) => {
     for (const { sees } of document.members) t.same(sees, Object.fromEntries(names.map((name) => [name, 'alive'])))
     const { code, stdout, stderr } = await fleet.call(['members'])
     t.match({ code, stderr }, { code: 0, stderr: '' })
-    t.match(stdout, /^NODE +STATUS +URL +ITS OWN VIEW +RING\nnode-1 +alive +http\S+ +3 alive +[0-9a-f]{16}\n/)
-    t.match(stdout, 'All 3 nodes that answer agree on one ring.')
+    t.match(stdout, /^NODE +STATUS +URL +MEMBERS SEEN +RING\nnode-1 +alive +http\S+ +3 alive +[0-9a-f]{16}\n/)
+    t.match(stdout, 'All 3 responding nodes agree on the ring.')
   })
 
-  t.test('any one node is enough as a seed', async (t) => {
+  t.test('a single seed is enough to discover the fleet', async (t) => {
     const words = ['members', '--json', '--seeds', fleet.node('node-3').url]
     const { stdout } = await called(words, { RINGHOLD_STATE_DIR: '' })
     t.match(JSON.parse(stdout), { agree: true, members: names.map((name) => ({ name })) })
   })
 
-  t.test('ring shows the tokens and finds no fault', async (t) => {
+  t.test('ring shows the token distribution and passes its checks', async (t) => {
     const document = await fleet.json<{ shares: { node: string; tokens: number }[] }>(['ring'])
     t.match(document, { ring: topology.ring, tokens: 16_384, unowned: 0, faults: [], checkedNodes: names })
     t.same(new Map(document.shares.map(({ node, tokens }) => [node, tokens])), ringOf(topology).tokensOf())
-    t.match((await fleet.call(['ring'])).stdout, /NODE +TOKENS +OF ALL[\s\S]+All 16,384 tokens have their owners/)
+    t.match((await fleet.call(['ring'])).stdout, /NODE +TOKENS +SHARE[\s\S]+All 16,384 tokens are assigned/)
   })
 
-  t.test('top shows what each node does', async (t) => {
+  t.test('top shows statistics per node and the hot keys', async (t) => {
     const { code, stdout } = await fleet.call(['top', '--every-ms', '100', '--times', '2'])
     t.equal(code, 0)
     t.equal(stdout.match(/^NODE +GETS\/S[\s\S]+?^node-1 [\s\S]+?^total +\d/gm)?.length, 2)
     await fleet.call(['get', 'in demand'])
     const line = await fleet.json<{ nodes: object[]; hotKeys: object[] }>(['top', '--every-ms', '100', '--times', '1'])
     t.match(line.hotKeys, [{ cache: 'default', key: 'in demand', perSecond: Number }])
-    t.match((await fleet.call(['stats'])).stdout, /^HOT KEY +CACHE +PER SECOND\nin demand +default /m)
+    t.match((await fleet.call(['stats'])).stdout, /^HOT KEY +CACHE +OPS\/S\nin demand +default /m)
     t.match(
       line.nodes,
       names.map((node) => ({ node, perSecond: { hits: 0, sets: Number } })),
     )
   })
 
-  t.test('doctor finds nothing wrong with a fleet that is well', async (t) => {
-    // Nodes that have to wait for a processor are something to find.
-    const patience = { everyMs: 250 }
+  t.test('doctor finds no problems in a healthy fleet', async (t) => {
+    // On a busy machine, doctor may correctly report that nodes are short of CPU, so retry until it does not.
+    const polling = { everyMs: 250 }
     await until(
       async () => {
         const { code, stdout } = await fleet.call(['doctor'])
-        return code === 0 && stdout.startsWith('All is well: 3 nodes agree')
+        return code === 0 && stdout.startsWith('No problems found: 3 nodes agree')
       },
-      'all is well',
-      patience,
+      'doctor finds no problems',
+      polling,
     )
     const { nodes, findings } = await fleet.json<{ nodes: string[]; findings: { code: string }[] }>(['doctor'], [0, 4])
     t.strictSame(nodes, names)
@@ -77,7 +77,7 @@ test('the commands against a fleet', async (t) => {
     )
   })
 
-  t.test('owner computes what the nodes say too', async (t) => {
+  t.test('owner computes the same owners as the nodes', async (t) => {
     const key = 'user:42'
     const said = await (await fetch(`${fleet.node('node-2').url}/v1/explain/default/${encodeURIComponent(key)}`)).json()
     const { hash, token, owners } = said as { hash: number; token: number; owners: { name: string; url: string }[] }
@@ -94,7 +94,7 @@ test('the commands against a fleet', async (t) => {
     )
   })
 
-  t.test('set, get and del keep every byte of keys and values', async (t) => {
+  t.test('set, get and del preserve every byte of keys and values', async (t) => {
     const keys = ['plain', '.', '..', 'a/b%2F', 'tab\tnew\nline', '\u{1f511} key', '-dash']
     for (const key of keys) {
       const value = `value of ${key}`
@@ -109,7 +109,7 @@ test('the commands against a fleet', async (t) => {
     t.equal(code, 0)
     const expected = { base64: Buffer.from(bytes).toString('base64'), bytes: 256, contentType: 'image/png' }
     t.match(await fleet.json(['get', 'bytes', '--cache', 'images']), { found: true, ...expected })
-    t.match(await fleet.call(['get', 'bytes']), { code: 3 }, 'another cache is another key space')
+    t.match(await fleet.call(['get', 'bytes']), { code: 3 }, 'each cache has its own keys')
     t.match(await fleet.json(['set', 'brief', 'x', '--ttl-ms', '60000']), { ttlMs: 60_000 })
     const { ttlMs } = await fleet.json<{ ttlMs: number }>(['get', 'brief'])
     t.ok(ttlMs > 0 && ttlMs <= 60_000)
@@ -122,7 +122,7 @@ test('the commands against a fleet', async (t) => {
     t.match(await fleet.json(['del', 'brief']), { deleted: true })
   })
 
-  t.test('incr counts, and touch gives another time to live', async (t) => {
+  t.test('incr increments a counter, and touch changes the TTL', async (t) => {
     t.match(await fleet.call(['incr', 'visits']), { code: 0, stdout: '1\n', stderr: '' })
     t.match(await fleet.json(['incr', 'visits', '41']), { value: 42, created: false })
     t.match(await fleet.call(['incr', '--', 'visits', '-2']), { code: 0, stdout: '40\n' })
@@ -133,7 +133,7 @@ test('the commands against a fleet', async (t) => {
     t.match(await fleet.call(['incr', 'word']), { code: 1, stdout: '', stderr: /RINGHOLD_NOT_A_NUMBER/ })
   })
 
-  t.test('keys, count and clear take a whole cache, or what has a prefix', async (t) => {
+  t.test('keys, count and clear apply to a whole cache or to a prefix', async (t) => {
     for (const key of ['a:1', 'a:2', 'b:1', 'line\nend']) await fleet.call(['set', '--cache', 'listed', key, 'x'])
     const { stdout } = await fleet.call(['keys', '--cache', 'listed'])
     t.same(stdout.split('\n').sort(), ['', '"line\\nend"', 'a:1', 'a:2', 'b:1'])
@@ -144,19 +144,19 @@ test('the commands against a fleet', async (t) => {
       code: 2,
       stderr: /RINGHOLD_BAD_OPTION/,
     })
-    t.match(await fleet.call(['clear', 'a:']), { code: 2 }, 'a prefix that is no option deletes nothing')
+    t.match(await fleet.call(['clear', 'a:']), { code: 2 }, 'a prefix without --prefix is a usage error')
     t.match(await fleet.call(['clear', '--cache', 'listed', '--prefix', 'a:']), { code: 0, stderr: /^deleted/ })
     t.match(await fleet.json(['count', '--cache', 'listed']), { count: 2 })
     t.match(await fleet.call(['clear', '--cache', 'listed']), { code: 0 })
     t.match(await fleet.json(['count', '--cache', 'listed']), { count: 0 })
   })
 
-  t.test('restore stores what dump wrote, whatever the file was saved as, and names wrong lines', async (t) => {
+  t.test('restore loads a dump in any supported encoding, and reports invalid lines', async (t) => {
     const bytes = Uint8Array.from({ length: 256 }, (_, at) => at)
     await fleet.run(['set', 'bytes', '-', '--cache', 'kept', '--content-type', 'image/png'], { input: bytes })
     await fleet.call(['set', 'größe 🧊', '"é"', '--cache', 'kept', '--ttl-ms', '60000'])
     const { stdout, stderr } = await fleet.call(['dump', '--cache', 'kept'])
-    t.equal(stderr, '2 entries of kept\n')
+    t.equal(stderr, 'dumped 2 entries from cache "kept"\n')
     const [first = '', second = ''] = stdout.split('\n')
     const files = {
       asWritten: Buffer.from(stdout),
@@ -180,7 +180,7 @@ test('the commands against a fleet', async (t) => {
     }
   })
 
-  t.test('invalidate deletes what has a tag, also after dump and restore', async (t) => {
+  t.test('invalidate deletes tagged keys, including after dump and restore', async (t) => {
     await fleet.call(['set', 'page', 'x', '--cache', 'tagged', '--tag', 'product:1', '--tag', 'home, sweet'])
     await fleet.call(['set', 'other', 'x', '--cache', 'tagged', '--tag', 'product:2'])
     const { stdout: input } = await fleet.call(['dump', '--cache', 'tagged'])
@@ -191,7 +191,7 @@ test('the commands against a fleet', async (t) => {
     t.match(await Promise.all(left), [{ stdout: 'other\n' }, { stdout: /page\n/ }])
   })
 
-  t.test('an absent key ends with code 3', async (t) => {
+  t.test('a missing key gives exit code 3', async (t) => {
     t.match(await fleet.call(['get', 'absent']), {
       code: 3,
       stdout: '',
@@ -202,12 +202,12 @@ test('the commands against a fleet', async (t) => {
     t.match(await fleet.json(['del', 'absent'], [3]), { deleted: false })
   })
 
-  t.test('fill stores what it says, the same entries every time, and stats counts them', async (t) => {
+  t.test('fill writes the same entries on every run, and stats counts them', async (t) => {
     const words = ['fill', '600', '--cache', 'filled', '--value-bytes', '10']
     t.match(await fleet.json(words), { cache: 'filled', entries: 600, stored: 600, failed: 0, failures: {} })
     t.match(await fleet.call(words), {
       code: 0,
-      stdout: /^600 entries stored in filled in .*, 0 failed\n$/,
+      stdout: /^600 entries stored in cache "filled" in .*, 0 failed\n$/,
       stderr: '',
     })
     t.match(await fleet.call(['get', 'key:600', '--cache', 'filled']), { stdout: 'key:600 ke' })
@@ -229,18 +229,18 @@ test('the commands against a fleet', async (t) => {
     const { stdout } = await fleet.call(['stats', '--cache', 'filled'])
     t.match(
       stdout,
-      /^NODE +STATUS +ENTRIES +OF MEAN +REPLICAS +BYTES +MOVING +LEFT +RATE\n(node-\d +alive +\d+ +[\d.]+ % +\d+ +[\d.]+ \w+ +0 +0 +0 B\/s\n){3}total +600 +600 /,
+      /^NODE +STATUS +ENTRIES +VS MEAN +REPLICAS +BYTES +MOVING +LEFT +RATE\n(node-\d +alive +\d+ +[\d.]+ % +\d+ +[\d.]+ \w+ +0 +0 +0 B\/s\n){3}total +600 +600 /,
     )
   })
 
-  t.test('commands are observers: none of them ever was a member', async (t) => {
+  t.test('commands never join the fleet as members', async (t) => {
     const seen = (await fleet.json<{ members: { sees: object }[] }>(['members'])).members.map(({ sees }) =>
       Object.keys(sees),
     )
     t.same(seen, Array(3).fill(names))
   })
 
-  t.test('colours come only where they are forced, and a reader may stop reading', async (t) => {
+  t.test('piped output has colours only if forced, and a closed pipe is not an error', async (t) => {
     const colour = String.fromCharCode(27)
     t.notOk((await fleet.run(['members'])).stdout.includes(colour))
     const forced = { FORCE_COLOR: '1', NO_COLOR: undefined }

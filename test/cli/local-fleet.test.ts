@@ -16,10 +16,10 @@ async function statusOf(fleet: FleetUnderTest, name: string): Promise<string | u
   return members.find((member) => member.name === name)?.status
 }
 
-test('nodes go and come as they are told, and otherwise come back by themselves', async (t) => {
+test('nodes stop and start on command, and restart automatically after a crash', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '3'])
 
-  await t.test('a node that dies by a stray signal is restarted', async (t) => {
+  await t.test('a node that is killed from outside is restarted', async (t) => {
     const { pid } = fleet.node('node-2')
     process.kill(pid as number, 'SIGKILL')
     await fleet.until('restarted')
@@ -29,11 +29,11 @@ test('nodes go and come as they are told, and otherwise come back by themselves'
       { event: 'died', node: 'node-2', exit: { signal: 'SIGKILL' } },
       { event: 'restarted' },
     ])
-    await until(async () => (await fleet.call(['members'])).code === 0, 'three that agree')
+    await until(async () => (await fleet.call(['members'])).code === 0, 'all three nodes agree')
     t.not(fleet.node('node-2').pid, pid)
   })
 
-  await t.test('a node that is killed stays down, and the others see it dead', async (t) => {
+  await t.test('a killed node stays down, and the other nodes report it as dead', async (t) => {
     const killed = await fleet.json<{ ms: number }>(['kill', '2'])
     t.match(killed, { node: 'node-2', signal: 'SIGKILL', changed: true, seen: true, seenAs: 'dead', survivors: 2 })
     t.comment(`seen by both survivors after ${killed.ms} ms`)
@@ -46,16 +46,16 @@ test('nodes go and come as they are told, and otherwise come back by themselves'
     t.equal(fleet.events.filter(({ event }) => event === 'died').length, 1, 'no restart was tried')
   })
 
-  await t.test('start brings it back, and again says so', async (t) => {
+  await t.test('start restarts a node, and reports if it is already running', async (t) => {
     t.match(await fleet.call(['start', '2']), {
       code: 0,
-      stdout: /^node-2 is alive at http.* in the view of 3 nodes after .* s\.\n$/,
+      stdout: /^Started node-2 at http.*; 3 nodes reported it as alive after .* s\.\n$/,
     })
     t.equal((await fleet.call(['members'])).code, 0)
-    t.match(await fleet.call(['start', '2']), { code: 0, stdout: '', stderr: /running already/ })
+    t.match(await fleet.call(['start', '2']), { code: 0, stdout: '', stderr: /already running/ })
   })
 
-  await t.test('stop is a planned leave: seen at once, and nobody is missed', async (t) => {
+  await t.test('stop makes a node leave gracefully, without degrading the fleet', async (t) => {
     const left = await fleet.json<{ ms: number }>(['stop', 'node-3'])
     t.match(left, { node: 'node-3', signal: 'SIGTERM', seenAs: 'left', survivors: 2 })
     t.comment(`seen by both survivors after ${left.ms} ms`)
@@ -63,7 +63,7 @@ test('nodes go and come as they are told, and otherwise come back by themselves'
     t.equal((await fleet.call(['start', 'node-3'])).code, 0)
   })
 
-  await t.test('a node that answers no more is unreachable, and a fill counts what it could not store', async (t) => {
+  await t.test('a paused node is shown as unreachable, and fill counts the failed writes', async (t) => {
     const pid = fleet.node('node-1').pid as number
     process.kill(pid, 'SIGSTOP')
     try {
@@ -81,45 +81,45 @@ test('nodes go and come as they are told, and otherwise come back by themselves'
     } finally {
       process.kill(pid, 'SIGCONT')
     }
-    await until(async () => (await fleet.call(['members'])).code === 0, 'three that agree')
+    await until(async () => (await fleet.call(['members'])).code === 0, 'all three nodes agree')
   })
 
-  await t.test('a frozen node is seen dead, and start thaws it', async (t) => {
+  await t.test('a frozen node is reported as dead, and start resumes it', async (t) => {
     const { pid } = fleet.node('node-1')
     t.match(await fleet.json(['kill', '1', '--signal', 'sigstop']), { signal: 'SIGSTOP', seenAs: 'dead' })
     t.match(fleet.node('node-1'), { phase: 'frozen', pid })
     t.match(await fleet.json(['start', '1']), { changed: true, settled: true, pid })
   })
 
-  await t.test('add brings one more', async (t) => {
+  await t.test('add starts an additional node', async (t) => {
     t.match(await fleet.json(['add']), { node: 'node-4', changed: true, settled: true, nodes: 4 })
     t.match(await fleet.json(['add', '--name', 'extra']), { node: 'extra', nodes: 5 })
-    t.match(await fleet.call(['add', '--name', 'extra']), { code: 2, stderr: /has a node extra already/ })
-    t.match(await fleet.call(['kill', 'nobody']), {
+    t.match(await fleet.call(['add', '--name', 'extra']), { code: 2, stderr: /already has a node named extra/ })
+    t.match(await fleet.call(['kill', 'no-such-node']), {
       code: 2,
       stderr: /RINGHOLD_NODE_UNKNOWN.*node-1, node-2, node-3, node-4, extra/,
     })
     t.match(await fleet.json(['members']), { agree: true, members: { length: 5 } })
   })
 
-  await t.test('of two that are killed at once neither has to be seen by the other', async (t) => {
+  await t.test('two concurrent kills do not wait for each other to be noticed', async (t) => {
     const killed = await Promise.all([fleet.json(['kill', 'node-4']), fleet.json(['kill', 'extra'])])
     t.match(killed, [{ seenAs: 'dead' }, { seenAs: 'dead' }])
     const started = await Promise.all([fleet.call(['start', 'node-4']), fleet.call(['start', 'extra'])])
     t.match(started, [{ code: 0 }, { code: 0 }])
   })
 
-  await t.test('a second fleet in the same state folder is refused', async (t) => {
+  await t.test('a second fleet in the same state directory is rejected', async (t) => {
     const second = await fleet.run(['up'])
     t.match(second, {
       code: 1,
       stdout: '',
-      stderr: /^ringhold: RINGHOLD_FLEET_RUNNING: .*process \d+.*RINGHOLD_STATE_DIR/,
+      stderr: /^ringhold: RINGHOLD_FLEET_RUNNING: .*pid \d+.*RINGHOLD_STATE_DIR/,
     })
-    t.equal((await fleet.call(['members'])).code, 0, 'and the first goes on')
+    t.equal((await fleet.call(['members'])).code, 0, 'the first fleet keeps running')
   })
 
-  await t.test('Ctrl-C leaves no process, no socket and no record behind', async (t) => {
+  await t.test('Ctrl-C leaves no process, socket or fleet.json behind', async (t) => {
     const pids = fleet.pids
     t.equal(pids.length, 5)
     fleet.up.kill('SIGINT')

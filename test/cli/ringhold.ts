@@ -1,4 +1,7 @@
-/** Runs commands, and fleets of real processes, each with ports and a state folder of its own. */
+/**
+ * Test helpers that run CLI commands and local fleets of real processes. Each fleet has its own ports and state
+ * directory.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -28,44 +31,44 @@ export interface RunOptions {
   readonly input?: string | Uint8Array
 }
 
-/** ringhold runs one command to its end, as users do: as a process. */
+/** Runs a CLI command in a child process, as a user would, and returns its exit code and output. */
 export async function ringhold(words: readonly string[], { env = {}, input = '' }: RunOptions = {}): Promise<Ran> {
   const child = spawn('env', [...plainNode, bin, ...words], { env: { ...process.env, ...env } })
-  const texts = { stdout: '', stderr: '' }
+  const output = { stdout: '', stderr: '' }
   child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-    texts.stdout += chunk
+    output.stdout += chunk
   })
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
-    texts.stderr += chunk
+    output.stderr += chunk
   })
   child.stdin.on('error', () => undefined)
   child.stdin.end(input)
   const [code] = (await once(child, 'close')) as [number | null]
-  return { code, ...texts }
+  return { code, ...output }
 }
 
-/** called runs one command within the process of the test: the same command line and the same text, in a tenth of the time. */
+/** Runs a CLI command inside the test process. It gives the same output as a child process in a tenth of the time. */
 export async function called(words: readonly string[], env: NodeJS.ProcessEnv): Promise<Ran> {
   const [stdout, stderr] = [new PassThrough(), new PassThrough()]
-  const texts = Promise.all([text(stdout), text(stderr)])
+  const output = Promise.all([text(stdout), text(stderr)])
   const code = await run(words, { stdout, stderr }, { ...process.env, ...env })
   stdout.end()
   stderr.end()
-  const [out, err] = await texts
+  const [out, err] = await output
   return { code, stdout: out, stderr: err }
 }
 
-/** stateFolder makes an empty state folder that goes with the test. */
+/** Creates an empty state directory that is removed when the test ends. */
 export function stateFolder(t: Test): string {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-test-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   return folder
 }
 
-/** Nodes that a fleet may grow to. */
+/** Maximum number of nodes in a test fleet, for which ports are reserved. */
 const nodesMax = 10
 
-/** fleetPorts finds room for a fleet: clients from `port` on, peers from `peerPort` on. */
+/** Finds free port ranges for a fleet: client ports starting at `port`, and peer ports starting at `peerPort`. */
 export async function fleetPorts(): Promise<{ port: number; peerPort: number }> {
   const [port = 0] = await freePorts(2 * nodesMax)
   return { port, peerPort: port + nodesMax }
@@ -81,12 +84,12 @@ export interface NodeUnderTest {
 
 type Event = { readonly event: string } & Record<string, unknown>
 
-/** FleetUnderTest is a `ringhold up` that has said it is ready. */
+/** A running `ringhold up` process and the events that it has printed. */
 export class FleetUnderTest {
   readonly folder: string
   readonly up: ChildProcess
   readonly events: Event[] = []
-  /** What it printed on stderr. */
+  /** Everything that `ringhold up` has printed on stderr. */
   stderr = ''
 
   constructor(folder: string, words: readonly string[], env: NodeJS.ProcessEnv = {}) {
@@ -107,13 +110,13 @@ export class FleetUnderTest {
     return this.up.exitCode === null && this.up.signalCode === null
   }
 
-  /** The nodes as the supervisor has them now. */
+  /** The nodes as currently recorded in the supervisor's fleet.json. */
   get nodes(): NodeUnderTest[] {
     const record = JSON.parse(readFileSync(join(this.folder, 'fleet.json'), 'utf8')) as { nodes: NodeUnderTest[] }
     return record.nodes
   }
 
-  /** Of the node processes that run now. */
+  /** The process IDs of the running nodes. */
   get pids(): number[] {
     return this.nodes.flatMap(({ pid }) => pid ?? [])
   }
@@ -124,22 +127,27 @@ export class FleetUnderTest {
     return node
   }
 
-  /** call runs a command within the process of the test. */
+  /** Runs a command against this fleet, inside the test process. */
   call(words: readonly string[]): Promise<Ran> {
     return called(words, { RINGHOLD_STATE_DIR: this.folder })
   }
 
-  /** run runs a command as a process. */
+  /** Runs a command against this fleet, in a child process. */
   run(words: readonly string[], options: RunOptions = {}): Promise<Ran> {
     return ringhold(words, { ...options, env: { RINGHOLD_STATE_DIR: this.folder, ...options.env } })
   }
 
-  /** json calls a command with --json and returns its document; its exit code must be one of those expected. */
+  /**
+   * Runs a command with `--json` inside the test process and parses its output. Throws unless the exit code is in
+   * `codes`.
+   */
   async json<T>(words: readonly string[], codes: readonly number[] = [0]): Promise<T> {
     return documentOf<T>(words, codes, await this.call([...words, '--json']))
   }
 
-  /** runJson does the same as a process. */
+  /**
+   * Runs a command with `--json` in a child process and parses its output. Throws unless the exit code is in `codes`.
+   */
   async runJson<T>(words: readonly string[], codes: readonly number[] = [0]): Promise<T> {
     return documentOf<T>(words, codes, await this.run([...words, '--json']))
   }
@@ -152,13 +160,13 @@ export class FleetUnderTest {
     return this.events.some((candidate) => candidate.event === event)
   }
 
-  /** end stops the fleet, whatever state it is in, and leaves no process behind. */
+  /** Stops the fleet in any state, and kills all of its remaining processes. */
   async end(): Promise<void> {
     let pids: number[] = []
     try {
       pids = this.pids
     } catch {
-      // It ended already and took its record with it.
+      // The fleet has already stopped and removed its fleet.json.
     }
     if (this.isRunning) {
       this.up.kill('SIGTERM')
@@ -174,7 +182,7 @@ function documentOf<T>(words: readonly string[], codes: readonly number[], ran: 
   throw new Error(`ringhold ${words.join(' ')} ended with ${ran.code}: ${ran.stdout}${ran.stderr}`)
 }
 
-/** startFleet starts a local fleet and returns when it is ready. The test ends it. */
+/** Starts a local fleet and waits until it is ready. The fleet is stopped when the test ends. */
 export async function startFleet(
   t: Test,
   words: readonly string[] = [],

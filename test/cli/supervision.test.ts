@@ -11,7 +11,7 @@ import { plainNode } from '#support/plain-node.js'
 import { until } from '#support/until.js'
 import { FleetUnderTest, fleetPorts, type NodeUnderTest, ringhold, startFleet, stateFolder } from './ringhold.ts'
 
-test('nodes end when their supervisor is killed, and the next one takes over its folder and its ports', async (t) => {
+test('nodes exit when their supervisor is killed, and a new supervisor reuses the directory and the ports', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '2'])
   const pids = fleet.pids
   const port = Number(new URL(fleet.node('node-1').url).port)
@@ -27,7 +27,7 @@ test('nodes end when their supervisor is killed, and the next one takes over its
   t.match(await next.json(['members']), { agree: true, members: { length: 2 } })
 })
 
-test('a second Ctrl-C ends at once what does not end by itself', async (t) => {
+test('a second Ctrl-C kills nodes that do not stop gracefully', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '1'])
   const { pid, url } = fleet.node('node-1')
   process.kill(pid as number, 'SIGSTOP')
@@ -37,17 +37,20 @@ test('a second Ctrl-C ends at once what does not end by itself', async (t) => {
   const again = setInterval(() => fleet.up.kill('SIGINT'), 100)
   t.teardown(() => clearInterval(again))
   await once(fleet.up, 'exit')
-  t.ok(performance.now() - startedAt < 5_000, 'long before the ten seconds that nodes are given')
+  t.ok(performance.now() - startedAt < 5_000, 'well before the ten-second leave timeout')
   t.notOk(isAlive(pid as number))
   t.ok(await isFree(Number(new URL(url).port)))
 })
 
-test('Ctrl-C while the fleet starts ends that, too', async (t) => {
+test('Ctrl-C during startup stops all nodes', async (t) => {
   const { port, peerPort } = await fleetPorts()
   const fleet = new FleetUnderTest(stateFolder(t), ['--nodes', '2', '--port', `${port}`, '--peer-port', `${peerPort}`])
   t.teardown(() => fleet.end())
   await fleet.until('starting')
-  await until(() => existsSync(join(fleet.folder, 'fleet.json')) && fleet.pids.length === 2, 'the record of all')
+  await until(
+    () => existsSync(join(fleet.folder, 'fleet.json')) && fleet.pids.length === 2,
+    'fleet.json lists both nodes',
+  )
   const pids = fleet.pids
   fleet.up.kill('SIGINT')
   const [code] = await once(fleet.up, 'exit')
@@ -60,7 +63,7 @@ test('Ctrl-C while the fleet starts ends that, too', async (t) => {
   t.notOk(fleet.has('ready'))
 })
 
-test('what up prints for people works as it is printed', async (t) => {
+test('the example commands that up prints work unchanged', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '3'])
   const lines = tryThis(fleet.nodes, { RINGHOLD_STATE_DIR: fleet.folder })
   t.equal(lines.length, 4)
@@ -68,7 +71,7 @@ test('what up prints for people works as it is printed', async (t) => {
     /201 Created/,
     /200 OK[\s\S]*Hello$/,
     /5,000 entries stored[\s\S]*total +5,001/,
-    /dead in the view of all 2 survivors[\s\S]*node-2 is alive/,
+    /all 2 remaining nodes reported it as dead[\s\S]*Started node-2 .* reported it as alive/,
   ]
   const hasCurl = await new Promise((resolve) =>
     spawn('curl', ['--version'])
@@ -82,7 +85,7 @@ test('what up prints for people works as it is printed', async (t) => {
   }
 })
 
-test('up for people: data on stdout, messages on stderr', async (t) => {
+test('without --json, up prints data on stdout and messages on stderr', async (t) => {
   const fleet = await startFleet(t, ['--nodes', '1'])
   const { port, peerPort } = await fleetPorts()
   const bin = fileURLToPath(new URL('../../../cli/bin/ringhold.js', import.meta.url))
@@ -102,35 +105,35 @@ test('up for people: data on stdout, messages on stderr', async (t) => {
   ]
   const up = spawn('env', [...plainNode, bin, ...words], { env: { ...process.env, RINGHOLD_STATE_DIR: folder } })
   t.teardown(() => up.kill('SIGKILL'))
-  const texts = { stdout: '', stderr: '' }
+  const output = { stdout: '', stderr: '' }
   up.stdout.on('data', (chunk) => {
-    texts.stdout += chunk
+    output.stdout += chunk
   })
   up.stderr.on('data', (chunk) => {
-    texts.stderr += chunk
+    output.stderr += chunk
   })
-  await until(() => texts.stdout.includes('Ctrl-C stops all nodes.'), 'the end of the text')
+  await until(() => output.stdout.includes('Press Ctrl-C to stop all nodes.'), 'the end of the text')
   t.match(
-    texts.stdout,
-    /^\n2 nodes of the fleet "second" agree on one ring \([0-9a-f]{16}\) after [\d.]+ s\.\n\nNODE +STATUS +CLIENTS/,
+    output.stdout,
+    /^\nFleet "second" is ready after [\d.]+ s, with 2 nodes and ring checksum [0-9a-f]{16}\.\n\nNODE +STATUS +CLIENT URL/,
   )
   t.match(
-    texts.stdout,
+    output.stdout,
     new RegExp(`node-2 +alive +http://127.0.0.1:${port + 1} +http://127.0.0.1:${peerPort + 1} +\\d+ +[\\d,]+\n`),
   )
-  t.match(texts.stdout, `Logs: ${join(fleet.folder, 'elsewhere')}/node-*.log\n`)
+  t.match(output.stdout, `Logs: ${join(fleet.folder, 'elsewhere')}/node-*.log\n`)
   t.ok(existsSync(join(fleet.folder, 'elsewhere', 'node-2.log')))
   const { nodes } = JSON.parse(readFileSync(join(folder, 'fleet.json'), 'utf8')) as { nodes: NodeUnderTest[] }
   process.kill(nodes[1]?.pid as number, 'SIGKILL')
-  await until(() => texts.stderr.includes('node-2 is started again'), 'the restart')
+  await until(() => output.stderr.includes('node-2 restarted'), 'the restart')
   up.kill('SIGTERM')
   await once(up, 'close')
-  t.match(texts.stderr.replace(/process \d+/, 'process N').split('\n'), [
-    'Starting 2 nodes of the fleet "second" …',
-    'node-2 ended by itself (SIGKILL); it is started again in 250 ms',
-    'node-2 is started again (process N)',
-    'Stopping all nodes … (Ctrl-C again: at once)',
-    'All nodes are stopped.',
+  t.match(output.stderr.replace(/pid \d+/, 'pid N').split('\n'), [
+    'Starting 2 nodes in fleet "second" …',
+    'node-2 exited unexpectedly (SIGKILL); restarting it in 250 ms',
+    'node-2 restarted (pid N)',
+    'Stopping all nodes … (press Ctrl-C again to kill them)',
+    'All nodes stopped.',
     '',
   ])
   t.match(await ringhold(['members'], { env: { RINGHOLD_STATE_DIR: folder, RINGHOLD_NODES: `127.0.0.1:${port}` } }), {
@@ -138,7 +141,7 @@ test('up for people: data on stdout, messages on stderr', async (t) => {
   })
 })
 
-/** shell runs a line in the folder of the checkout, as a reader of the text would. */
+/** Runs a shell command in the repository root, as a user who pastes it would, and returns its stdout. */
 async function shell(t: Test, line: string): Promise<string> {
   const child = spawn('env', ['-u', 'NODE_OPTIONS', 'sh', '-c', line], {
     cwd: fileURLToPath(new URL('../../..', import.meta.url)),

@@ -2,22 +2,22 @@ import { createServer } from 'node:net'
 import { test } from 'tap'
 import { called, fleetPorts, type Ran, ringhold, stateFolder } from './ringhold.ts'
 
-test('wrong command lines end with code 2 and one line that says what to do', async (t) => {
+test('an invalid command line gives exit code 2 and a one-line error', async (t) => {
   const rows: [words: string[], message: RegExp][] = [
     [['membrs'], /unknown command 'membrs' \(Did you mean members\?\)/],
     [['stats', '--jso'], /unknown option '--jso' \(Did you mean --json\?\)/],
     [['get'], /missing required argument 'key'/],
     [['get', 'a', 'b'], /too many arguments/],
-    [['fill', 'many'], /whole number from 1/],
-    [['fill', '0'], /whole number from 1/],
-    [['up', '--nodes', '101'], /whole number from 1 to 100/],
+    [['fill', 'many'], /integer from 1/],
+    [['fill', '0'], /integer from 1/],
+    [['up', '--nodes', '101'], /integer from 1 to 100/],
     [['kill', '2', '--signal', 'SIGNONE'], /one of SIGKILL/],
     [['get', ''], /RINGHOLD_BAD_KEY: the key is empty/],
     [['get', 'a', '--cache', 'No'], /RINGHOLD_BAD_CACHE/],
     [['set', 'a', 'b', '--ttl-ms', '0'], /RINGHOLD_BAD_TTL/],
     [['set', 'a', 'b', '--ttl-ms', 'soon'], /RINGHOLD_BAD_TTL/],
     [['fill', '1', '--ttl-ms', '-1'], /RINGHOLD_BAD_TTL/],
-    [['members', '--seeds', 'ftp://a'], /RINGHOLD_BAD_OPTION: --seeds has "ftp:\/\/a"/],
+    [['members', '--seeds', 'ftp://a'], /RINGHOLD_BAD_OPTION: --seeds contains "ftp:\/\/a"/],
     [['up', '--port', '7001', '--peer-port', '7003'], /RINGHOLD_BAD_OPTION.*overlap/],
   ]
   const env = { RINGHOLD_STATE_DIR: stateFolder(t) }
@@ -33,7 +33,7 @@ test('the help leads with examples and lists the exit codes; without a command i
   const help = await ringhold(['--help'])
   t.match(help, {
     code: 0,
-    stdout: /^Examples:\n {2}ringhold up\n[\s\S]*Exit codes:\n[\s\S]*4 {2}the fleet is not whole/,
+    stdout: /^Examples:\n {2}ringhold up\n[\s\S]*Exit codes:\n[\s\S]*4 {2}the fleet is degraded/,
     stderr: '',
   })
   const ofCommand = await ringhold(['kill', '-h'])
@@ -56,7 +56,7 @@ test('every command prints its help', async (t) => {
   }
 })
 
-test('where nothing runs the commands say so', async (t) => {
+test('commands report an error when no fleet is running', async (t) => {
   const { port } = await fleetPorts()
   const env = { RINGHOLD_STATE_DIR: stateFolder(t), RINGHOLD_NODES: `127.0.0.1:${port}` }
   const ran = await Promise.all([
@@ -75,7 +75,7 @@ test('where nothing runs the commands say so', async (t) => {
   }
 })
 
-test('a port in use is named before anything is started', async (t) => {
+test('up reports a port conflict before it starts any node', async (t) => {
   const { port, peerPort } = await fleetPorts()
   const blocker = createServer()
   await new Promise<void>((resolve) => blocker.listen(peerPort + 2, '127.0.0.1', resolve))
@@ -83,10 +83,10 @@ test('a port in use is named before anything is started', async (t) => {
   const env = { RINGHOLD_STATE_DIR: stateFolder(t) }
   const { code, stdout, stderr } = await ringhold(['up', '--port', `${port}`, '--peer-port', `${peerPort}`], { env })
   t.match({ code, stdout }, { code: 1, stdout: '' })
-  t.match(stderr, new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: port ${peerPort + 2} .*peers of node-3.*\\n$`))
+  t.match(stderr, new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: port ${peerPort + 2} .*peer port of node-3.*\\n$`))
 })
 
-test('a node that does not start ends the start of the fleet, with what it said', async (t) => {
+test("up fails with the node's own error message if a node cannot start", async (t) => {
   const { port, peerPort } = await fleetPorts()
   const env = { RINGHOLD_STATE_DIR: stateFolder(t) }
   const words = ['up', '--nodes', '2', '--port', `${port}`, '--peer-port', `${peerPort}`, '--memory', 'lots']

@@ -11,7 +11,7 @@ import { called } from '../ringhold.ts'
 
 interface Opened {
   readonly console: ConsoleServer
-  /** send asks as the page does; its headers may be others. */
+  /** Sends a request to the console as the page would, optionally with different headers. */
   readonly send: (method: string, path: string, options?: SendOptions) => Promise<Answer>
 }
 interface SendOptions {
@@ -39,7 +39,7 @@ async function open(t: Test, { askSupervisor, ...access }: OpenOptions = {}): Pr
   return { console, send: (method, path, options = {}) => send(new URL(path, console.url), method, options) }
 }
 
-/** Not fetch, which says itself who asks. */
+/** Sends a request with `node:http`, because `fetch` does not allow overriding the `Host` header. */
 function send(url: URL, method: string, { headers = {}, body }: SendOptions): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const asked = request(url, { method, headers }, (response) => {
@@ -64,7 +64,7 @@ const set = { commands: [{ type: 'set', key: 'a', value: 'Ada' }] }
 const get = { commands: [{ type: 'get', key: 'a' }] }
 const batch = '/v1/caches/default/batch'
 
-test('every module that the page loads is there, and nothing else is', async (t) => {
+test('the console serves every module that the page imports, and no other files', async (t) => {
   const { send } = await open(t)
   const page = await send('GET', '/')
   t.match(page, { status: 200, headers: { 'content-security-policy': /default-src 'none'.*trusted-types 'none'/ } })
@@ -85,7 +85,7 @@ test('every module that the page loads is there, and nothing else is', async (t)
   }
 })
 
-test('changes take the key, and a page of ours; who only looks needs none', async (t) => {
+test('changes require the console key and the same origin; reads need no key', async (t) => {
   const { console, send } = await open(t, { askSupervisor: async (request) => request })
   const key = keyOf(console)
   const rows: [method: string, path: string, options: SendOptions, status: number][] = [
@@ -112,7 +112,7 @@ test('changes take the key, and a page of ours; who only looks needs none', asyn
   }
 })
 
-test('the feed shows the fleet within a moment, and says when it is gone', async (t) => {
+test('the feed sends a fleet snapshot promptly, and reports when no node responds', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => node.cut())
   const [port = 0] = await freePorts(1)
@@ -125,12 +125,12 @@ test('the feed shows the fleet within a moment, and says when it is gone', async
     if (text.includes('event: lost')) break
   }
   t.match(text, /^event: console\ndata: {"isLocal":false}\n\nevent: history\n/)
-  t.match(text, /event: lost\ndata: .*no node answers.*"wantsToken":false/)
+  t.match(text, /event: lost\ndata: .*no node responded.*"wantsToken":false/)
 })
 
-test('the feed asks nodes by the map of addresses, and shows what they advertise', async (t) => {
-  const [port = 0, nodePort = 0, nobody] = await freePorts(3)
-  const url = `http://127.0.0.1:${nobody}`
+test('the feed reaches nodes through the address map, and shows their advertised URLs', async (t) => {
+  const [port = 0, nodePort = 0, unusedPort] = await freePorts(3)
+  const url = `http://127.0.0.1:${unusedPort}`
   const node = await startNode({ name: 'n1', url, port: nodePort, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => node.cut())
   const address = `http://127.0.0.1:${nodePort}`
@@ -145,34 +145,34 @@ test('the feed asks nodes by the map of addresses, and shows what they advertise
   t.match(await (await fetch(`${console.url}/v1/caches`)).json(), { caches: {} })
 })
 
-test('where nodes want a token the console asks for it, and then shows keys to who has its own key', async (t) => {
+test('if the nodes require an access token, the console asks for one, and reads then require the console key', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-console-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const tokens = join(folder, 'tokens')
   const token = (await called(['token', 'console', 'read', '--file', tokens], {})).stdout.trim()
   const { console, send } = await open(t, { secrets: ['a secret of this very test'], tokens })
-  const hear = async (pattern: RegExp) => {
+  const waitForEvent = async (pattern: RegExp) => {
     let text = ''
     for await (const chunk of await feedOf(console)) {
       text += chunk
       if (pattern.test(text)) return
     }
   }
-  await hear(/event: lost\ndata: .*"wantsToken":true/)
+  await waitForEvent(/event: lost\ndata: .*"wantsToken":true/)
   const key = keyOf(console)
   t.equal((await send('POST', '/token', { body: { token } })).status, 403)
   t.equal((await send('POST', '/token', { body: { token }, headers: key })).status, 204)
-  await hear(/event: picture/)
+  await waitForEvent(/event: picture/)
   t.equal((await send('POST', batch, { body: get })).status, 403)
   t.equal((await send('POST', batch, { body: get, headers: key })).status, 200)
 })
 
-test('an address of another machine is no place to listen', async (t) => {
+test("listening on another machine's address is rejected", async (t) => {
   const [port = 0] = await freePorts(1)
   await t.rejects(ConsoleServer.open({ host: '192.0.2.1', port, seeds: () => [] }), { code: 'RINGHOLD_BAD_OPTION' })
 })
 
-test('a port that is taken or kept for others is passed over', async (t) => {
+test('the console skips ports that are in use or reserved', async (t) => {
   const [port = 0] = await freePorts(3)
   const consoles = [0, 1].map(async () => {
     const console = await ConsoleServer.open({ port, reserved: [port], seeds: () => [] })

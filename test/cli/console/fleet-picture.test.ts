@@ -26,24 +26,28 @@ function node(name: string, status: NodePicture['status'], figures: Partial<Node
   }
 }
 
-test('one sentence says what is wrong, the worst first', async (t) => {
+test('the health summary describes the most severe condition', async (t) => {
   const [a, b] = [node('a', 'alive'), node('b', 'alive')]
   const rows: [nodes: NodePicture[], level: string, text: RegExp][] = [
-    [[a, b], 'good', /^All is well: 2 nodes agree on one ring, and every key is on 2 of them\.$/],
+    [[a, b], 'good', /^Healthy: 2 nodes agree on the ring, and every key is stored on 2 of them\.$/],
     [[a], 'good', /^One node is up\./],
     [[a, b, node('c', 'left')], 'good', /2 nodes/],
-    [[a, node('b', 'dead')], 'bad', /^b is dead; the others have all/],
+    [[a, node('b', 'dead')], 'bad', /^b is dead; the remaining keys are fully replicated/],
     [
       [node('a', 'alive', { missing: 5 }), node('b', 'dead'), node('c', 'dead')],
       'bad',
-      /^b and c are dead; .*new copies/,
+      /^b and c are dead; .*re-replicating/,
     ],
-    [[a, node('b', 'unreachable'), node('c', 'dead')], 'bad', /^b does not answer\.$/],
-    [['b', 'c', 'd', 'e', 'f'].map((name) => node(name, 'unreachable')), 'bad', /^b, c, d and 2 more do not answer\.$/],
-    [[a, node('b', 'alive', { moving: 1, missing: 1 })], 'busy', /moving/],
-    [[a, node('b', 'alive', { missing: 1 })], 'busy', /lack a copy/],
-    [[a, node('b', 'alive', { evictions: 1 })], 'busy', /^b evicts/],
-    [[node('a', 'joining')], 'busy', /No node serves/],
+    [[a, node('b', 'unreachable'), node('c', 'dead')], 'bad', /^b is not responding\.$/],
+    [
+      ['b', 'c', 'd', 'e', 'f'].map((name) => node(name, 'unreachable')),
+      'bad',
+      /^b, c, d and 2 more are not responding\.$/,
+    ],
+    [[a, node('b', 'alive', { moving: 1, missing: 1 })], 'busy', /^Rebalancing/],
+    [[a, node('b', 'alive', { missing: 1 })], 'busy', /under-replicated/],
+    [[a, node('b', 'alive', { evictions: 1 })], 'busy', /^b is out of memory and evicting/],
+    [[node('a', 'joining')], 'busy', /No node is ready/],
   ]
   for (const [nodes, level, text] of rows) t.match(conditionOf(nodes, 2, []), { level, text })
   t.match(conditionOf([a, b], 2, ['the rings differ: 1 at a; 2 at b']), { level: 'busy', text: /the rings differ/ })

@@ -4,7 +4,7 @@ import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { called } from '../ringhold.ts'
 
-test('a map of addresses puts the name of a node into a URL', (t) => {
+test('an address map substitutes the node name into a URL', (t) => {
   for (const [text, address] of [
     ['http://{name}:7001', 'http://node-1:7001'],
     ['https://{name}.cache.internal/', 'https://node-1.cache.internal'],
@@ -17,10 +17,10 @@ test('a map of addresses puts the name of a node into a URL', (t) => {
   t.end()
 })
 
-test('commands reach nodes by the map of addresses where they cannot reach what those advertise', async (t) => {
-  const [port = 0, nobody] = await freePorts(2)
-  // The one name that leads to a node of this machine everywhere.
-  const [name, url] = ['127.0.0.1', `http://127.0.0.1:${nobody}`]
+test('commands use the address map when the advertised URLs are unreachable', async (t) => {
+  const [port = 0, unusedPort] = await freePorts(2)
+  // The node is named 127.0.0.1, because that is the only name that resolves to this machine on every system.
+  const [name, url] = ['127.0.0.1', `http://127.0.0.1:${unusedPort}`]
   const node = await startNode({ name, url, port, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => node.cut())
   const env = { RINGHOLD_NODES: `http://127.0.0.1:${port}`, RINGHOLD_ADDRESS_MAP: `http://{name}:${port}` }

@@ -10,11 +10,11 @@ test('views with the same statuses and the same ring agree', async (t) => {
   t.equal(agreement.ring, topologyOf('a', statuses).ring)
 })
 
-test('no view is no agreement', async (t) => {
+test('an empty list of views does not count as agreement', async (t) => {
   t.match(agreementOf([]), { agree: false, ring: undefined })
 })
 
-test('who is gone may be dead, left or unknown: the ring is the same', async (t) => {
+test('dead, left and unknown members count as the same status', async (t) => {
   const views = [
     topologyOf('a', { a: 'alive', b: 'alive', c: 'dead' }),
     topologyOf('b', { a: 'alive', b: 'alive', c: 'left' }),
@@ -23,17 +23,20 @@ test('who is gone may be dead, left or unknown: the ring is the same', async (t)
   t.equal(agreementOf(views).agree, true)
 })
 
-test('differences say who sees what', async (t) => {
+test('each difference names the nodes that report each value', async (t) => {
   const views = [topologyOf('a', { a: 'alive', b: 'suspect' }), topologyOf('b', { a: 'alive', b: 'alive' })]
-  t.match(agreementOf(views), { agree: false, differences: ['b is suspect to a; alive to b'] })
+  t.match(agreementOf(views), { agree: false, differences: ['b is suspect according to a; alive according to b'] })
   const [one, other] = [topologyOf('a', { a: 'alive', b: 'dead' }), topologyOf('b', { a: 'alive', b: 'alive' })]
   t.match(agreementOf([one, other]), {
     ring: undefined,
-    differences: [`the rings differ: ${one.ring} at a; ${other.ring} at b`, 'b is gone to a; alive to b'],
+    differences: [
+      `ring checksums differ: ${one.ring} on a; ${other.ring} on b`,
+      'b is gone according to a; alive according to b',
+    ],
   })
 })
 
-test('a fleet is settled when all expected nodes answer, hold each other alive and share the ring', async (t) => {
+test('a fleet has converged when all expected nodes respond, report each other as alive and agree on the ring', async (t) => {
   const both = { a: 'alive', b: 'alive' } as const
   const rows: [name: string, settled: boolean, views: ReturnType<typeof topologyOf>[]][] = [
     ['all well', true, [topologyOf('a', both), topologyOf('b', both)]],
@@ -46,7 +49,7 @@ test('a fleet is settled when all expected nodes answer, hold each other alive a
   for (const [name, settled, views] of rows) t.equal(isSettled(['a', 'b'], views), settled, name)
 })
 
-test('of two records of a name the higher incarnation wins, then the later status', async (t) => {
+test('when member records are merged, the higher incarnation wins, then the later status', async (t) => {
   const early = topologyOf('a', { x: 'dead', y: 'suspect' })
   const late = topologyOf('b', { x: 'alive', y: 'alive' })
   const raised = {

@@ -5,7 +5,7 @@ import { topologyOf } from './topologies.ts'
 
 const five = { a: 'alive', b: 'alive', c: 'alive', d: 'alive', e: 'alive' } as const
 
-test('a ring without faults owns every token, and the shares add up', async (t) => {
+test('a correct ring assigns every token, and the shares add up', async (t) => {
   const audit = auditOf(['a', 'b', 'c', 'd', 'e'].map((name) => topologyOf(name, five)))
   t.match(audit, { unowned: 0, faults: [], tokens: 16_384 })
   t.equal(
@@ -19,19 +19,19 @@ test('a ring without faults owns every token, and the shares add up', async (t) 
   for (const { node, ofMean } of audit.shares) t.ok(ofMean <= 1.05, `${node} has at most 1.05 of the mean`)
 })
 
-test('a checksum that the members do not give is found', async (t) => {
+test('the audit detects a checksum that does not match the member list', async (t) => {
   const wrong = { ...topologyOf('b', five), ring: '0000000000000000' }
   const { faults, ring } = auditOf([topologyOf('a', five), wrong])
   t.equal(ring, undefined)
-  t.match(faults, [/2 different checksums/, /b has 0000000000000000/])
+  t.match(faults, [/2 different checksums/, /b reports checksum 0000000000000000/])
 })
 
-test('a ring of nobody owns no token', async (t) => {
+test('a ring without members leaves every token unassigned', async (t) => {
   t.match(auditOf([topologyOf('a', { a: 'leaving' })]), { unowned: 16_384, shares: [], faults: [/16384 tokens/] })
-  t.match(auditOf([]), { unowned: 16_384, faults: ['no node answers'] })
+  t.match(auditOf([]), { unowned: 16_384, faults: ['no node responded'] })
 })
 
-test('weights count in the share of the mean', async (t) => {
+test("a node's fair share is proportional to its weight", async (t) => {
   const view = topologyOf('a', { a: 'alive', b: 'alive' })
   const members = view.members.map((member) => ({ ...member, weight: member.name === 'a' ? 3 : 1 }))
   const [a, b] = auditOf([{ ...view, members }]).shares
@@ -39,7 +39,7 @@ test('weights count in the share of the mean', async (t) => {
   t.ok(a && a.ofMean > 0.95 && a.ofMean <= 1.05, String(a?.ofMean))
 })
 
-test('the mean of the entries is over the nodes that answered', async (t) => {
+test('the mean entry count covers only the nodes that responded', async (t) => {
   const total = totalOf([{ entries: 30, replicas: 8, bytes: 3 }, undefined, { entries: 10, replicas: 1, bytes: 1 }])
   t.same(total, { entries: 40, replicas: 9, bytes: 4, ofMean: [1.5, undefined, 0.5] })
   t.same(totalOf([{ entries: 0, replicas: 0, bytes: 0 }]).ofMean, [undefined], 'no entries have no mean')

@@ -19,7 +19,7 @@ function memberOf(name: string, more: Partial<SurveyedMember> = {}): SurveyedMem
   }
 }
 
-const wellStats = {
+const healthyStats = {
   bytes: 10,
   memoryBytesMax: 100,
   caches: { default: {}, users: { settings: { ttlMs: 1 } } },
@@ -27,7 +27,7 @@ const wellStats = {
   release: '1.0.0',
   gossip: { stretch: 1 },
 } as unknown as NodeStats
-const wellHealth: NodeHealth = { unready: undefined, warnings: [], clockLeadMs: 0 }
+const healthyReport: NodeHealth = { unready: undefined, warnings: [], clockLeadMs: 0 }
 
 interface Changes {
   readonly member?: Partial<SurveyedMember>
@@ -35,21 +35,21 @@ interface Changes {
   readonly health?: Partial<NodeHealth>
 }
 
-/** A fleet that is well but for what is said of node c. */
+/** Returns the responses of a healthy three-node fleet, with the given changes applied to node c. */
 function fleetWhere({ member, stats, health }: Changes = {}): Evidence {
   const ofC = (name: string, changes: object = {}) => (name === 'c' ? changes : {})
   return {
     survey: { fleet: 'test', members: names.map((name) => memberOf(name, ofC(name, member))) },
-    stats: new Map(names.map((name) => [name, { ...wellStats, ...ofC(name, stats) }])),
-    health: new Map(names.map((name) => [name, { ...wellHealth, ...ofC(name, health) }])),
+    stats: new Map(names.map((name) => [name, { ...healthyStats, ...ofC(name, stats) }])),
+    health: new Map(names.map((name) => [name, { ...healthyReport, ...ofC(name, health) }])),
   }
 }
 
-test('a fleet that is well has no findings', async (t) => {
+test('a healthy fleet has no findings', async (t) => {
   t.strictSame(diagnose(fleetWhere()), [])
 })
 
-test('each thing that can be wrong is named, with the node and what to do', async (t) => {
+test('each kind of problem produces one finding with advice', async (t) => {
   const view = undefined
   const rows: [Changes, code: string, level: string, text: RegExp][] = [
     [{ member: { status: 'dead', view } }, 'dead', 'problem', /^c is dead$/],
@@ -57,22 +57,17 @@ test('each thing that can be wrong is named, with the node and what to do', asyn
       { member: { view, silence: 'ENOTFOUND' } },
       'unreachable',
       'problem',
-      /c does not answer at http:\/\/c.test: ENOTFOUND/,
+      /c is not responding at http:\/\/c.test: ENOTFOUND/,
     ],
-    [{ member: { view: topologyOf('c', { c: 'alive' }) } }, 'rings-differ', 'problem', /the rings differ/],
+    [{ member: { view: topologyOf('c', { c: 'alive' }) } }, 'rings-differ', 'problem', /ring checksums differ/],
     [{ stats: { copies: { underReplicatedTokens: 7 } } }, 'copies-missing', 'problem', /^7 of 16384 tokens/],
-    [{ health: { unready: 'the node is fenced' } }, 'not-ready', 'problem', /c does not serve: the node is fenced/],
-    [
-      { health: { warnings: ['nobody can resolve x: set Y'] } },
-      'advertised-name',
-      'problem',
-      /^c: nobody can resolve x$/,
-    ],
-    [{ health: { clockLeadMs: 60_000 } }, 'clocks-apart', 'problem', /clock of c is 60.00 s ahead of that of a/],
-    [{ stats: { bytes: 95 } }, 'memory-full', 'notice', /^c has 95.0 %/],
-    [{ stats: { release: undefined } }, 'releases-differ', 'notice', /1.0.0 \(a, b\); an older one \(c\)/],
-    [{ stats: { caches: { users: { settings: { ttlMs: 2 } } } } }, 'caches-differ', 'problem', /a, b against c/],
-    [{ stats: { gossip: { stretch: 3 } } }, 'too-slow', 'problem', /^c gets too little/],
+    [{ health: { unready: 'the node is fenced' } }, 'not-ready', 'problem', /c is not ready: the node is fenced/],
+    [{ health: { warnings: ['cannot resolve x: set Y'] } }, 'advertised-name', 'problem', /^c: cannot resolve x$/],
+    [{ health: { clockLeadMs: 60_000 } }, 'clocks-apart', 'problem', /clock skew: c is 60.00 s ahead of a/],
+    [{ stats: { bytes: 95 } }, 'memory-full', 'notice', /^c is using 95.0 %/],
+    [{ stats: { release: undefined } }, 'releases-differ', 'notice', /1.0.0 \(a, b\); an older version \(c\)/],
+    [{ stats: { caches: { users: { settings: { ttlMs: 2 } } } } }, 'caches-differ', 'problem', /\(a, b\) vs\. \(c\)/],
+    [{ stats: { gossip: { stretch: 3 } } }, 'too-slow', 'problem', /^c is short of CPU/],
   ]
   for (const [changes, code, level, text] of rows) {
     const [finding, ...others] = diagnose(fleetWhere(changes))
@@ -81,11 +76,11 @@ test('each thing that can be wrong is named, with the node and what to do', asyn
   }
 })
 
-test('fewer nodes than copies are a notice, and hide that copies are missing', async (t) => {
-  const lone = { a: 'alive' } as const
-  const members = [memberOf('a', { view: topologyOf('a', lone) })]
-  const stats = new Map([['a', { ...wellStats, copies: { underReplicatedTokens: 9 } } as NodeStats]])
-  const findings = diagnose({ survey: { fleet: 'test', members }, stats, health: new Map([['a', wellHealth]]) })
+test('too few nodes for the replication factor is a notice, and suppresses the under-replication finding', async (t) => {
+  const single = { a: 'alive' } as const
+  const members = [memberOf('a', { view: topologyOf('a', single) })]
+  const stats = new Map([['a', { ...healthyStats, copies: { underReplicatedTokens: 9 } } as NodeStats]])
+  const findings = diagnose({ survey: { fleet: 'test', members }, stats, health: new Map([['a', healthyReport]]) })
   t.match(findings, [{ code: 'too-few-nodes', level: 'notice' }])
   t.equal(findings.length, 1)
 })

@@ -4,17 +4,17 @@ import { fill } from '#cli/fleet/fill-run.js'
 
 const plan = { entries: 10, prefix: 'key:', valueBytes: 8, concurrency: 3 }
 
-test('a fill writes each entry once, with few under way, and the same ones every time', async (t) => {
+test('fill writes each entry once, limits concurrency, and writes the same entries on every run', async (t) => {
   const runs = await Promise.all(
     [1, 2].map(async () => {
       const stored = new Map<string, string>()
-      let underWay = 0
+      let inFlight = 0
       let most = 0
       const result = await fill(plan, {
         set: async (key, value) => {
-          most = Math.max(most, ++underWay)
+          most = Math.max(most, ++inFlight)
           await new Promise(setImmediate)
-          underWay--
+          inFlight--
           t.notOk(stored.has(key), `${key} once`)
           stored.set(key, Buffer.from(value).toString())
         },
@@ -30,7 +30,7 @@ test('a fill writes each entry once, with few under way, and the same ones every
   t.ok(runs[0]?.has('key:10'))
 })
 
-test('failures are counted by code and stop nothing', async (t) => {
+test('failures are counted by error code and do not stop the fill', async (t) => {
   const done: number[] = []
   const result = await fill(plan, {
     set: async (key) => {
@@ -43,7 +43,7 @@ test('failures are counted by code and stop nothing', async (t) => {
   t.same(done, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
 })
 
-test('an error without a code is a fault of the program and ends the fill', async (t) => {
+test('an error without a Ringhold code aborts the fill', async (t) => {
   const failing = { set: () => Promise.reject(new TypeError('a fault')) }
   await t.rejects(fill(plan, failing), { message: 'a fault' })
 })

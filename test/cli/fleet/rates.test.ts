@@ -4,11 +4,11 @@ import { ratesOf, sumOf } from '#cli/fleet/rates.js'
 const nothing = { hits: 0, misses: 0, sets: 0, deletes: 0, evictions: 0 }
 const stats = (counted: object) => ({ ...nothing, ...counted }) as Parameters<typeof ratesOf>[0]
 
-test('rates are per second, whatever time lies between', async (t) => {
+test('rates are per second, regardless of the interval between readings', async (t) => {
   t.match(ratesOf(stats({ hits: 100, sets: 5 }), stats({ hits: 300, sets: 6 }), 2_000), { hits: 100, sets: 1 })
 })
 
-test('a node that was started anew has counted from 0', async (t) => {
+test("a restarted node's counters count from 0", async (t) => {
   t.strictSame(ratesOf(stats({ hits: 1_000 }), stats({ hits: 50 }), 1_000), { ...nothing, hits: 50 })
 })
 

@@ -5,7 +5,7 @@ import { test } from 'tap'
 import { findSeeds, parseSeeds } from '#cli/fleet/seeds.js'
 import { StateFolder } from '#cli/local-fleet/state-folder.js'
 
-test('the option wins over the variable, the variable over the local fleet, that over the default', async (t) => {
+test('seeds come from --seeds, then RINGHOLD_NODES, then the local fleet, then the default', async (t) => {
   const parent = mkdtempSync(join(tmpdir(), 'ringhold-test-'))
   t.teardown(() => rmSync(parent, { recursive: true, force: true }))
   const env = { RINGHOLD_STATE_DIR: join(parent, 'state') }
@@ -23,7 +23,7 @@ test('the option wins over the variable, the variable over the local fleet, that
   t.same(findSeeds('c:3', named), ['http://c:3'])
 })
 
-test('a list that names no usable URL is a wrong option', async (t) => {
+test('an invalid seed list is rejected with RINGHOLD_BAD_OPTION', async (t) => {
   for (const text of ['', ' , ', 'http://', 'ftp://a', 'a:b:c', 'http://a:99999', Array(101).fill('a').join()]) {
     t.throws(() => parseSeeds(text, '--seeds'), { code: 'RINGHOLD_BAD_OPTION' }, JSON.stringify(text.slice(0, 20)))
   }

@@ -20,7 +20,7 @@ const encodings: Record<string, (text: string) => Uint8Array> = {
   'UTF-16, big-endian': (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
 }
 
-test('lines are the same whatever the file was saved as, and wherever it is cut', async () => {
+test('lines are the same for every encoding, line ending and chunk size', async () => {
   const line = fc.string({ unit: fc.constantFrom('{', 'é', '😀', ' '), maxLength: 5 })
   const ends = fc.constantFrom('\n', '\r\n', '\r')
   const encoding = fc.constantFrom(...Object.keys(encodings))
@@ -30,8 +30,8 @@ test('lines are the same whatever the file was saved as, and wherever it is cut'
       ends,
       encoding,
       fc.integer({ min: 2, max: 9 }),
-      async (texts, end, name, bytes) => {
-        const lines = ['{', ...texts]
+      async (moreLines, end, name, bytes) => {
+        const lines = ['{', ...moreLines]
         const encoded = encodings[name]?.(lines.join(end)) as Uint8Array
         const expected = lines.map((text, at) => [at + 1, text] as const).filter(([, text]) => text.trim() !== '')
         assert.deepEqual(await linesOf(encoded, bytes), expected)
@@ -40,7 +40,7 @@ test('lines are the same whatever the file was saved as, and wherever it is cut'
   )
 })
 
-test('of a line that is too long nothing is kept, and the others stay', async (t) => {
+test('an overlong line is yielded without its text, and the other lines are kept', async (t) => {
   const bytes = Buffer.from(`a\n${'x'.repeat(11)}\n${'y'.repeat(10)}`)
   for (const chunkBytes of [1, 4, 100]) {
     t.strictSame(await linesOf(bytes, chunkBytes, 10), [
@@ -51,7 +51,7 @@ test('of a line that is too long nothing is kept, and the others stay', async (t
   }
 })
 
-test('a line with a value of the largest size is read in one go', async (t) => {
+test('a line with the largest possible value is read in full', async (t) => {
   const [[, text] = []] = await linesOf(Buffer.alloc(48 * 2 ** 20, 'x'), 65_536)
   t.equal(text?.length, 48 * 2 ** 20)
 })

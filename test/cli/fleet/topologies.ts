@@ -1,7 +1,7 @@
 import type { Status } from '@ringhold/sdk/membership'
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 
-/** topologyOf makes what a node answers that holds these statuses; its checksum is right. */
+/** Returns the topology that a node with these member statuses would report, including the correct ring checksum. */
 export function topologyOf(node: string, statuses: Readonly<Record<string, Status>>): Topology {
   const members = Object.entries(statuses).map(([name, status]) => ({
     name,

@@ -50,22 +50,22 @@ test('commands reach the supervisor through a socket that only its user can open
   t.match(await askSupervisor(folder, { action: 'add' }), { node: { name: 'node-3' } })
 })
 
-test('errors of the supervisor arrive with their code', async (t) => {
+test("the supervisor's errors keep their error code", async (t) => {
   const folder = emptyFolder(t)
   await superviseIn(t, folder)
-  const unknown = askSupervisor(folder, { action: 'start', node: 'nobody' })
-  await t.rejects(unknown, { code: 'RINGHOLD_NODE_UNKNOWN', message: /nobody/ })
+  const unknown = askSupervisor(folder, { action: 'start', node: 'no-such-node' })
+  await t.rejects(unknown, { code: 'RINGHOLD_NODE_UNKNOWN', message: /no-such-node/ })
   await t.rejects(askSupervisor(folder, { action: 'kill', node: '1', signal: 'SIGNONE' as 'SIGKILL' }), {
     code: 'RINGHOLD_BAD_OPTION',
   })
 })
 
-test('without a supervisor there is no local fleet', async (t) => {
+test('a request without a running supervisor rejects with RINGHOLD_NO_LOCAL_FLEET', async (t) => {
   const asked = askSupervisor(emptyFolder(t), { action: 'status' })
   await t.rejects(asked, { code: 'RINGHOLD_NO_LOCAL_FLEET', message: /npx ringhold up/ })
 })
 
-test('a line without end, or not of this protocol, does no harm', async (t) => {
+test('the supervisor survives malformed and overlong requests', async (t) => {
   const folder = emptyFolder(t)
   await superviseIn(t, folder)
   const send = (text: string) =>

@@ -1,4 +1,7 @@
-/** Stands where a node process stands, for tests of the supervisor: says its name and idles, or ends as it is told. */
+/**
+ * A fake node process for supervisor tests. It prints its name and variables, then idles or exits with
+ * IDLE_NODE_EXIT_CODE.
+ */
 const { RINGHOLD_NAME, IDLE_NODE_EXIT_CODE, IDLE_NODE_STUBBORN } = process.env
 
 process.stderr.write(

@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { envOf, sharedVariables } from '#cli/local-fleet/node-process.js'
 import { variables } from '#node/config/config.js'
 
-test('a node is told what holds for all nodes, and nothing that is meant for another program', async (t) => {
+test('a node inherits the fleet-wide RINGHOLD_* variables and no others', async (t) => {
   const [plan, other] = [1, 2].map((at) => ({ name: `node-${at}`, port: 7000 + at, peerPort: 7100 + at }))
   const shared = {
     PATH: '/bin',
@@ -24,7 +24,7 @@ test('a node is told what holds for all nodes, and nothing that is meant for ano
   })
 })
 
-test('each variable of a node is passed on, unless the launcher sets it or it is of one node alone', async (t) => {
+test('every node variable is inherited, unless up sets it or it is specific to one node', async (t) => {
   const set = ['NAME', 'FLEET', 'HOST', 'PORT', 'PEER_PORT', 'SEEDS']
   const ofOne = ['URL', 'PEER_URL', 'ZONE', 'WEIGHT']
   const others = [...set, ...ofOne].map((name) => `RINGHOLD_${name}`)

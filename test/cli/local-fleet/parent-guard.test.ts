@@ -16,13 +16,13 @@ async function startGuarded(t: Test, env: NodeJS.ProcessEnv): Promise<ChildProce
   return child
 }
 
-test('a node ends as on SIGTERM when the pipe of its supervisor closes', async (t) => {
+test('a node sends itself SIGTERM when the pipe from its supervisor closes', async (t) => {
   const child = await startGuarded(t, {})
   child.stdin?.destroy()
   t.same(await once(child, 'exit'), [null, 'SIGTERM'])
 })
 
-test('a node that does not end in time is killed', async (t) => {
+test('a node that does not exit in time is killed', async (t) => {
   const child = await startGuarded(t, { IDLE_NODE_STUBBORN: '1' })
   child.stdin?.destroy()
   t.same(await once(child, 'exit'), [null, 'SIGKILL'])

@@ -3,7 +3,7 @@ import { RestartPolicy } from '#cli/local-fleet/restart-policy.js'
 
 const options = { delayMsMin: 100, delayMsMax: 500, ranWellMs: 10_000, restartsMax: 5 }
 
-test('delays double up to the largest, then the node is given up', async (t) => {
+test('the restart delay doubles up to its maximum, and then the policy gives up', async (t) => {
   const policy = new RestartPolicy(options)
   const decisions = [1, 2, 3, 4, 5, 6].map((now) => {
     policy.started(now)
@@ -13,16 +13,20 @@ test('delays double up to the largest, then the node is given up', async (t) => 
   t.same(delays, [100, 200, 400, 500, 500, 'give-up'])
 })
 
-test('a node that ran well begins anew', async (t) => {
+test('a stable run resets the backoff', async (t) => {
   const policy = new RestartPolicy(options)
   for (let death = 0; death < 5; death++) policy.died(death, undefined)
   policy.started(1_000)
-  t.same(policy.died(11_000, undefined), { type: 'restart', delayMs: 100 }, 'after exactly the time that counts')
+  t.same(policy.died(11_000, undefined), { type: 'restart', delayMs: 100 }, 'a run of exactly the threshold resets it')
   policy.started(12_000)
-  t.same(policy.died(21_999, undefined), { type: 'restart', delayMs: 200 }, 'a millisecond less does not')
+  t.same(
+    policy.died(21_999, undefined),
+    { type: 'restart', delayMs: 200 },
+    'a run that is one millisecond shorter does not',
+  )
 })
 
-test('a node that refuses its configuration is given up at once', async (t) => {
+test('a node with an invalid configuration is not restarted', async (t) => {
   t.equal(new RestartPolicy(options).died(0, 2).type, 'give-up')
   t.equal(new RestartPolicy(options).died(0, 1).type, 'restart')
 })

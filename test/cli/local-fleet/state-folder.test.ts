@@ -12,7 +12,7 @@ function folderIn(t: Test, name = 'state'): StateFolder {
   return new StateFolder({ RINGHOLD_STATE_DIR: join(parent, name) })
 }
 
-test('the state folder is for its user alone', async (t) => {
+test('only its owner can access the state directory', async (t) => {
   const folder = folderIn(t)
   folder.create()
   t.equal(statSync(folder.path).mode & 0o777, 0o700)
@@ -21,7 +21,7 @@ test('the state folder is for its user alone', async (t) => {
   t.throws(() => folder.create(), badOption, 'a folder that others can read is refused')
 })
 
-test('a folder that cannot be made is refused with its reason', async (t) => {
+test('a directory that cannot be created is reported with the system error code', async (t) => {
   const folder = folderIn(t)
   writeFileSync(folder.path, '')
   t.throws(() => folder.create(), { ...badOption, message: /EEXIST/ })
@@ -29,7 +29,7 @@ test('a folder that cannot be made is refused with its reason', async (t) => {
   t.throws(() => inside.create(), { ...badOption, message: /ENOTDIR/ })
 })
 
-test('folders that lead to it are made, in a file system without room for folders it is refused', async (t) => {
+test('parent directories are created, and a path under /proc is rejected', async (t) => {
   const deep = new StateFolder({ RINGHOLD_STATE_DIR: join(folderIn(t).path, 'a', 'b') })
   deep.create()
   t.ok(statSync(deep.path).isDirectory())
@@ -37,18 +37,18 @@ test('folders that lead to it are made, in a file system without room for folder
   t.throws(() => new StateFolder({ RINGHOLD_STATE_DIR: '/proc/ringhold/state' }).create(), badOption)
 })
 
-test('a path that is too long for a socket is refused before anything is made', async (t) => {
+test('a path that is too long for a socket is rejected before anything is created', async (t) => {
   t.throws(() => folderIn(t, 'x'.repeat(100)).create(), badOption)
 })
 
-test('a record counts only while its supervisor lives', async (t) => {
+test('fleet.json is valid only while its supervisor is running', async (t) => {
   const folder = folderIn(t)
   folder.create()
   t.equal(folder.read(), undefined)
   const record = { supervisor: process.pid, fleet: 'f', nodes: [] }
   folder.write(record)
   t.same(folder.read(), record)
-  // Larger than any process id that a system gives out.
+  // This number is larger than any process ID that an operating system assigns.
   folder.write({ ...record, supervisor: 2 ** 30 })
   t.equal(folder.read(), undefined)
   t.same(folder.readStale()?.supervisor, 2 ** 30)

@@ -10,7 +10,7 @@ import { Supervisor } from '#cli/local-fleet/supervisor.js'
 import { until } from '#support/until.js'
 
 const entry = fileURLToPath(new URL('./idle-node.js', import.meta.url))
-// Nothing listens: the idle node only takes the place of a process.
+// The fake nodes never listen on these ports, so the ports do not have to be free.
 const range = { port: 20_001, peerPort: 20_101 }
 
 function superviseIdleNodes(t: Test, { nodes = 2, env = {} }: { nodes?: number; env?: NodeJS.ProcessEnv } = {}) {
@@ -36,7 +36,7 @@ function superviseIdleNodes(t: Test, { nodes = 2, env = {} }: { nodes?: number; 
   return { supervisor, events, pidOf, logOf: (node: string) => readFileSync(logPathOf(node), 'utf8') }
 }
 
-test('a node that dies by a stray signal is started again, and said so', async (t) => {
+test('a node that is killed from outside is restarted, and both events are reported', async (t) => {
   const { events, pidOf } = superviseIdleNodes(t)
   const before = pidOf('node-2') as number
   process.kill(before, 'SIGKILL')
@@ -62,7 +62,7 @@ test('a node that is killed on purpose stays down until it is started', async (t
   t.same(events, [])
 })
 
-test('a frozen node stays frozen until it is started, which thaws it', async (t) => {
+test('a frozen node stays frozen until start resumes it', async (t) => {
   const { supervisor, pidOf } = superviseIdleNodes(t)
   const before = pidOf('node-1')
   t.match(await supervisor.kill('1', 'SIGSTOP'), { changed: true, node: { phase: 'frozen' } })
@@ -70,21 +70,21 @@ test('a frozen node stays frozen until it is started, which thaws it', async (t)
   t.equal(pidOf('node-1'), before)
 })
 
-test('a node that refuses its configuration is given up at once, with the end of its log', async (t) => {
+test('a node with an invalid configuration fails immediately, and the event includes its last log lines', async (t) => {
   const { events, supervisor } = superviseIdleNodes(t, { nodes: 1, env: { IDLE_NODE_EXIT_CODE: '2' } })
   await until(() => events.length > 0, 'the failure')
   t.match(events, [{ event: 'failed', node: 'node-1', exit: { code: 2 }, log: [/^node-1 runs with/] }])
   t.match(supervisor.nodes, [{ phase: 'failed' }])
 })
 
-test('a node is told its configuration, and nothing of the launcher', async (t) => {
+test("a node receives its own configuration and none of the CLI's variables", async (t) => {
   const { logOf } = superviseIdleNodes(t, { nodes: 1, env: { RINGHOLD_LOG_LEVEL: 'debug', RINGHOLD_NODES: 'x' } })
   await until(() => logOf('node-1').includes('\n'), 'the log')
   const names = ['FLEET', 'HOST', 'LOG_LEVEL', 'NAME', 'PEER_PORT', 'PORT', 'SEEDS'].map((name) => `RINGHOLD_${name}`)
   t.equal(logOf('node-1').trim(), `node-1 runs with ${names.join()}`)
 })
 
-test('close ends every node, and those that are frozen too', async (t) => {
+test('close stops every node, including frozen ones', async (t) => {
   const { supervisor, pidOf } = superviseIdleNodes(t, { nodes: 3 })
   const pids = ['node-1', 'node-2', 'node-3'].map((name) => pidOf(name) as number)
   await supervisor.kill('3', 'SIGSTOP')
@@ -92,7 +92,7 @@ test('close ends every node, and those that are frozen too', async (t) => {
   t.same(pids.map(isAlive), [false, false, false])
 })
 
-test('one node more gets the next name, and a taken or unknown name is refused', async (t) => {
+test('an added node gets the next name, and duplicate or unknown names are rejected', async (t) => {
   const { supervisor } = superviseIdleNodes(t)
   t.match(await supervisor.add(undefined), { node: { name: 'node-3', url: 'http://127.0.0.1:20003' } })
   await t.rejects(supervisor.add('node-1'), { code: 'RINGHOLD_BAD_OPTION' })

@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { bytesText, countText, percentText, plural, secondsText } from '#cli/output/figures.js'
 import { tableOf } from '#cli/output/table.js'
 
-test('columns are as wide as their widest cell, numbers stand to the right, no line ends in spaces', async (t) => {
+test('columns are as wide as their widest cell, numbers are right-aligned, and lines have no trailing spaces', async (t) => {
   const columns = [{ title: 'NODE' }, { title: 'ENTRIES', align: 'right' }, { title: 'NOTE' }] as const
   const rows = [
     ['node-1', '1,003', 'ok'],
@@ -19,7 +19,7 @@ test('colours do not count for the width, and missing cells are empty', async (t
   )
 })
 
-test('figures read well and are the same on every machine', async (t) => {
+test('numbers are formatted independently of the locale', async (t) => {
   const rows: [shown: string, expected: string][] = [
     [countText(1234567), '1,234,567'],
     [bytesText(0), '0 B'],
@@ -37,7 +37,7 @@ test('figures read well and are the same on every machine', async (t) => {
   for (const [shown, expected] of rows) t.equal(shown, expected)
 })
 
-test('a table may have more rows than a call can take as arguments', async (t) => {
+test('a table can have more rows than a function call can take arguments', async (t) => {
   const rows = Array.from({ length: 150_000 }, () => ['k'])
   t.equal(tableOf([{ title: 'key' }], rows).split('\n').length, rows.length + 1)
 })
