@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander'
 
 /** Returns an argument parser that accepts an integer from `min` to `max`, inclusive. */
-export function wholeNumber(min: number, max: number): (text: string) => number {
+export function integerInRange(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text)
     if (/^\d{1,15}$/.test(text) && value >= min && value <= max) return value
@@ -17,4 +17,9 @@ export function oneOf<T extends string>(words: readonly T[]): (text: string) => 
     if (word !== undefined) return word
     throw new InvalidArgumentError(`Expected one of ${words.join(', ')}.`)
   }
+}
+
+/** Formats the example command lines that open a command's `--help`. */
+export function examples(...lines: string[]): string {
+  return ['Examples:', ...lines.map((line) => `  ${line}`), ''].join('\n')
 }

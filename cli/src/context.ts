@@ -3,12 +3,12 @@ import type { TlsOptions } from '@ringhold/sdk'
 import type { Command } from 'commander'
 import { type ExitCode, exitCodes } from './exit-code.ts'
 import { parseAddressMap } from './fleet/address-map.ts'
-import type { Asking } from './fleet/node-api.ts'
+import type { RequestOptions } from './fleet/node-api.ts'
 import { findSeeds } from './fleet/seeds.ts'
 import { readTls, tlsFilesOf, useTls } from './fleet/tls.ts'
 import { StateFolder } from './local-fleet/state-folder.ts'
 import { present, type Report, type Terminal } from './output/report.ts'
-import { type Painter, painterFor } from './output/style.ts'
+import { type Painter, painterFor } from './output/terminal.ts'
 
 /** Default timeout for one request to a node. */
 export const requestTimeoutMs = 5_000
@@ -16,7 +16,7 @@ export const requestTimeoutMs = 5_000
  * Default time that a command waits for the fleet to start, or to converge after a membership change. Both normally
  * take seconds, but can take tens of seconds on a busy machine.
  */
-export const settleTimeoutMs = 60_000
+export const convergenceTimeoutMs = 60_000
 
 interface GlobalOptions {
   readonly addressMap?: string
@@ -50,7 +50,7 @@ export class Context {
   }
 
   /** The value of `--timeout-ms` if the user passed it. Used for SDK calls that have their own default timeout. */
-  get givenTimeoutMs(): number | undefined {
+  get explicitTimeoutMs(): number | undefined {
     return this.#options.timeoutMs
   }
 
@@ -72,7 +72,7 @@ export class Context {
    * Timeout, access token and address map for requests to nodes. Flags take precedence over environment variables.
    * Throws RINGHOLD_BAD_OPTION if the address map is invalid.
    */
-  get asking(): Asking {
+  get requestOptions(): RequestOptions {
     const token = this.#options.token ?? this.env.RINGHOLD_TOKEN
     const [map, source] =
       this.#options.addressMap === undefined
@@ -82,8 +82,8 @@ export class Context {
     return { timeoutMs: this.requestTimeoutMs, token: token || undefined, addressMap }
   }
 
-  get settleTimeoutMs(): number {
-    return this.#options.timeoutMs ?? settleTimeoutMs
+  get convergenceTimeoutMs(): number {
+    return this.#options.timeoutMs ?? convergenceTimeoutMs
   }
 }
 

@@ -1,7 +1,7 @@
 /** Defines the `ringhold` program: its global options, its commands and the handling of usage errors. */
 import { readFileSync } from 'node:fs'
 import { Command, CommanderError } from 'commander'
-import { wholeNumber } from './arguments.ts'
+import { examples, integerInRange } from './arguments.ts'
 import { addCerts } from './commands/certs.ts'
 import { addClear } from './commands/clear.ts'
 import { addConsole } from './commands/console.ts'
@@ -24,11 +24,10 @@ import { addToken } from './commands/token.ts'
 import { addTop } from './commands/top.ts'
 import { addTouch } from './commands/touch.ts'
 import { addUp } from './commands/up.ts'
-import { requestTimeoutMs, Shell, settleTimeoutMs } from './context.ts'
+import { convergenceTimeoutMs, requestTimeoutMs, Shell } from './context.ts'
 import { type ExitCode, exitCodeOf, exitCodes } from './exit-code.ts'
 import { defaultSeed } from './fleet/seeds.ts'
 import { home } from './home.ts'
-import { examples } from './output/examples.ts'
 import { errorLine, type Terminal } from './output/report.ts'
 
 const timeoutMsMax = 3_600_000
@@ -73,8 +72,8 @@ function programFor(shell: Shell, terminal: Terminal): Command {
     .option('--token <token>', 'access token (default: $RINGHOLD_TOKEN)')
     .option(
       '--timeout-ms <ms>',
-      `timeout in milliseconds (default: ${requestTimeoutMs} per request, ${settleTimeoutMs} when waiting for the fleet to converge)`,
-      wholeNumber(1, timeoutMsMax),
+      `timeout in milliseconds (default: ${requestTimeoutMs} per request, ${convergenceTimeoutMs} when waiting for the fleet to converge)`,
+      integerInRange(1, timeoutMsMax),
     )
     .addHelpText('before', examples('ringhold up', 'ringhold fill 5000', 'ringhold stats', 'ringhold kill node-2'))
     .addHelpText('after', notes)

@@ -1,8 +1,8 @@
 /** `ringhold certs` creates a certificate authority (CA) for a fleet, and certificates for its nodes and clients. */
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Shell } from '../context.ts'
 import { certificateDays, makeCertificates } from '../fleet/certificates.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
 
 export function addCerts(program: Command, shell: Shell): void {

@@ -1,9 +1,9 @@
 /** `ringhold clear` deletes all keys in a cache, or all keys with a prefix. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
 import type { Selection } from './keys.ts'
 
@@ -20,7 +20,7 @@ export function addClear(program: Command, shell: Shell): void {
 
 export async function clearCache(context: Context, { cache, ...selection }: Selection): Promise<Report> {
   checkCacheName(cache)
-  await withCache(context, cache, (target) => target.clear({ ...selection, timeoutMs: context.givenTimeoutMs }))
+  await withCache(context, cache, (target) => target.clear({ ...selection, timeoutMs: context.explicitTimeoutMs }))
   const { prefix } = selection
   const what = prefix === undefined ? 'all keys' : `all keys with the prefix ${JSON.stringify(prefix)}`
   return { document: { cache, prefix, cleared: true }, note: `deleted ${what} in cache "${cache}"` }

@@ -1,13 +1,12 @@
 /** `ringhold console` serves the web console for any fleet until Ctrl-C. */
 import type { Command } from 'commander'
-import { wholeNumber } from '../arguments.ts'
+import { examples, integerInRange } from '../arguments.ts'
 import { ConsoleServer, firstPort } from '../console/console-server.ts'
 import type { Context, Shell } from '../context.ts'
 import { parseSeeds } from '../fleet/seeds.ts'
 import { askSupervisor, isSupervised } from '../local-fleet/control-client.ts'
 import type { ControlRequest } from '../local-fleet/control-protocol.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
-import { examples } from '../output/examples.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 
 interface ConsoleCommandOptions {
@@ -27,7 +26,7 @@ export function addConsole(program: Command, shell: Shell): void {
     .option(
       '--port <port>',
       'port to listen on; if it is in use, the next free port is used',
-      wholeNumber(1, 65_535),
+      integerInRange(1, 65_535),
       firstPort,
     )
     .option(
@@ -48,7 +47,7 @@ export async function serveConsole(context: Context, { nodes, host, port }: Cons
     host,
     port,
     seeds: () => seeds,
-    ...context.asking,
+    ...context.requestOptions,
     askSupervisor: await supervisorOf(context, seeds),
   })
   const stop = new StopSignals(() => process.exit())

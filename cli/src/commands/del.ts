@@ -1,11 +1,11 @@
 /** `ringhold del` deletes a key. */
 import { checkCacheName, checkKey } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { absentReport } from '../output/absent.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
+import { notFoundReport } from '../output/report.ts'
 
 export function addDel(program: Command, shell: Shell): void {
   program
@@ -26,5 +26,5 @@ export async function deleteKey(context: Context, key: string, cache: string): P
   const deleted = await withCache(context, cache, (target) => target.delete(key))
   const document = { cache, key, deleted }
   if (deleted) return { document, note: `deleted ${JSON.stringify(key)} from cache "${cache}"` }
-  return absentReport(document)
+  return notFoundReport(document)
 }

@@ -1,22 +1,22 @@
 /** `ringhold doctor` checks a fleet for problems and suggests fixes. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
-import { diagnose, type Evidence, type Finding, isProblem, passing } from '../fleet/diagnosis.ts'
-import { type Asking, addressOf, fetchHealth, fetchStats } from '../fleet/node-api.ts'
+import { diagnose, type Evidence, type Finding, isProblem, transientCodes } from '../fleet/diagnosis.ts'
+import { addressOf, fetchHealth, fetchStats, type RequestOptions } from '../fleet/node-api.ts'
 import { surveyFleet, viewsOf } from '../fleet/survey.ts'
-import { examples } from '../output/examples.ts'
-import { plural } from '../output/figures.ts'
+import { plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
-import type { Painter } from '../output/style.ts'
+import type { Painter } from '../output/terminal.ts'
 
 /**
  * How long `doctor` keeps rechecking transient problems, which a fleet normally fixes by itself, before it reports
  * them.
  */
-const settleMs = 5_000
-const lookAgainMs = 500
+const recheckForMs = 5_000
+const recheckEveryMs = 500
 
 export function addDoctor(program: Command, shell: Shell): void {
   program
@@ -33,11 +33,11 @@ export function addDoctor(program: Command, shell: Shell): void {
  * Diagnoses the fleet. Findings that may be transient are rechecked for up to five seconds before they are reported.
  */
 export async function examine(context: Context): Promise<Report> {
-  const until = performance.now() + settleMs
+  const until = performance.now() + recheckForMs
   let evidence = await gather(context)
   let findings = diagnose(evidence)
-  while (findings.some(({ code }) => passing.has(code)) && performance.now() < until) {
-    await pause(lookAgainMs)
+  while (findings.some(({ code }) => transientCodes.has(code)) && performance.now() < until) {
+    await pause(recheckEveryMs)
     evidence = await gather(context)
     findings = diagnose(evidence)
   }
@@ -50,10 +50,10 @@ export async function examine(context: Context): Promise<Report> {
   }
 }
 
-async function gather({ seeds, asking }: Context): Promise<Evidence> {
+async function gather({ seeds, requestOptions: asking }: Context): Promise<Evidence> {
   const survey = await surveyFleet(seeds, asking)
   const answering = survey.members.filter(({ view }) => view !== undefined)
-  const ask = async <T>(question: (url: string, asking: Asking) => Promise<T>): Promise<Map<string, T>> => {
+  const ask = async <T>(question: (url: string, asking: RequestOptions) => Promise<T>): Promise<Map<string, T>> => {
     const answers = await Promise.all(
       answering.map(async (member) => {
         const answer = await question(addressOf(member, asking), asking).catch(() => undefined)

@@ -5,28 +5,27 @@
 import type { Cache } from '@ringhold/sdk'
 import { checkCacheName, highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { errorCodeOf, exitCodes } from '../exit-code.ts'
 import { entryOf, lineOf } from '../fleet/entry-document.ts'
 import { type TextLine, textLinesOf } from '../fleet/text-lines.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
-import { plural } from '../output/figures.ts'
-import { progressBar } from '../output/progress.ts'
+import { plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
-import { writeTo } from '../output/write.ts'
+import { progressBar, writeTo } from '../output/terminal.ts'
 import type { Selection } from './keys.ts'
 
 /** Maximum number of entries that are read or written concurrently, and the approximate limit on their total size. */
-const atOnceMax = 64
-const bytesAtOnce = 33_554_432
+const inFlightMax = 64
+const inFlightBytes = 33_554_432
 /**
  * Maximum length of a dump line. JSON escaping can turn one byte into six characters, and the line also holds the key
  * and tags.
  */
 const lineCharsMax = 7 * highestLimits.valueBytesMax
 /** Maximum number of failed lines that `restore` reports individually. Further failures are only counted. */
-const namedMax = 20
+const reportedLinesMax = 20
 
 export function addDump(program: Command, shell: Shell): void {
   program
@@ -59,15 +58,15 @@ export function addRestore(program: Command, shell: Shell): void {
 export async function dump(context: Context, { cache, prefix }: Selection): Promise<Report> {
   checkCacheName(cache)
   const entries = await withCache(context, cache, async (target) => {
-    const bar = progressBar(context, await target.count({ prefix, timeoutMs: context.givenTimeoutMs }))
+    const bar = progressBar(context, await target.count({ prefix, timeoutMs: context.explicitTimeoutMs }))
     let written = 0
     // Entry sizes are unknown until they are read, so start with a small batch and size each batch from the previous
     // one.
-    let atOnce = 4
+    let batchSize = 4
     const write = async (keys: readonly string[]) => {
       const found = await Promise.all(keys.map((key) => target.getBytes(key)))
       const bytes = found.reduce((sum, entry) => sum + (entry?.value.length ?? 0), 1)
-      atOnce = Math.min(atOnceMax, Math.ceil((bytesAtOnce / bytes) * keys.length))
+      batchSize = Math.min(inFlightMax, Math.ceil((inFlightBytes / bytes) * keys.length))
       for (const [at, entry] of found.entries()) {
         if (entry === undefined) continue
         await writeTo(context.terminal.stdout, `${lineOf(keys[at] as string, entry)}\n`)
@@ -78,7 +77,7 @@ export async function dump(context: Context, { cache, prefix }: Selection): Prom
     try {
       let keys: string[] = []
       for await (const key of target.keys({ prefix })) {
-        if (keys.push(key) < atOnce) continue
+        if (keys.push(key) < batchSize) continue
         await write(keys)
         keys = []
       }
@@ -107,23 +106,23 @@ export async function restore(context: Context, cache: string, file: AsyncIterab
         wrong.push({ line: line.number, code, detail: (error as Error).message })
       }
     }
-    const underWay = new Set<Promise<void>>()
+    const inFlight = new Set<Promise<void>>()
     let chars = 0
     for await (const line of textLinesOf(file, lineCharsMax)) {
       const { length } = line.text ?? ''
-      while (underWay.size >= atOnceMax || (underWay.size > 0 && chars + length > bytesAtOnce))
-        await Promise.race(underWay)
+      while (inFlight.size >= inFlightMax || (inFlight.size > 0 && chars + length > inFlightBytes))
+        await Promise.race(inFlight)
       chars += length
       const storing = store(line).finally(() => {
         chars -= length
-        underWay.delete(storing)
+        inFlight.delete(storing)
       })
-      underWay.add(storing)
+      inFlight.add(storing)
     }
-    await Promise.all(underWay)
+    await Promise.all(inFlight)
   })
   wrong.sort((a, b) => a.line - b.line)
-  const named = wrong.slice(0, namedMax)
+  const named = wrong.slice(0, reportedLinesMax)
   const notes = named.map(({ line, code, detail }) => `line ${line}: ${code}: ${detail}`)
   if (wrong.length > named.length) notes.push(`and ${plural(wrong.length - named.length, 'more line')}`)
   return {

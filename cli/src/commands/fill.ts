@@ -1,15 +1,14 @@
 /** `ringhold fill` writes test entries through the SDK, as an application would. */
 import { checkCacheName, checkKey, checkTtlMs, highestLimits } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
-import { wholeNumber } from '../arguments.ts'
+import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type FillPlan, fill, keyOf } from '../fleet/fill-run.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
-import { countText, plural, secondsText } from '../output/figures.ts'
-import { progressBar } from '../output/progress.ts'
+import { countText, plural, secondsText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
+import { progressBar } from '../output/terminal.ts'
 
 interface FillOptions extends Omit<FillPlan, 'entries'> {
   readonly cache: string
@@ -26,11 +25,11 @@ export function addFill(program: Command, shell: Shell): void {
     .description(
       'Writes the keys <prefix>1 to <prefix>N through the SDK. The keys and values are the same on every run. Counts failed writes, and exits with code 1 if there were any.',
     )
-    .argument('<count>', 'number of entries', wholeNumber(1, entriesMax))
+    .argument('<count>', 'number of entries', integerInRange(1, entriesMax))
     .option('--cache <name>', 'cache name', 'default')
-    .option('--value-bytes <count>', 'size of each value in bytes', wholeNumber(0, highestLimits.valueBytesMax), 100)
+    .option('--value-bytes <count>', 'size of each value in bytes', integerInRange(0, highestLimits.valueBytesMax), 100)
     .option('--prefix <text>', 'key prefix', 'key:')
-    .option('--concurrency <count>', 'number of concurrent writes', wholeNumber(1, concurrencyMax), 64)
+    .option('--concurrency <count>', 'number of concurrent writes', integerInRange(1, concurrencyMax), 64)
     .option('--ttl-ms <ms>', "TTL in milliseconds (default: the cache's default TTL, or no expiry)", Number)
     .addHelpText(
       'before',

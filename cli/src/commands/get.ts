@@ -1,12 +1,12 @@
 /** `ringhold get` writes a value's raw bytes to stdout. */
 import { checkCacheName, checkKey } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { documentOf } from '../fleet/entry-document.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { absentReport } from '../output/absent.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
+import { notFoundReport } from '../output/report.ts'
 
 export function addGet(program: Command, shell: Shell): void {
   program
@@ -39,5 +39,5 @@ export async function getValue(context: Context, key: string, { cache, node }: G
     return { document, text: entry.value }
   }
   const absent = { cache, key, found: false, node }
-  return absentReport(absent)
+  return notFoundReport(absent)
 }

@@ -1,9 +1,9 @@
 /** `ringhold incr` increments a counter. */
 import { checkCacheName, checkKey, checkTtlMs } from '@ringhold/sdk/protocol'
 import { Argument, type Command, InvalidArgumentError } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
 
 interface IncrOptions {
@@ -32,8 +32,8 @@ export function addIncr(program: Command, shell: Shell): void {
     )
 }
 
-export async function increment(context: Context, wish: IncrOptions & { key: string; by: bigint }): Promise<Report> {
-  const { key, by, cache, ttlMs } = wish
+export async function increment(context: Context, request: IncrOptions & { key: string; by: bigint }): Promise<Report> {
+  const { key, by, cache, ttlMs } = request
   checkKey(key)
   checkCacheName(cache)
   if (ttlMs !== undefined) checkTtlMs(ttlMs)

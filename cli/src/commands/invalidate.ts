@@ -1,9 +1,9 @@
 /** `ringhold invalidate` deletes all entries in a cache that have one of the given tags. */
 import { checkCacheName, encodeTag } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
 
 export function addInvalidate(program: Command, shell: Shell): void {

@@ -1,12 +1,11 @@
 /** `ringhold keys` and `ringhold count` list and count the keys in a cache. */
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
-import { printable } from '../output/printable.ts'
 import { jsonLine, type Report } from '../output/report.ts'
-import { writeTo } from '../output/write.ts'
+import { printable, writeTo } from '../output/terminal.ts'
 
 /** The keys that a command applies to: a whole cache, or only its keys with a prefix. */
 export interface Selection {
@@ -52,6 +51,8 @@ export async function listKeys(context: Context, { cache, prefix }: Selection): 
 
 export async function countKeys(context: Context, { cache, prefix }: Selection): Promise<Report> {
   checkCacheName(cache)
-  const count = await withCache(context, cache, (target) => target.count({ prefix, timeoutMs: context.givenTimeoutMs }))
+  const count = await withCache(context, cache, (target) =>
+    target.count({ prefix, timeoutMs: context.explicitTimeoutMs }),
+  )
   return { document: { cache, prefix, count }, text: String(count) }
 }

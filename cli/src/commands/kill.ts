@@ -3,16 +3,15 @@
  * notice.
  */
 import type { Command } from 'commander'
-import { oneOf } from '../arguments.ts'
+import { examples, oneOf } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { statusIn } from '../fleet/agreement.ts'
-import { waitGone } from '../fleet/settle.ts'
+import { waitForRemoval } from '../fleet/convergence.ts'
 import { askSupervisor } from '../local-fleet/control-client.ts'
 import { resolveName } from '../local-fleet/node-plan.ts'
 import { type KillSignal, killSignals } from '../local-fleet/supervised-node.ts'
-import { examples } from '../output/examples.ts'
-import { plural, secondsText } from '../output/figures.ts'
+import { plural, secondsText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
 
 export function addKill(program: Command, shell: Shell): void {
@@ -62,7 +61,7 @@ export async function takeDown(context: Context, text: string, signal: KillSigna
   // Poll the remaining nodes from the moment the signal is sent, without waiting for the process to exit.
   const [{ changed }, seen] = await Promise.all([
     askSupervisor(folder, { action: 'kill', node, signal }),
-    waitGone(node, survivorsNow, { deadlineMs: context.settleTimeoutMs }).then((views) => ({
+    waitForRemoval(node, survivorsNow, { deadlineMs: context.convergenceTimeoutMs }).then((views) => ({
       views,
       ms: Math.round(performance.now() - startedAt),
     })),

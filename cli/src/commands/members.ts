@@ -1,13 +1,20 @@
 /** `ringhold members` shows each node's view of the membership, and whether the views agree. */
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type Agreement, agreementOf } from '../fleet/agreement.ts'
-import { isWhole, type Survey, type SurveyedMember, shownStatus, surveyFleet, viewsOf } from '../fleet/survey.ts'
-import { examples } from '../output/examples.ts'
+import {
+  areAllMembersUp,
+  type Survey,
+  type SurveyedMember,
+  shownStatus,
+  surveyFleet,
+  viewsOf,
+} from '../fleet/survey.ts'
 import type { Report } from '../output/report.ts'
-import { type Painter, statusCell } from '../output/style.ts'
 import { tableOf } from '../output/table.ts'
+import { type Painter, statusCell } from '../output/terminal.ts'
 
 export function addMembers(program: Command, shell: Shell): void {
   program
@@ -21,9 +28,9 @@ export function addMembers(program: Command, shell: Shell): void {
 }
 
 export async function listMembers(context: Context): Promise<Report> {
-  const survey = await surveyFleet(context.seeds, context.asking)
+  const survey = await surveyFleet(context.seeds, context.requestOptions)
   const agreement = agreementOf(viewsOf(survey))
-  const isHealthy = agreement.agree && isWhole(survey)
+  const isHealthy = agreement.agree && areAllMembersUp(survey)
   return {
     document: documentOf(survey, agreement),
     text: `${tableText(survey, context.paint)}\n\n${verdict(survey, agreement)}`,

@@ -3,12 +3,12 @@
 import { checkKey, ringOf } from '@ringhold/sdk/protocol'
 import { hash32 } from '@ringhold/sdk/ring'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { surveyFleet, viewsOf } from '../fleet/survey.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
-import { statusCell } from '../output/style.ts'
 import { tableOf } from '../output/table.ts'
+import { statusCell } from '../output/terminal.ts'
 
 export function addOwner(program: Command, shell: Shell): void {
   program
@@ -25,7 +25,7 @@ export function addOwner(program: Command, shell: Shell): void {
 /** Computes a key's owners from the topology of the first responding node, in name order. */
 export async function findOwners(context: Context, key: string): Promise<Report> {
   checkKey(key)
-  const survey = await surveyFleet(context.seeds, context.asking)
+  const survey = await surveyFleet(context.seeds, context.requestOptions)
   const view = viewsOf(survey)[0]
   if (!view) throw new TypeError('expected the survey to contain at least one topology')
   const ring = ringOf(view)

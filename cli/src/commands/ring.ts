@@ -1,11 +1,11 @@
 /** `ringhold ring` shows how many ring tokens each node owns, and checks that all nodes compute the same ring. */
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type Audit, auditOf } from '../fleet/audit.ts'
-import { isWhole, surveyFleet, viewsOf } from '../fleet/survey.ts'
-import { examples } from '../output/examples.ts'
-import { countText, percentText, plural } from '../output/figures.ts'
+import { areAllMembersUp, surveyFleet, viewsOf } from '../fleet/survey.ts'
+import { countText, percentText, plural } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
 import { tableOf } from '../output/table.ts'
 
@@ -21,10 +21,10 @@ export function addRing(program: Command, shell: Shell): void {
 }
 
 export async function auditRing(context: Context): Promise<Report> {
-  const survey = await surveyFleet(context.seeds, context.asking)
+  const survey = await surveyFleet(context.seeds, context.requestOptions)
   const views = viewsOf(survey)
   const audit = auditOf(views)
-  const isHealthy = audit.faults.length === 0 && isWhole(survey)
+  const isHealthy = audit.faults.length === 0 && areAllMembersUp(survey)
   return {
     document: { fleet: survey.fleet, checkedNodes: views.map(({ node }) => node), ...audit },
     text: `${tableText(audit)}\n\n${verdict(audit, views.length)}`,

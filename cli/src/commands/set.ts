@@ -8,9 +8,9 @@ import {
   RingholdError,
 } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
 
 interface SetOptions {
@@ -54,17 +54,20 @@ function collect(tag: string, others: readonly string[] = []): string[] {
   return [...others, tag]
 }
 
-export async function setValue(context: Context, wish: SetOptions & { key: string; value: string }): Promise<Report> {
-  const { key, cache, ttlMs } = wish
+export async function setValue(
+  context: Context,
+  request: SetOptions & { key: string; value: string },
+): Promise<Report> {
+  const { key, cache, ttlMs } = request
   checkKey(key)
   checkCacheName(cache)
   if (ttlMs !== undefined) checkTtlMs(ttlMs)
-  const value = wish.value === '-' ? await readStdin() : Buffer.from(wish.value)
-  const contentType = wish.contentType ?? (wish.value === '-' ? defaultContentType : textType)
-  const options = { contentType, ...(ttlMs !== undefined && { ttlMs }), ...(wish.tag && { tags: wish.tag }) }
+  const value = request.value === '-' ? await readStdin() : Buffer.from(request.value)
+  const contentType = request.contentType ?? (request.value === '-' ? defaultContentType : textType)
+  const options = { contentType, ...(ttlMs !== undefined && { ttlMs }), ...(request.tag && { tags: request.tag }) }
   const result = await withCache(context, cache, (target) => target.set(key, value, options))
   return {
-    document: { cache, key, bytes: value.length, contentType, ttlMs, tags: wish.tag, ...result },
+    document: { cache, key, bytes: value.length, contentType, ttlMs, tags: request.tag, ...result },
     note: `${result.stored && result.created ? 'created' : 'replaced'} ${JSON.stringify(key)} in cache "${cache}" (${value.length} bytes)`,
   }
 }

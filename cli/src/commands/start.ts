@@ -3,16 +3,15 @@
  * alive.
  */
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
-import { settledViews } from '../fleet/settle.ts'
-import { waitUntil } from '../fleet/wait-until.ts'
+import { convergedViews, waitUntil } from '../fleet/convergence.ts'
 import { askSupervisor } from '../local-fleet/control-client.ts'
-import { nodeFailure } from '../local-fleet/node-failure.ts'
+import { nodeFailure } from '../local-fleet/node-process.ts'
 import type { StateFolder } from '../local-fleet/state-folder.ts'
 import type { Change } from '../local-fleet/supervised-node.ts'
-import { examples } from '../output/examples.ts'
-import { plural, secondsText } from '../output/figures.ts'
+import { plural, secondsText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
 
 export function addStart(program: Command, shell: Shell): void {
@@ -51,8 +50,8 @@ export function addAdd(program: Command, shell: Shell): void {
 export async function bringUp(context: Context, start: () => Promise<Change>): Promise<Report> {
   const startedAt = performance.now()
   const { node, changed } = await start()
-  const seenBy = await waitUntil(() => settledWith(context.stateFolder, node.name), {
-    deadlineMs: context.settleTimeoutMs,
+  const seenBy = await waitUntil(() => convergedNodeCount(context.stateFolder, node.name), {
+    deadlineMs: context.convergenceTimeoutMs,
   })
   const ms = Math.round(performance.now() - startedAt)
   const { name, url, pid } = node
@@ -70,10 +69,10 @@ export async function bringUp(context: Context, start: () => Promise<Change>): P
  * Returns the number of running nodes if their views have converged, otherwise undefined. Throws if the named node
  * failed to start.
  */
-async function settledWith(folder: StateFolder, name: string): Promise<number | undefined> {
+async function convergedNodeCount(folder: StateFolder, name: string): Promise<number | undefined> {
   const nodes = await askSupervisor(folder, { action: 'status' })
   const failed = nodes.find((node) => node.name === name && node.phase === 'failed')
   if (failed) throw nodeFailure(failed)
   const running = nodes.filter(({ phase }) => phase === 'running' || phase === 'waiting')
-  return (await settledViews(running))?.length
+  return (await convergedViews(running))?.length
 }

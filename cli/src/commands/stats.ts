@@ -3,19 +3,19 @@
 import type { Status } from '@ringhold/sdk/membership'
 import { checkCacheName } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { type HotKey, hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
-import { type Asking, addressOf, fetchStats, type NodeStats } from '../fleet/node-api.ts'
-import { isWhole, type SurveyedMember, shownStatus, surveyFleet } from '../fleet/survey.ts'
+import { addressOf, fetchStats, type NodeStats, type RequestOptions } from '../fleet/node-api.ts'
+import { areAllMembersUp, type SurveyedMember, shownStatus, surveyFleet } from '../fleet/survey.ts'
 import { type Load, type Moves, movesOf, type Total, totalOf } from '../fleet/totals.ts'
-import { examples } from '../output/examples.ts'
-import { bytesText, countText, percentText } from '../output/figures.ts'
+import { bytesText, countText, percentText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
-import { type Painter, statusCell } from '../output/style.ts'
 import { tableOf } from '../output/table.ts'
+import { type Painter, statusCell } from '../output/terminal.ts'
 
-interface NodeFigures {
+interface StatsRow {
   readonly node: string
   readonly status: Status | 'unreachable'
   /** The node's entry and byte counts. Undefined if the node did not respond. */
@@ -46,14 +46,14 @@ export function addStats(program: Command, shell: Shell): void {
 /** Fetches the statistics of every node, for one cache or for all caches, and adds them up. */
 export async function countEntries(context: Context, cache: string | undefined): Promise<Report> {
   if (cache !== undefined) checkCacheName(cache)
-  const survey = await surveyFleet(context.seeds, context.asking)
+  const survey = await surveyFleet(context.seeds, context.requestOptions)
   const present = survey.members.filter(({ status }) => status !== 'left')
-  const nodes = await Promise.all(present.map((member) => figuresOf(member, cache, context.asking)))
+  const nodes = await Promise.all(present.map((member) => fetchRow(member, cache, context.requestOptions)))
   const { ofMean, ...total } = totalOf(nodes.map(({ load }) => load))
   const moving = movesOf(nodes.map(({ moves }) => moves))
   const underReplicatedTokens = nodes.reduce((sum, node) => sum + (node.underReplicatedTokens ?? 0), 0)
   const hotKeys = hotKeysOf(nodes).filter((hot) => cache === undefined || hot.cache === cache)
-  const isHealthy = isWhole(survey) && nodes.every(({ load }) => load !== undefined)
+  const isHealthy = areAllMembersUp(survey) && nodes.every(({ load }) => load !== undefined)
   return {
     document: {
       fleet: survey.fleet,
@@ -72,7 +72,7 @@ export async function countEntries(context: Context, cache: string | undefined):
   }
 }
 
-async function figuresOf(member: SurveyedMember, cache: string | undefined, asking: Asking): Promise<NodeFigures> {
+async function fetchRow(member: SurveyedMember, cache: string | undefined, asking: RequestOptions): Promise<StatsRow> {
   const { name: node } = member
   const nothing = { load: undefined, moves: undefined, underReplicatedTokens: undefined }
   if (!member.view) return { node, status: shownStatus(member), ...nothing }
@@ -119,7 +119,7 @@ const columns = [
   { title: 'RATE', align: 'right' },
 ] as const
 
-function tableText(nodes: readonly NodeFigures[], total: Total, paint: Painter): string {
+function tableText(nodes: readonly StatsRow[], total: Total, paint: Painter): string {
   const rows = nodes.map(({ node, status, load, moves }, at) => {
     const ofMean = total.ofMean[at]
     return [node, statusCell(paint, status), ...cellsOf(load, ofMean === undefined ? '-' : percentText(ofMean), moves)]

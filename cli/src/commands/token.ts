@@ -4,8 +4,8 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { lineOf, TokenList } from '@ringhold/cache-node/tokens'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Shell } from '../context.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
 
 interface TokenOptions {

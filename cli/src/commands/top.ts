@@ -1,18 +1,17 @@
 /** `ringhold top` shows live statistics for each node. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { wholeNumber } from '../arguments.ts'
+import { examples, integerInRange } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { hotKeysOf, hotKeysText } from '../fleet/hot-keys.ts'
 import { addressOf, fetchStats, type NodeStats } from '../fleet/node-api.ts'
 import { type Rates, ratesOf, sumOf } from '../fleet/rates.ts'
 import { surveyFleet } from '../fleet/survey.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
-import { examples } from '../output/examples.ts'
-import { bytesText, countText, percentText } from '../output/figures.ts'
+import { bytesText, countText, percentText } from '../output/format.ts'
 import { jsonLine, type Report } from '../output/report.ts'
 import { tableOf } from '../output/table.ts'
-import { writeTo } from '../output/write.ts'
+import { writeTo } from '../output/terminal.ts'
 
 interface TopOptions {
   readonly everyMs: number
@@ -31,8 +30,8 @@ export function addTop(program: Command, shell: Shell): void {
     .description(
       'Shows the throughput, hit ratio, evictions and memory use of each node, and the hot keys. Refreshes until Ctrl-C.',
     )
-    .option('--every-ms <ms>', 'refresh interval in milliseconds', wholeNumber(100, everyMsMax), 1_000)
-    .option('--times <count>', 'exit after this many refreshes', wholeNumber(1, timesMax), timesMax)
+    .option('--every-ms <ms>', 'refresh interval in milliseconds', integerInRange(100, everyMsMax), 1_000)
+    .option('--times <count>', 'exit after this many refreshes', integerInRange(1, timesMax), timesMax)
     .addHelpText('before', examples('ringhold top', 'ringhold top --times 1 --json'))
     .action((options: TopOptions, command: Command) => shell.run(command, (context) => watchNodes(context, options)))
 }
@@ -46,11 +45,11 @@ export async function watchNodes(context: Context, { everyMs, times }: TopOption
   const isTerminal = 'isTTY' in stdout && stdout.isTTY === true
   const stop = new StopSignals(() => process.exit())
   try {
-    let before = await look(context)
+    let before = await poll(context)
     for (let time = 0; time < times && !stop.signal.aborted; time++) {
       await pause(everyMs, undefined, { signal: stop.signal }).catch(() => undefined)
       if (stop.signal.aborted) break
-      const now = await look(context)
+      const now = await poll(context)
       const nodes = compare(before, now)
       const hotKeys = hotKeysOf([...now.nodes.values()])
       before = now
@@ -66,13 +65,13 @@ export async function watchNodes(context: Context, { everyMs, times }: TopOption
   }
 }
 
-interface Look {
+interface Poll {
   readonly atMs: number
   /** Statistics by node name. The value is undefined for a node that did not respond. */
   readonly nodes: ReadonlyMap<string, NodeStats | undefined>
 }
 
-async function look({ seeds, asking }: Context): Promise<Look> {
+async function poll({ seeds, requestOptions: asking }: Context): Promise<Poll> {
   const { members } = await surveyFleet(seeds, asking)
   const present = members.filter(({ status }) => status !== 'left')
   const stats = await Promise.all(
@@ -84,7 +83,7 @@ async function look({ seeds, asking }: Context): Promise<Look> {
   return { atMs: performance.now(), nodes: new Map(stats) }
 }
 
-interface NodeFigures {
+interface TopRow {
   readonly node: string
   readonly entries?: number
   readonly bytes?: number
@@ -92,7 +91,7 @@ interface NodeFigures {
   readonly perSecond?: Rates
 }
 
-function compare(before: Look, now: Look): NodeFigures[] {
+function compare(before: Poll, now: Poll): TopRow[] {
   return [...now.nodes].map(([node, stats]) => {
     if (stats === undefined) return { node }
     const { entries, bytes, memoryBytesMax } = stats
@@ -119,7 +118,7 @@ const columns = [
   { title: 'USED', align: 'right' },
 ] as const
 
-function tableText(nodes: readonly NodeFigures[]): string {
+function tableText(nodes: readonly TopRow[]): string {
   const total = {
     entries: sum(nodes, 'entries'),
     bytes: sum(nodes, 'bytes'),
@@ -130,11 +129,11 @@ function tableText(nodes: readonly NodeFigures[]): string {
   return tableOf(columns, [...rows, ['total', ...cellsOf(total)]])
 }
 
-function sum(nodes: readonly NodeFigures[], name: 'entries' | 'bytes' | 'memoryBytesMax'): number {
+function sum(nodes: readonly TopRow[], name: 'entries' | 'bytes' | 'memoryBytesMax'): number {
   return nodes.reduce((sum, node) => sum + (node[name] ?? 0), 0)
 }
 
-function cellsOf({ perSecond, entries, bytes = 0, memoryBytesMax = 0 }: Omit<NodeFigures, 'node'>): string[] {
+function cellsOf({ perSecond, entries, bytes = 0, memoryBytesMax = 0 }: Omit<TopRow, 'node'>): string[] {
   if (perSecond === undefined || entries === undefined) return columns.slice(1).map(() => '-')
   const { hits, misses, sets, deletes, evictions } = perSecond
   const gets = hits + misses

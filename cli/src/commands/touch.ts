@@ -1,11 +1,11 @@
 /** `ringhold touch` changes a key's TTL. */
 import { checkCacheName, checkKey, checkTtlMs } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
+import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
 import { withCache } from '../fleet/with-cache.ts'
-import { absentReport } from '../output/absent.ts'
-import { examples } from '../output/examples.ts'
 import type { Report } from '../output/report.ts'
+import { notFoundReport } from '../output/report.ts'
 
 interface TouchOptions {
   readonly cache: string
@@ -28,14 +28,14 @@ export function addTouch(program: Command, shell: Shell): void {
     )
 }
 
-export async function touch(context: Context, wish: TouchOptions & { key: string }): Promise<Report> {
-  const { key, cache, ttlMs } = wish
+export async function touch(context: Context, request: TouchOptions & { key: string }): Promise<Report> {
+  const { key, cache, ttlMs } = request
   checkKey(key)
   checkCacheName(cache)
   if (ttlMs !== undefined) checkTtlMs(ttlMs)
   const touched = await withCache(context, cache, (target) => target.touch(key, { ttlMs }))
   const document = { cache, key, touched, ttlMs }
-  if (!touched) return absentReport(document)
+  if (!touched) return notFoundReport(document)
   return {
     document,
     note: `${JSON.stringify(key)} ${ttlMs === undefined ? "now has the cache's default TTL, or no expiry" : `expires in ${ttlMs} ms`}`,

@@ -1,7 +1,7 @@
 /** `ringhold up` runs a local fleet in the foreground until Ctrl-C. */
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
-import { wholeNumber } from '../arguments.ts'
+import { examples, integerInRange } from '../arguments.ts'
 import { firstPort } from '../console/console-server.ts'
 import type { Context, Shell } from '../context.ts'
 import { tlsFilesOf } from '../fleet/tls.ts'
@@ -10,11 +10,10 @@ import { nodesMax } from '../local-fleet/node-plan.ts'
 import type { NodeRecord } from '../local-fleet/state-folder.ts'
 import { StopSignals } from '../local-fleet/stop-signals.ts'
 import type { NodeEvent } from '../local-fleet/supervised-node.ts'
-import { examples } from '../output/examples.ts'
-import { countText, plural, secondsText } from '../output/figures.ts'
+import { countText, plural, secondsText } from '../output/format.ts'
 import { jsonLine, type Report } from '../output/report.ts'
-import { type Painter, statusCell } from '../output/style.ts'
 import { tableOf } from '../output/table.ts'
+import { type Painter, statusCell } from '../output/terminal.ts'
 
 interface UpOptions {
   readonly nodes: number
@@ -35,17 +34,17 @@ export function addUp(program: Command, shell: Shell): void {
     .description(
       'Starts nodes on 127.0.0.1, waits until they agree on the ring, and restarts any node that crashes. Ctrl-C stops all nodes gracefully, and a second Ctrl-C kills them. Other commands find this fleet through its state directory (RINGHOLD_STATE_DIR). The nodes inherit fleet-wide variables such as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL.',
     )
-    .option('--nodes <count>', 'number of nodes', wholeNumber(1, nodesMax), 5)
+    .option('--nodes <count>', 'number of nodes', integerInRange(1, nodesMax), 5)
     .option(
       '--port <port>',
       'client port of the first node; the other nodes use the following ports',
-      wholeNumber(1, 65_535),
+      integerInRange(1, 65_535),
       7001,
     )
     .option(
       '--peer-port <port>',
       'peer port of the first node; the other nodes use the following ports',
-      wholeNumber(1, 65_535),
+      integerInRange(1, 65_535),
       7101,
     )
     .option('--fleet <name>', 'fleet name (default: $RINGHOLD_FLEET, or ringhold)')
@@ -57,7 +56,7 @@ export function addUp(program: Command, shell: Shell): void {
     .option(
       '--console-port <port>',
       'port of the web console; if it is in use, the next free port is used',
-      wholeNumber(1, 65_535),
+      integerInRange(1, 65_535),
       firstPort,
     )
     .option('--no-console', 'do not serve the web console')
@@ -83,7 +82,7 @@ export async function runFleet(context: Context, options: UpOptions): Promise<Re
   const stop = new StopSignals(() => fleet.killAll())
   try {
     show({ event: 'starting', nodes, fleet: name })
-    const views = await fleet.start({ deadlineMs: context.settleTimeoutMs, signal: stop.signal })
+    const views = await fleet.start({ deadlineMs: context.convergenceTimeoutMs, signal: stop.signal })
     if (views) showFleet(context, { fleet, views, startedAt })
     await stop.received()
     show({ event: 'stopping' })

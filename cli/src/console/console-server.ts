@@ -11,9 +11,9 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { batchBytesMax, problemOf, RingholdError } from '@ringhold/sdk/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import { type FeedOptions, FleetFeed } from './fleet-feed.ts'
-import { Gate } from './gate.ts'
 import { pageFile } from './page-files.ts'
-import { isReading, isRelayed, relay, relayEvents } from './relay.ts'
+import { isProxied, isReadOnly, proxyEvents, proxyRequest } from './proxy.ts'
+import { RequestGuard } from './request-guard.ts'
 
 /** The console's default port. If it is in use, the following ports are tried. */
 export const firstPort = 7070
@@ -40,7 +40,7 @@ export interface ConsoleOptions extends FeedOptions {
 
 export class ConsoleServer {
   readonly #options: ConsoleOptions
-  readonly #gate = new Gate()
+  readonly #guard = new RequestGuard()
   readonly #feed: FleetFeed
   readonly #server: Server
   readonly #streams = new Set<ServerResponse>()
@@ -86,7 +86,7 @@ export class ConsoleServer {
    * servers.
    */
   get urlWithKey(): string {
-    return `${this.url}/#key=${this.#gate.key}`
+    return `${this.url}/#key=${this.#guard.key}`
   }
 
   close(): void {
@@ -117,10 +117,10 @@ export class ConsoleServer {
     try {
       const path = (request.url as string).split('?', 1)[0] as string
       if (request.method === 'GET' && (path === '/feed' || path === '/v1/events')) {
-        this.#gate.check(request, false)
+        this.#guard.check(request, false)
         if (this.#streams.size >= streamsMax) throw new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 10_000 })
         this.#keep(response)
-        return path === '/feed' ? this.#feedTo(response) : await relayEvents(request, response, this.#feed)
+        return path === '/feed' ? this.#feedTo(response) : await proxyEvents(request, response, this.#feed)
       }
       reply = await this.#replyTo(request, path)
     } catch (error) {
@@ -135,10 +135,10 @@ export class ConsoleServer {
     const body = await bodyOf(request)
     const question = { method, path: url, body, token: this.#feed.token }
     // If the nodes require an access token, reading cache data through the console requires the console key too.
-    const isOpen = isRelayed(path) ? isReading(question) && question.token === undefined : method === 'GET'
-    this.#gate.check(request, !isOpen)
-    if (isRelayed(path)) {
-      const answer = await relay(question, this.#feed.urls)
+    const isOpen = isProxied(path) ? isReadOnly(question) && question.token === undefined : method === 'GET'
+    this.#guard.check(request, !isOpen)
+    if (isProxied(path)) {
+      const answer = await proxyRequest(question, this.#feed.urls)
       return { status: answer.status, headers: jsonType, body: Buffer.from(await answer.arrayBuffer()) }
     }
     if (method === 'POST' && path === '/token') {

@@ -9,10 +9,17 @@
 import type { Topology } from '@ringhold/sdk/protocol'
 import { errorCodeOf } from '../exit-code.ts'
 import type { AddressMap } from '../fleet/address-map.ts'
-import { type Asking, addressOf, fetchStats, fetchTopology, type NodeStats, noAnswerInTime } from '../fleet/node-api.ts'
+import {
+  addressOf,
+  fetchStats,
+  fetchTopology,
+  type NodeStats,
+  type RequestOptions,
+  timedOutReason,
+} from '../fleet/node-api.ts'
 import { type Rates, ratesOf } from '../fleet/rates.ts'
 import { type Survey, surveyFleet } from '../fleet/survey.ts'
-import { type Figures, type FleetPicture, figuresOf, pictureOf } from './fleet-picture.ts'
+import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 
 /** The polling interval while a page is open. With no page open, the feed polls only once per sample. */
 const roundMs = 1_000
@@ -26,7 +33,7 @@ const answerMsMax = 1_000
  * After a request to a node times out, its last topology is reused until it is this old, so that a slow node is not
  * immediately shown as unreachable.
  */
-const patienceMs = 5_000
+const staleViewMsMax = 5_000
 /**
  * Polling a large fleet takes time, so the feed waits at least this multiple of a poll's duration before the next poll.
  */
@@ -36,7 +43,7 @@ const ratesOverMs = 4_500
 /** Maximum number of seed URLs that one poll queries for the member list. */
 const seedsMax = 100
 
-export interface FeedOptions extends Pick<Asking, 'token' | 'addressMap'> {
+export interface FeedOptions extends Pick<RequestOptions, 'token' | 'addressMap'> {
   /** Returns the URLs of the nodes from which the rest of the fleet is discovered. */
   readonly seeds: () => readonly string[]
 }
@@ -45,7 +52,9 @@ export interface FeedOptions extends Pick<Asking, 'token' | 'addressMap'> {
 export interface Sample {
   /** The time of the sample, in milliseconds since the Unix epoch. */
   readonly at: number
-  readonly nodes: Readonly<Record<string, Pick<Figures, 'hits' | 'misses' | 'sets' | 'deletes' | 'entries' | 'bytes'>>>
+  readonly nodes: Readonly<
+    Record<string, Pick<NodeMetrics, 'hits' | 'misses' | 'sets' | 'deletes' | 'entries' | 'bytes'>>
+  >
 }
 
 /** The reason why no node responded. `wantsToken` is true if the nodes require a valid access token. */
@@ -58,7 +67,7 @@ export interface Loss {
 export type FeedEvent =
   | { readonly type: 'history'; readonly data: readonly Sample[] }
   | { readonly type: 'sample'; readonly data: Sample }
-  | { readonly type: 'picture'; readonly data: FleetPicture }
+  | { readonly type: 'picture'; readonly data: FleetSnapshot }
   | { readonly type: 'lost'; readonly data: Loss }
 
 type Listener = (event: FeedEvent) => void
@@ -88,7 +97,7 @@ export class FleetFeed {
     this.#token = token
     this.#addressMap = addressMap
     // Delay the first poll, so that it does not take CPU from nodes that are still starting.
-    this.#plan(sampleMs)
+    this.#schedule(sampleMs)
   }
 
   /** The URLs of the nodes that responded to the last poll, or the seed URLs if none did. */
@@ -103,7 +112,7 @@ export class FleetFeed {
 
   set token(token: string | undefined) {
     this.#token = token
-    if (!this.#isWorking) this.#plan(0)
+    if (!this.#isWorking) this.#schedule(0)
   }
 
   /**
@@ -114,7 +123,7 @@ export class FleetFeed {
     listener({ type: 'history', data: this.#samples })
     if (this.#last) listener(this.#last)
     this.#listeners.add(listener)
-    if (!this.#isWorking) this.#plan(0)
+    if (!this.#isWorking) this.#schedule(0)
     return () => this.#listeners.delete(listener)
   }
 
@@ -123,7 +132,7 @@ export class FleetFeed {
     clearTimeout(this.#timer)
   }
 
-  #plan(afterMs: number): void {
+  #schedule(afterMs: number): void {
     clearTimeout(this.#timer)
     if (!this.#isClosed) this.#timer = setTimeout(() => this.#round(), afterMs).unref()
   }
@@ -132,61 +141,61 @@ export class FleetFeed {
     this.#isWorking = true
     const startedAt = performance.now()
     try {
-      this.#last = { type: 'picture', data: await this.#look() }
+      this.#last = { type: 'picture', data: await this.#fetchSnapshot() }
     } catch (error) {
       this.#urls = []
       this.#last = { type: 'lost', data: { reason: (error as Error).message, wantsToken: await this.#wantsToken() } }
     }
-    this.#tell(this.#last)
+    this.#emit(this.#last)
     this.#isWorking = false
     const tookMs = performance.now() - startedAt
     const isCalm = this.#last.type === 'picture' && this.#last.data.condition.level === 'good'
     const everyMs = this.#listeners.size === 0 ? sampleMs : isCalm ? roundMs : busyRoundMs
-    this.#plan(Math.max(everyMs - tookMs, tookMs * restPerWork))
+    this.#schedule(Math.max(everyMs - tookMs, tookMs * restPerWork))
   }
 
-  get #asking(): Asking {
+  get #requestOptions(): RequestOptions {
     return { timeoutMs: answerMsMax, token: this.#token, addressMap: this.#addressMap }
   }
 
   async #wantsToken(): Promise<boolean> {
-    const answers = this.#seeds().map((url) => fetchTopology(url, this.#asking))
+    const answers = this.#seeds().map((url) => fetchTopology(url, this.#requestOptions))
     const refused = await Promise.any(answers).catch(({ errors }: AggregateError) => errors)
     return Array.isArray(refused) && refused.some((error) => errorCodeOf(error) === 'RINGHOLD_UNAUTHORIZED')
   }
 
-  async #look(): Promise<FleetPicture> {
+  async #fetchSnapshot(): Promise<FleetSnapshot> {
     const seeds = [...new Set([...this.#urls, ...this.#seeds()])].slice(0, seedsMax)
-    const survey = this.#patient(await surveyFleet(seeds, this.#asking))
-    const figures = await this.#figuresOf(survey)
-    this.#urls = survey.members.flatMap((member) => (member.view ? addressOf(member, this.#asking) : []))
+    const survey = this.#withRecentViews(await surveyFleet(seeds, this.#requestOptions))
+    const figures = await this.#fetchMetrics(survey)
+    this.#urls = survey.members.flatMap((member) => (member.view ? addressOf(member, this.#requestOptions) : []))
     this.#sample(figures)
-    return pictureOf(survey, figures)
+    return snapshotOf(survey, figures)
   }
 
-  #patient({ fleet, members }: Survey): Survey {
+  #withRecentViews({ fleet, members }: Survey): Survey {
     const now = performance.now()
     const patient = members.map((member) => {
       if (member.view) this.#views.set(member.name, { at: now, view: member.view })
-      if (member.view || member.silence !== noAnswerInTime) return member
+      if (member.view || member.silence !== timedOutReason) return member
       const before = this.#views.get(member.name)
-      return before && now - before.at < patienceMs ? { ...member, view: before.view, silence: undefined } : member
+      return before && now - before.at < staleViewMsMax ? { ...member, view: before.view, silence: undefined } : member
     })
     for (const name of this.#views.keys()) if (!members.some((member) => member.name === name)) this.#views.delete(name)
     return { fleet, members: patient }
   }
 
-  async #figuresOf({ members }: Survey): Promise<Map<string, Figures>> {
+  async #fetchMetrics({ members }: Survey): Promise<Map<string, NodeMetrics>> {
     const present = members.filter(({ view }) => view !== undefined)
     const answers = await Promise.all(
       present.map(async (member) => ({
         name: member.name,
-        stats: await fetchStats(addressOf(member, this.#asking), this.#asking).catch(() => undefined),
+        stats: await fetchStats(addressOf(member, this.#requestOptions), this.#requestOptions).catch(() => undefined),
       })),
     )
     const at = performance.now()
     const readings = new Map<string, readonly Reading[]>()
-    const figures = new Map<string, Figures>()
+    const figures = new Map<string, NodeMetrics>()
     for (const { name, stats } of answers) {
       const known = this.#readings.get(name) ?? []
       const last = stats ? { at, stats } : known.at(-1)
@@ -196,13 +205,13 @@ export class FleetFeed {
       const before = lately[0] ?? known.at(-1)
       readings.set(name, stats ? [...lately, last] : known)
       const rates = before && before !== last ? ratesOf(before.stats, last.stats, last.at - before.at) : noRates
-      figures.set(name, figuresOf(last.stats, rates))
+      figures.set(name, metricsOf(last.stats, rates))
     }
     this.#readings = readings
     return figures
   }
 
-  #sample(figures: ReadonlyMap<string, Figures>): void {
+  #sample(figures: ReadonlyMap<string, NodeMetrics>): void {
     const at = Date.now()
     // Allow half a polling interval of slack, because polls are not exactly one second apart.
     if (at - (this.#samples.at(-1)?.at ?? 0) < sampleMs - roundMs / 2) return
@@ -212,10 +221,10 @@ export class FleetFeed {
     const sample: Sample = { at, nodes: Object.fromEntries(nodes) }
     this.#samples.push(sample)
     if (this.#samples.length > samplesMax) this.#samples.shift()
-    this.#tell({ type: 'sample', data: sample })
+    this.#emit({ type: 'sample', data: sample })
   }
 
-  #tell(event: FeedEvent): void {
+  #emit(event: FeedEvent): void {
     for (const listener of this.#listeners) listener(event)
   }
 }

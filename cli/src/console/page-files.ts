@@ -15,11 +15,11 @@ const compiled = new URL('dist/', home)
 const sources = new URL('src/console/browser/', home)
 const ring = new URL('./', import.meta.resolve('@ringhold/sdk/ring'))
 
-const places: readonly [path: RegExp, folder: URL, type: string][] = [
+const staticRoutes: readonly [path: RegExp, folder: URL, type: string][] = [
   [/^\/(index\.html)$/, sources, 'text/html; charset=utf-8'],
   [/^\/(style\.css)$/, sources, 'text/css; charset=utf-8'],
   [/^\/(icon\.svg)$/, sources, 'image/svg+xml'],
-  [/^\/((?:console\/browser\/[a-z-]+|output\/figures)\.js)$/, compiled, 'text/javascript; charset=utf-8'],
+  [/^\/((?:console\/browser\/[a-z-]+|output\/format)\.js)$/, compiled, 'text/javascript; charset=utf-8'],
   [/^\/sdk\/ring\/([a-z-]+\.js)$/, ring, 'text/javascript; charset=utf-8'],
 ]
 
@@ -31,7 +31,7 @@ export interface PageFile {
 /** Returns the static file for a URL path, or undefined if there is none. */
 export async function pageFile(path: string): Promise<PageFile | undefined> {
   const asked = path === '/' ? '/index.html' : path
-  for (const [pattern, folder, type] of places) {
+  for (const [pattern, folder, type] of staticRoutes) {
     const name = pattern.exec(asked)?.[1]
     if (name === undefined) continue
     const body = await readFile(new URL(name, folder)).catch(() => undefined)

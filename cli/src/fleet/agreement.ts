@@ -17,7 +17,7 @@ export function agreementOf(views: readonly Topology[]): Agreement {
   const rings = groupBy(views, (view) => view.ring)
   const differences = rings.size > 1 ? [`ring checksums differ: ${groupsText(rings, 'on')}`] : []
   for (const name of names) {
-    const statuses = groupBy(views, (view) => heldStatus(view, name))
+    const statuses = groupBy(views, (view) => comparableStatus(view, name))
     if (statuses.size > 1) differences.push(`${name} is ${groupsText(statuses, 'according to')}`)
   }
   return {
@@ -28,7 +28,7 @@ export function agreementOf(views: readonly Topology[]): Agreement {
 }
 
 /** Returns true if all expected nodes responded, report each other as alive and have the same ring checksum. */
-export function isSettled(expected: readonly string[], views: readonly Topology[]): boolean {
+export function hasConverged(expected: readonly string[], views: readonly Topology[]): boolean {
   const answered = new Set(views.map(({ node }) => node))
   return (
     expected.every((name) => answered.has(name)) &&
@@ -46,7 +46,7 @@ export function statusIn(view: Topology, name: string): Status | undefined {
  * Returns a member's status for comparing views, with dead, left and unknown all mapped to 'gone'. The three have the
  * same effect on the ring, and a node that joined later never learns about members that were already gone.
  */
-function heldStatus(view: Topology, name: string): Status | 'gone' {
+function comparableStatus(view: Topology, name: string): Status | 'gone' {
   const status = statusIn(view, name)
   return status === undefined || status === 'dead' || status === 'left' ? 'gone' : status
 }

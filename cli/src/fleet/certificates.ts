@@ -25,7 +25,7 @@ const nameMax = 64
 const hostPattern = /^(\*\.)?[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?)*$/
 
 /** A generated certificate: the hosts that it is valid for, and the paths of its certificate and key files. */
-export interface Made {
+export interface CertificateFiles {
   readonly name: string
   readonly hosts: readonly string[]
   readonly cert: string
@@ -40,7 +40,7 @@ export interface Made {
 export async function makeCertificates(
   folder: string,
   lists: readonly (readonly string[])[],
-): Promise<{ readonly ca: string; readonly made: readonly Made[] }> {
+): Promise<{ readonly ca: string; readonly made: readonly CertificateFiles[] }> {
   for (const host of lists.flat()) {
     if (isIP(host) === 0 && !(hostPattern.test(host) && host.length <= 253))
       throw badOption(`${JSON.stringify(host)} is not a valid host name or IP address`)
@@ -57,7 +57,7 @@ export async function makeCertificates(
   const work = mkdtempSync(join(tmpdir(), 'ringhold-certs-'))
   try {
     if (!existsSync(ca)) await makeAuthority(work, { ca, caKey })
-    const made: Made[] = []
+    const made: CertificateFiles[] = []
     for (const list of lists) made.push(await sign(work, { folder, ca, caKey, list }))
     return { ca, made }
   } finally {
@@ -90,7 +90,7 @@ interface Signing {
   readonly list: readonly string[]
 }
 
-async function sign(work: string, { folder, ca, caKey, list }: Signing): Promise<Made> {
+async function sign(work: string, { folder, ca, caKey, list }: Signing): Promise<CertificateFiles> {
   const [first = 'localhost'] = list
   const name = first.replace(/^\*/, 'any').replaceAll(':', '-').slice(0, nameMax)
   const hosts = [...new Set([...list, 'localhost', '127.0.0.1', '::1'])]

@@ -1,6 +1,6 @@
 /** The checks of `ringhold doctor`: pure functions that turn the nodes' responses into findings with advice. */
 import type { Topology } from '@ringhold/sdk/protocol'
-import { bytesText, percentText, secondsText } from '../output/figures.ts'
+import { bytesText, percentText, secondsText } from '../output/format.ts'
 import { agreementOf } from './agreement.ts'
 import type { NodeHealth, NodeStats } from './node-api.ts'
 import { type Survey, shownStatus, viewsOf } from './survey.ts'
@@ -30,7 +30,12 @@ export type FindingCode =
   | 'too-slow'
 
 /** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
-export const passing: ReadonlySet<FindingCode> = new Set(['rings-differ', 'copies-missing', 'not-ready', 'unreachable'])
+export const transientCodes: ReadonlySet<FindingCode> = new Set([
+  'rings-differ',
+  'copies-missing',
+  'not-ready',
+  'unreachable',
+])
 
 /**
  * The responses that the diagnosis is based on. The maps are keyed by node name, and omit nodes that did not respond.
@@ -45,7 +50,7 @@ export interface Evidence {
  * Clock skew above which `doctor` reports a problem. It is this large because the HTTP `Date` header has one-second
  * resolution.
  */
-const clocksApartMs = 2_500
+const clockSkewMsMax = 2_500
 const memoryShareMax = 0.9
 
 /** Runs all checks and returns the findings, with problems before notices. */
@@ -134,7 +139,7 @@ function clocks({ health }: Evidence): Finding[] {
   const [slowest, fastest] = [leads.at(0), leads.at(-1)]
   if (!slowest || !fastest) return []
   const apartMs = fastest.clockLeadMs - slowest.clockLeadMs
-  if (apartMs <= clocksApartMs) return []
+  if (apartMs <= clockSkewMsMax) return []
   const text = `clock skew: ${fastest.name} is ${secondsText(apartMs)} ahead of ${slowest.name}`
   const advice =
     'Synchronize the clocks with NTP. After a network partition, the write with the later timestamp wins, even if it happened first.'

@@ -1,7 +1,7 @@
 /** Combines the hot keys that each node reports for its own clients into one list for the fleet. */
-import { countText } from '../output/figures.ts'
-import { printable } from '../output/printable.ts'
+import { countText } from '../output/format.ts'
 import { tableOf } from '../output/table.ts'
+import { printable } from '../output/terminal.ts'
 
 export interface HotKey {
   readonly cache: string

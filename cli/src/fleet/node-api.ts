@@ -36,7 +36,7 @@ export interface NodeStats {
 }
 
 /** Options for HTTP requests to nodes. */
-export interface Asking {
+export interface RequestOptions {
   readonly timeoutMs: number
   /** The access token to send. By default, requests are unauthenticated. */
   readonly token?: string | undefined
@@ -47,33 +47,36 @@ export interface Asking {
 /**
  * Returns the URL for requests to a node: the one from the address map if there is a map, otherwise the advertised one.
  */
-export function addressOf({ name, url }: { readonly name: string; readonly url: string }, asking: Asking): string {
-  return asking.addressMap?.(name) ?? url
+export function addressOf(
+  { name, url }: { readonly name: string; readonly url: string },
+  options: RequestOptions,
+): string {
+  return options.addressMap?.(name) ?? url
 }
 
 /** Returns request options with the access token from RINGHOLD_TOKEN, for code that has no command context. */
-export function ownAsking(timeoutMs: number): Asking {
+export function requestOptionsFromEnv(timeoutMs: number): RequestOptions {
   return { timeoutMs, token: process.env.RINGHOLD_TOKEN || undefined }
 }
 
-export async function fetchTopology(url: string, asking: Asking): Promise<Topology> {
-  return readTopology(await fetchBody(`${url}/v1/topology`, asking))
+export async function fetchTopology(url: string, options: RequestOptions): Promise<Topology> {
+  return readTopology(await fetchBody(`${url}/v1/topology`, options))
 }
 
 /**
  * Fetches a node's statistics. If `cache` is given, the result includes it even if it is not among the largest caches.
  * Rejects with RINGHOLD_BAD_REPLY if the response does not look like a node's statistics.
  */
-export async function fetchStats(url: string, asking: Asking, cache?: string): Promise<NodeStats> {
-  const stats = await readStats(url, '', asking)
+export async function fetchStats(url: string, options: RequestOptions, cache?: string): Promise<NodeStats> {
+  const stats = await readStats(url, '', options)
   const { caches, cacheCount = 0 } = stats
   // Older nodes list all caches and reject the `cache` parameter, so send it only if the list was truncated.
   const isListed = cache === undefined || cache in caches || cacheCount <= Object.keys(caches).length
-  return isListed ? stats : readStats(url, `?cache=${encodeURIComponent(cache)}`, asking)
+  return isListed ? stats : readStats(url, `?cache=${encodeURIComponent(cache)}`, options)
 }
 
-async function readStats(url: string, query: string, asking: Asking): Promise<NodeStats> {
-  const body = await fetchBody(`${url}/v1/stats${query}`, asking)
+async function readStats(url: string, query: string, options: RequestOptions): Promise<NodeStats> {
+  const body = await fetchBody(`${url}/v1/stats${query}`, options)
   const stats = JSON.parse(new TextDecoder().decode(body)) as Partial<NodeStats> | null
   const isStats = typeof stats?.entries === 'number' && typeof stats.caches === 'object'
   if (isStats && typeof stats.copies === 'object') return stats as NodeStats
@@ -81,7 +84,7 @@ async function readStats(url: string, query: string, asking: Asking): Promise<No
 }
 
 /** The failure reason for a request that timed out. Such a node may be slow rather than down. */
-export const noAnswerInTime = 'timed out'
+export const timedOutReason = 'timed out'
 
 /** A node's own health report, from `GET /readyz`. */
 export interface NodeHealth {
@@ -96,36 +99,36 @@ export interface NodeHealth {
   readonly clockLeadMs: number | undefined
 }
 
-export async function fetchHealth(url: string, asking: Asking): Promise<NodeHealth> {
+export async function fetchHealth(url: string, options: RequestOptions): Promise<NodeHealth> {
   const begunMs = Date.now()
   try {
-    const { headers, body } = await fetchReply(`${url}/readyz`, asking)
+    const { headers, body } = await fetchReply(`${url}/readyz`, options)
     const { warnings = [] } = JSON.parse(new TextDecoder().decode(body)) as { warnings?: string[] }
     // The `Date` header is truncated to seconds, so add 500 ms and compare it with the midpoint of the request.
     const clockLeadMs = Date.parse(headers.get('date') ?? '') + 500 - (begunMs + Date.now()) / 2
     return { unready: undefined, warnings, clockLeadMs: Number.isNaN(clockLeadMs) ? undefined : clockLeadMs }
   } catch (error) {
     if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_NOT_READY') throw error
-    return { unready: silenceOf(error), warnings: [], clockLeadMs: undefined }
+    return { unready: failureReasonOf(error), warnings: [], clockLeadMs: undefined }
   }
 }
 
 /** Returns a short reason for a failed request to a node, such as "connection refused". */
-export function silenceOf(error: unknown): string {
+export function failureReasonOf(error: unknown): string {
   if (error instanceof RingholdError) return error.facts.detail ?? error.code
-  if (error instanceof Error && error.name === 'TimeoutError') return noAnswerInTime
+  if (error instanceof Error && error.name === 'TimeoutError') return timedOutReason
   const cause = error instanceof Error ? error.cause : undefined
   const code = typeof cause === 'object' && cause !== null && 'code' in cause ? String(cause.code) : 'unreachable'
   return code === 'ECONNREFUSED' ? 'connection refused' : code
 }
 
-async function fetchBody(url: string, asking: Asking): Promise<Uint8Array> {
-  return (await fetchReply(url, asking)).body
+async function fetchBody(url: string, options: RequestOptions): Promise<Uint8Array> {
+  return (await fetchReply(url, options)).body
 }
 
 async function fetchReply(
   url: string,
-  { timeoutMs, token }: Asking,
+  { timeoutMs, token }: RequestOptions,
 ): Promise<{ readonly headers: Headers; readonly body: Uint8Array }> {
   const response = await fetchNode(url, {
     signal: AbortSignal.timeout(timeoutMs),

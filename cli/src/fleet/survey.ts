@@ -8,7 +8,7 @@
  */
 import { type Status, statuses } from '@ringhold/sdk/membership'
 import { isOnRing, RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
-import { type Asking, addressOf, fetchTopology, silenceOf } from './node-api.ts'
+import { addressOf, failureReasonOf, fetchTopology, type RequestOptions } from './node-api.ts'
 
 /**
  * Request timeout for members that are reported as dead. Most refuse the connection immediately, but a frozen one never
@@ -37,11 +37,11 @@ export interface Survey {
  * Discovers the members through the seeds and fetches each one's topology. Rejects with RINGHOLD_NO_NODES if no seed
  * responds.
  */
-export async function surveyFleet(seeds: readonly string[], asking: Asking): Promise<Survey> {
-  const answers = await Promise.all(seeds.map(async (url) => ({ url, ...(await ask(url, asking)) })))
+export async function surveyFleet(seeds: readonly string[], options: RequestOptions): Promise<Survey> {
+  const answers = await Promise.all(seeds.map(async (url) => ({ url, ...(await tryFetchView(url, options)) })))
   const first = answers.find(({ view }) => view !== undefined)?.view
   if (!first) throw noNodes(answers)
-  const deadAsking = { ...asking, timeoutMs: Math.min(asking.timeoutMs, deadAnswerMsMax) }
+  const deadMemberOptions = { ...options, timeoutMs: Math.min(options.timeoutMs, deadAnswerMsMax) }
   const known = mergeMembers(answers.flatMap(({ view }) => (view?.fleet === first.fleet ? [view] : [])))
   const members = await Promise.all(
     known.map(async (member): Promise<SurveyedMember> => {
@@ -49,7 +49,7 @@ export async function surveyFleet(seeds: readonly string[], asking: Asking): Pro
       const asked = answers.find((answer) => answer.view?.node === name && answer.view.fleet === first.fleet)
       if (asked) return { name, url, status, view: asked.view, silence: undefined }
       if (status === 'left') return { name, url, status, view: undefined, silence: undefined }
-      const answer = await ask(addressOf(member, asking), status === 'dead' ? deadAsking : asking)
+      const answer = await tryFetchView(addressOf(member, options), status === 'dead' ? deadMemberOptions : options)
       if (answer.view === undefined || answer.view.node === name) return { name, url, status, ...answer }
       return {
         name,
@@ -95,15 +95,15 @@ export function shownStatus({ status, view }: SurveyedMember): Status | 'unreach
 }
 
 /** Returns true if no member is dead or unreachable. Members that left gracefully do not count as missing. */
-export function isWhole(survey: Survey): boolean {
+export function areAllMembersUp(survey: Survey): boolean {
   return survey.members.every((member) => !['dead', 'unreachable'].includes(shownStatus(member)))
 }
 
-async function ask(url: string, asking: Asking): Promise<Pick<SurveyedMember, 'view' | 'silence'>> {
+async function tryFetchView(url: string, options: RequestOptions): Promise<Pick<SurveyedMember, 'view' | 'silence'>> {
   try {
-    return { view: await fetchTopology(url, asking), silence: undefined }
+    return { view: await fetchTopology(url, options), silence: undefined }
   } catch (error) {
-    return { view: undefined, silence: silenceOf(error) }
+    return { view: undefined, silence: failureReasonOf(error) }
   }
 }
 

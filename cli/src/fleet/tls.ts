@@ -28,18 +28,18 @@ export function readTls({ ca, own }: TlsFiles): TlsOptions {
 }
 
 let optionsNow: () => TlsOptions | undefined = () => undefined
-let asking: Promise<typeof fetch> | undefined
+let cachedFetch: Promise<typeof fetch> | undefined
 
 /** Sets the source of TLS options for `fetchNode`. The function is called lazily, on the first request to a node. */
 export function useTls(options: () => TlsOptions | undefined): void {
   optionsNow = options
-  asking = undefined
+  cachedFetch = undefined
 }
 
 /** Sends a request to a node like `fetch`, with the TLS options set by `useTls`. */
 export async function fetchNode(url: string, init: RequestInit): Promise<Response> {
-  asking ??= fetchWith(optionsNow())
-  return (await asking)(url, init)
+  cachedFetch ??= fetchWith(optionsNow())
+  return (await cachedFetch)(url, init)
 }
 
 async function fetchWith(options: TlsOptions | undefined): Promise<typeof fetch> {

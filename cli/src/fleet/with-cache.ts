@@ -6,7 +6,7 @@ import type { Context } from '../context.ts'
 export async function withCache<T>(context: Context, name: string, use: (cache: Cache) => Promise<T>): Promise<T> {
   // Import the SDK client lazily: loading it takes longer than running the commands that do not need it.
   const { Ringhold } = await import('@ringhold/sdk')
-  const { timeoutMs, token, addressMap } = context.asking
+  const { timeoutMs, token, addressMap } = context.requestOptions
   const client = await Ringhold.connect({
     nodes: context.seeds,
     timeoutMs,

@@ -12,15 +12,13 @@ import { join, resolve } from 'node:path'
 import { RingholdError, type Topology } from '@ringhold/sdk/protocol'
 import { ConsoleServer } from '../console/console-server.ts'
 import { errorCodeOf } from '../exit-code.ts'
-import { waitSettled } from '../fleet/settle.ts'
+import { waitForConvergence, waitUntil } from '../fleet/convergence.ts'
 import { tlsFilesOf } from '../fleet/tls.ts'
-import { waitUntil } from '../fleet/wait-until.ts'
 import { askSupervisor, isSupervised } from './control-client.ts'
 import type { ControlRequest } from './control-protocol.ts'
 import { ControlServer } from './control-server.ts'
-import { nodeFailure } from './node-failure.ts'
 import { clientUrlOf, type NodePlan, type PortRange, planFleet } from './node-plan.ts'
-import { type NodeSettings, nodeEntry, schemeOf } from './node-process.ts'
+import { type NodeSettings, nodeEntry, nodeFailure, schemeOf } from './node-process.ts'
 import { checkPorts } from './port-check.ts'
 import { isAlive, makeFolder, type NodeRecord, type StateFolder } from './state-folder.ts'
 import type { NodeEvent } from './supervised-node.ts'
@@ -110,7 +108,7 @@ export class LocalFleet {
     await this.#control.listen(this.#folder.socketPath)
     this.#supervisor.startAll(this.#plans)
     const signal = AbortSignal.any([options.signal, this.#failure.signal])
-    const views = await waitSettled(this.nodes, { deadlineMs: options.deadlineMs, signal })
+    const views = await waitForConvergence(this.nodes, { deadlineMs: options.deadlineMs, signal })
     if (views || options.signal.aborted) return views
     const failed = this.nodes.find(({ phase }) => phase === 'failed')
     if (failed) throw nodeFailure(failed)

@@ -2,8 +2,10 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, renameSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
+import type { NodeRecord } from './state-folder.ts'
 
 /** A log larger than this is rotated to `.1` when its node restarts, so that repeated restarts cannot fill the disk. */
 const logBytesMax = 10 * 1024 * 1024
@@ -134,4 +136,16 @@ function openLog(path: string): number {
   closeSync(log)
   renameSync(path, `${path}.1`)
   return openSync(path, 'a', 0o600)
+}
+
+/** Number of trailing log lines to search for a node's error message, which may be followed by stack traces. */
+const linesSearched = 50
+
+/** Returns the error for a node that keeps crashing. It quotes the node's own error message, which says what to fix. */
+export function nodeFailure({ name, log }: Pick<NodeRecord, 'name' | 'log'>): RingholdError {
+  const lines = lastLines(log, linesSearched)
+  const said = lines.findLast((line) => line.startsWith('ringhold: ')) ?? lines.at(-1) ?? 'nothing'
+  return new RingholdError('RINGHOLD_NODE_FAILED', {
+    detail: `${name} failed to stay running. Its log ${log} ends with: ${said.replace(/\.$/, '')}`,
+  })
 }

@@ -15,7 +15,6 @@ import { clientUrlOf, type NodePlan, peerUrlOf, type Scheme } from './node-plan.
 import { type Exit, endsWithinMs, lastLines, NodeProcess } from './node-process.ts'
 import { RestartPolicy } from './restart-policy.ts'
 import type { NodeRecord, Phase } from './state-folder.ts'
-import { withDeadline } from './with-deadline.ts'
 
 /** Number of log lines included in the event for a failed node. */
 const logLinesShown = 5
@@ -173,5 +172,20 @@ export class SupervisedNode {
     throw new RingholdError('RINGHOLD_TIMEOUT', {
       detail: `${this.plan.name} is still running ${withinMs / 1000} s after the signal; use SIGKILL to terminate it`,
     })
+  }
+}
+
+/**
+ * Returns the promise's value, or undefined if it does not resolve within `deadlineMs`. The promise must not reject.
+ */
+async function withDeadline<T extends object>(promise: Promise<T>, deadlineMs: number): Promise<T | undefined> {
+  let timer: NodeJS.Timeout | undefined
+  const deadline = new Promise<undefined>((resolve) => {
+    timer = setTimeout(resolve, deadlineMs, undefined)
+  })
+  try {
+    return await Promise.race([promise, deadline])
+  } finally {
+    clearTimeout(timer)
   }
 }

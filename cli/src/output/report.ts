@@ -3,6 +3,7 @@
  * stdout. Status messages and errors go to stderr, so that pipes carry only data.
  */
 import type { Writable } from 'node:stream'
+import { RingholdError } from '@ringhold/sdk/protocol'
 import { type ExitCode, errorCodeOf, exitCodes } from '../exit-code.ts'
 
 export interface Report {
@@ -45,4 +46,13 @@ export function errorLine(error: unknown): string {
   const code = errorCodeOf(error)
   if (code !== undefined) return `ringhold: ${code}: ${(error as Error).message.replace(/\s*[\r\n]+\s*/g, ' ')}\n`
   return `ringhold: unexpected error: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`
+}
+
+/** Returns the report for a key that was not found: an error line on stderr and exit code 3. */
+export function notFoundReport(document: { readonly cache: string; readonly key: string }): Report {
+  const { cache, key } = document
+  const absent = new RingholdError('RINGHOLD_KEY_NOT_FOUND', {
+    detail: `key ${JSON.stringify(key)} was not found in cache "${cache}"`,
+  })
+  return { document, note: errorLine(absent).trimEnd(), exitCode: exitCodes.keyNotFound }
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Test, test } from 'tap'
 import { ConsoleServer } from '#cli/console/console-server.js'
-import { keyHeader } from '#cli/console/gate.js'
+import { keyHeader } from '#cli/console/request-guard.js'
 import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { called } from '../ringhold.ts'
@@ -79,8 +79,13 @@ test('the console serves every module that the page imports, and no other files'
     }
   }
   await load('/console/browser/main.js')
-  t.ok(seen.has('/sdk/ring/ring.js') && seen.has('/output/figures.js'))
-  for (const path of ['/console/gate.js', '/console/browser/..%2fgate.js', '/package.json', '/sdk/ring/../index.js']) {
+  t.ok(seen.has('/sdk/ring/ring.js') && seen.has('/output/format.js'))
+  for (const path of [
+    '/console/request-guard.js',
+    '/console/browser/..%2frequest-guard.js',
+    '/package.json',
+    '/sdk/ring/../index.js',
+  ]) {
     t.equal((await send('GET', path)).status, 404, path)
   }
 })

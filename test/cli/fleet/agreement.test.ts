@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { agreementOf, isSettled } from '#cli/fleet/agreement.js'
+import { agreementOf, hasConverged } from '#cli/fleet/agreement.js'
 import { mergeMembers } from '#cli/fleet/survey.js'
 import { topologyOf } from './topologies.ts'
 
@@ -46,7 +46,7 @@ test('a fleet has converged when all expected nodes respond, report each other a
     ['two rings', false, [topologyOf('a', { ...both, c: 'alive' }), topologyOf('b', both)]],
     ['others dead', true, [topologyOf('a', { ...both, c: 'dead' }), topologyOf('b', both)]],
   ]
-  for (const [name, settled, views] of rows) t.equal(isSettled(['a', 'b'], views), settled, name)
+  for (const [name, settled, views] of rows) t.equal(hasConverged(['a', 'b'], views), settled, name)
 })
 
 test('when member records are merged, the higher incarnation wins, then the later status', async (t) => {

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { bytesText, countText, percentText, plural, secondsText } from '#cli/output/figures.js'
+import { bytesText, countText, percentText, plural, secondsText } from '#cli/output/format.js'
 import { tableOf } from '#cli/output/table.js'
 
 test('columns are as wide as their widest cell, numbers are right-aligned, and lines have no trailing spaces', async (t) => {

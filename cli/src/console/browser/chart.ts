@@ -1,5 +1,5 @@
 /** A line chart of the last few minutes, labelled with its latest and its highest value. */
-import { el, say } from './elements.ts'
+import { el, setText } from './elements.ts'
 
 /**
  * The size of the SVG viewBox. It is large enough for integer coordinates, which are much faster to format than
@@ -60,9 +60,9 @@ export class Chart {
     const last = points.at(-1)
     const latest = last && to - last.at < gapMs ? format(last.value) : '–'
     const minutes = Math.round((to - from) / 60_000)
-    say(this.#now, latest)
-    say(this.#beginning, `${minutes} min ago`)
-    say(this.#highest, points.length === 0 ? '' : `max ${format(highest)}`)
+    setText(this.#now, latest)
+    setText(this.#beginning, `${minutes} min ago`)
+    setText(this.#highest, points.length === 0 ? '' : `max ${format(highest)}`)
     this.#drawing.setAttribute(
       'aria-label',
       `${title} over the last ${minutes} minutes: currently ${latest}, maximum ${format(highest)}`,

@@ -21,7 +21,7 @@ export function el<K extends keyof HTMLElementTagNameMap>(
 }
 
 /** Sets an element's text, but leaves the DOM untouched if the text has not changed. */
-export function say(element: Element, text: string): void {
+export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text
 }
 
@@ -31,7 +31,7 @@ export function headOf(...titles: readonly string[]): HTMLElement {
 }
 
 /** A DOM element together with the function that updates it from new data. */
-export interface Part<T> {
+export interface Component<T> {
   readonly element: HTMLElement
   update(item: T): void
   /** Releases the component's resources when its view is closed. */
@@ -42,13 +42,13 @@ export interface Part<T> {
  * Renders a list with one component per key. Updates reuse the existing elements, which preserves focus and text
  * selection.
  */
-export class Parts<T> {
+export class KeyedList<T> {
   readonly #parent: Element
   readonly #keyOf: (item: T) => string
-  readonly #make: (item: T) => Part<T>
-  readonly #parts = new Map<string, Part<T>>()
+  readonly #make: (item: T) => Component<T>
+  readonly #parts = new Map<string, Component<T>>()
 
-  constructor(parent: Element, keyOf: (item: T) => string, make: (item: T) => Part<T>) {
+  constructor(parent: Element, keyOf: (item: T) => string, make: (item: T) => Component<T>) {
     this.#parent = parent
     this.#keyOf = keyOf
     this.#make = make

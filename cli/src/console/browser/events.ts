@@ -1,7 +1,7 @@
 /** The Events view: a log of fleet events, as reported by one node. */
-import { countText, plural, secondsText } from '../../output/figures.ts'
-import type { FleetPicture } from '../fleet-picture.ts'
-import { el, type Part, say } from './elements.ts'
+import { countText, plural, secondsText } from '../../output/format.ts'
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { type Component, el, setText } from './elements.ts'
 
 /** Maximum number of events shown. On a new connection, a node replays up to this many events of each type. */
 const linesMax = 500
@@ -36,20 +36,20 @@ const sentences: Readonly<Record<string, (event: never) => string>> = {
  */
 const retryMs = 5_000
 
-export function events(): Part<FleetPicture> {
+export function events(): Component<FleetSnapshot> {
   const lines = el('ol', { class: 'log' })
   const note = el('p', { role: 'status', class: 'quiet' })
   let feed: EventSource | undefined
   let openedAt = Number.NEGATIVE_INFINITY
-  let teller: string | undefined
+  let currentSource: string | undefined
 
   const take = (sentenceOf: (event: never) => string, data: string) => {
     const event = JSON.parse(data) as { id: string; time: string; node: string }
     // A different or restarted node replays its whole history, so clear the list when the source changes.
-    const [told] = event.id.split('-')
-    if (told !== teller) lines.replaceChildren()
-    teller = told
-    say(note, `Reported by ${event.node}.`)
+    const [source] = event.id.split('-')
+    if (source !== currentSource) lines.replaceChildren()
+    currentSource = source
+    setText(note, `Reported by ${event.node}.`)
     const time = el('time', { datetime: event.time }, new Date(event.time).toTimeString().slice(0, 8))
     lines.prepend(el('li', {}, time, sentenceOf(event as never)))
     while (lines.children.length > linesMax) lines.lastChild?.remove()
@@ -62,7 +62,7 @@ export function events(): Part<FleetPicture> {
     }
     feed.addEventListener('error', () => {
       if (feed?.readyState === EventSource.CLOSED)
-        say(note, 'No node is streaming events. Older Ringhold versions do not support this.')
+        setText(note, 'No node is streaming events. Older Ringhold versions do not support this.')
     })
   }
   return {

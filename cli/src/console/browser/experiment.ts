@@ -2,9 +2,9 @@
  * The Experiment view, for trying out failover on a local fleet: fill it, kill a node, restart the node, and add
  * another.
  */
-import { countText, secondsText } from '../../output/figures.ts'
-import type { FleetPicture, NodePicture } from '../fleet-picture.ts'
-import { el, headOf, type Part, Parts, say } from './elements.ts'
+import { countText, secondsText } from '../../output/format.ts'
+import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
+import { type Component, el, headOf, KeyedList, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { nodeName, showStatus } from './node-name.ts'
 import { sumOf } from './sums.ts'
@@ -14,28 +14,28 @@ const entriesAtOnce = 500
 const linesMax = 30
 
 /** A condition to wait for in later fleet snapshots, and the message to log once it holds. */
-interface Awaited {
+interface Expectation {
   readonly since: number
-  readonly isSeen: (fleet: FleetPicture) => boolean
+  readonly isSeen: (fleet: FleetSnapshot) => boolean
   readonly text: (seconds: string) => string
 }
 
-export function experiment(live: Live): Part<FleetPicture> {
+export function experiment(live: Live): Component<FleetSnapshot> {
   const total = el('p', { class: 'total' })
   const rows = el('tbody')
   const log = el('ol', { class: 'log', 'aria-live': 'polite', 'aria-label': 'Experiment log' })
-  let awaited: readonly Awaited[] = []
+  let awaited: readonly Expectation[] = []
 
-  const tell = (text: string) => {
+  const addLogLine = (text: string) => {
     log.prepend(el('li', {}, el('time', {}, new Date().toTimeString().slice(0, 8)), text))
     while (log.children.length > linesMax) log.lastChild?.remove()
   }
-  const expect = (isSeen: Awaited['isSeen'], text: Awaited['text']) => {
+  const expect = (isSeen: Expectation['isSeen'], text: Expectation['text']) => {
     awaited = [...awaited, { since: performance.now(), isSeen, text }]
   }
   const run = async (button: HTMLButtonElement, task: () => Promise<void>) => {
     button.disabled = true
-    await task().catch((error: Error) => tell(error.message))
+    await task().catch((error: Error) => addLogLine(error.message))
     button.disabled = !live.canChange
   }
   const supervise = (request: object) => live.ask<{ node: { name: string } }>('POST', '/supervisor', request)
@@ -54,30 +54,30 @@ export function experiment(live: Live): Part<FleetPicture> {
       })
       failed += outcomes.filter(({ status }) => status >= 400).length
     }
-    tell(
+    addLogLine(
       `Stored ${countText(entriesToFill - failed)} keys in ${secondsText(performance.now() - startedAt)}; ${failed} failed.`,
     )
   }
   const kill = async (node: string) => {
-    tell(`Killed ${node} with SIGKILL.`)
+    addLogLine(`Killed ${node} with SIGKILL.`)
     expect(
       ({ nodes }) => nodes.some(({ name, status }) => name === node && status === 'dead'),
       (after) => `The other nodes detected that ${node} is down after ${after}.`,
     )
     expect(
-      (fleet) => fleet.nodes.some(({ name, status }) => name === node && status === 'dead') && isWhole(fleet),
+      (fleet) => fleet.nodes.some(({ name, status }) => name === node && status === 'dead') && isFullyReplicated(fleet),
       (after) => `${whole} again after ${after}.`,
     )
     await supervise({ action: 'kill', node, signal: 'SIGKILL' })
   }
   const start = async (request: object) => {
     const { node } = await supervise(request)
-    tell(`Started ${node.name}.`)
-    const isAlive = ({ nodes }: FleetPicture) =>
+    addLogLine(`Started ${node.name}.`)
+    const isAlive = ({ nodes }: FleetSnapshot) =>
       nodes.some(({ name, status }) => name === node.name && status === 'alive')
     expect(isAlive, (after) => `${node.name} joined the fleet after ${after}.`)
     expect(
-      (fleet) => isAlive(fleet) && isWhole(fleet),
+      (fleet) => isAlive(fleet) && isFullyReplicated(fleet),
       (after) => `${whole}, and rebalancing to ${node.name} finished after ${after}.`,
     )
   }
@@ -87,7 +87,7 @@ export function experiment(live: Live): Part<FleetPicture> {
     button.disabled = !live.canChange
     return button
   }
-  const nodes = new Parts<NodePicture>(
+  const nodes = new KeyedList<NodeSnapshot>(
     rows,
     ({ name }) => name,
     ({ name }) => {
@@ -109,8 +109,8 @@ export function experiment(live: Live): Part<FleetPicture> {
         ),
         update: (node) => {
           showStatus(status, node)
-          say(entries, node.figures ? countText(node.figures.entries) : '–')
-          say(replicas, node.figures ? countText(node.figures.replicas) : '–')
+          setText(entries, node.figures ? countText(node.figures.entries) : '–')
+          setText(replicas, node.figures ? countText(node.figures.replicas) : '–')
           meter.style.width = `${(100 * (node.figures?.entries ?? 0)) / Math.max(1, fullest)}%`
           toKill.hidden = !node.isOnRing || node.status === 'unreachable'
           toStart.hidden = !toKill.hidden
@@ -149,15 +149,15 @@ export function experiment(live: Live): Part<FleetPicture> {
       fullest = Math.max(...fleet.nodes.map(({ figures }) => figures?.entries ?? 0))
       const keys = sumOf(fleet.nodes, ({ entries }) => entries)
       const copies = sumOf(fleet.nodes, ({ replicas }) => replicas)
-      say(total, `${countText(keys)} keys, plus ${countText(copies)} replicas on other nodes`)
+      setText(total, `${countText(keys)} keys, plus ${countText(copies)} replicas on other nodes`)
       nodes.update(fleet.nodes)
       const seen = awaited.filter(({ isSeen }) => isSeen(fleet))
       awaited = awaited.filter((each) => !seen.includes(each))
-      for (const { since, text } of seen) tell(text(secondsText(performance.now() - since)))
+      for (const { since, text } of seen) addLogLine(text(secondsText(performance.now() - since)))
     },
   }
 }
 
-function isWhole({ nodes, ring }: FleetPicture): boolean {
+function isFullyReplicated({ nodes, ring }: FleetSnapshot): boolean {
   return ring !== undefined && sumOf(nodes, ({ missing, moving }) => missing + moving) === 0
 }

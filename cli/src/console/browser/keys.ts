@@ -1,8 +1,8 @@
 /** The Keys view: search a cache by key prefix, and view, edit or delete its entries. */
 import { Ring } from '@ringhold/sdk/ring'
-import { countText } from '../../output/figures.ts'
-import type { FleetPicture } from '../fleet-picture.ts'
-import { el, headOf, type Part } from './elements.ts'
+import { countText } from '../../output/format.ts'
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { type Component, el, headOf } from './elements.ts'
 import { type Entry, EntryForm, textOf, timeText } from './entry-form.ts'
 import type { Live } from './live.ts'
 import { nodeName } from './node-name.ts'
@@ -17,7 +17,7 @@ interface Page {
   readonly cursor?: string
 }
 
-export function keys(live: Live): Part<FleetPicture> {
+export function keys(live: Live): Component<FleetSnapshot> {
   const cache = el('input', { id: 'cache', value: 'default', autocomplete: 'off', spellcheck: 'false', list: 'caches' })
   const caches = el('datalist', { id: 'caches' })
   const prefix = el('input', { id: 'prefix', autocomplete: 'off', spellcheck: 'false', placeholder: 'all keys' })
@@ -25,7 +25,7 @@ export function keys(live: Live): Part<FleetPicture> {
   const note = el('p', { role: 'status', class: 'quiet' })
   const rows = el('tbody')
   const more = el('button', { type: 'button', hidden: '', click: () => run(() => list(cursor)) }, 'Show more')
-  let fleet: FleetPicture | undefined
+  let fleet: FleetSnapshot | undefined
   let cursor: string | undefined
   let shown = 0
 

@@ -3,7 +3,7 @@
  */
 import type { HotKey } from '../../fleet/hot-keys.ts'
 import type { FeedEvent, Sample } from '../fleet-feed.ts'
-import type { FleetPicture } from '../fleet-picture.ts'
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
 import { Colours } from './colours.ts'
 
 /** Number of chart samples to keep. Like the console server, the page keeps 15 minutes. */
@@ -14,7 +14,7 @@ const keyName = 'ringhold-console-key'
 type DataOf<Type extends FeedEvent['type']> = Extract<FeedEvent, { type: Type }>['data']
 
 export class Live {
-  picture: FleetPicture | undefined
+  picture: FleetSnapshot | undefined
   samples: readonly Sample[] = []
   /** Whether the fleet was started by `ringhold up`, which lets the console kill and start its nodes. */
   isLocal = false

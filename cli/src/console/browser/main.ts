@@ -2,8 +2,8 @@
  * Entry point of the console's page. It shows the view named in the URL fragment, and redraws it whenever new data
  * arrives.
  */
-import type { FleetPicture } from '../fleet-picture.ts'
-import { el, type Part, say } from './elements.ts'
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { type Component, el, setText } from './elements.ts'
 import { events } from './events.ts'
 import { experiment } from './experiment.ts'
 import { keys } from './keys.ts'
@@ -13,13 +13,13 @@ import { overview } from './overview.ts'
 import { ringView } from './ring-view.ts'
 import { tokenForm } from './token-form.ts'
 
-interface Place {
+interface View {
   readonly title: string
-  readonly make: (live: Live) => Part<FleetPicture>
+  readonly make: (live: Live) => Component<FleetSnapshot>
   readonly isLocal?: boolean
 }
 
-const places: Readonly<Record<string, Place>> = {
+const views: Readonly<Record<string, View>> = {
   overview: { title: 'Overview', make: overview },
   ring: { title: 'Ring', make: ringView },
   nodes: { title: 'Nodes', make: nodes },
@@ -30,26 +30,26 @@ const places: Readonly<Record<string, Place>> = {
 
 const main = document.querySelector('main') as HTMLElement
 const condition = document.querySelector('#condition') as HTMLElement
-const links = Object.entries(places).map(([name, { title, isLocal = false }]) => {
+const links = Object.entries(views).map(([name, { title, isLocal = false }]) => {
   const link = el('a', { href: `#${name}` }, title)
   document.querySelector('nav')?.append(link)
   return { name, link, isLocal }
 })
 
-let shown: { readonly name: string; readonly part: Part<FleetPicture> } | undefined
+let shown: { readonly name: string; readonly part: Component<FleetSnapshot> } | undefined
 let isPlanned = false
 let isTokenAsked = false
 
 takeKey()
-const live = new Live(plan)
+const live = new Live(scheduleDraw)
 addEventListener('hashchange', () => {
   takeKey()
-  plan()
+  scheduleDraw()
   main.focus()
 })
 
 /** Schedules a redraw for the next animation frame, so that a burst of updates is drawn only once. */
-function plan(): void {
+function scheduleDraw(): void {
   if (isPlanned) return
   isPlanned = true
   requestAnimationFrame(() => {
@@ -62,11 +62,11 @@ function draw(): void {
   const { picture, silence, isLocal } = live
   const { level, text } = silence === undefined && picture ? picture.condition : { level: 'bad', text: silence ?? '' }
   if (text !== '') {
-    say(condition, text)
+    setText(condition, text)
     condition.dataset.level = level
   }
   const asked = location.hash.slice(1)
-  const name = asked in places ? asked : 'overview'
+  const name = asked in views ? asked : 'overview'
   for (const each of links) {
     each.link.hidden = each.isLocal && !isLocal
     if (each.name === name) each.link.setAttribute('aria-current', 'page')
@@ -79,7 +79,7 @@ function draw(): void {
   }
   if (!picture || isTokenAsked) return
   if (shown?.name !== name) {
-    const place = places[name] as Place
+    const place = views[name] as View
     shown?.part.close?.()
     shown = { name, part: place.make(live) }
     main.replaceChildren(shown.part.element)

@@ -1,5 +1,5 @@
 /** Renders a node's name, colour and status in the same way in all views. */
-import type { NodePicture } from '../fleet-picture.ts'
+import type { NodeSnapshot } from '../fleet-snapshot.ts'
 import { el } from './elements.ts'
 import type { Live } from './live.ts'
 
@@ -18,7 +18,7 @@ export function chip(live: Live, name: string): HTMLElement {
 }
 
 /** Shows a node's status in a table cell, with the reason for a failed request as its tooltip. */
-export function showStatus(cell: HTMLElement, { status, silence }: NodePicture): void {
+export function showStatus(cell: HTMLElement, { status, silence }: NodeSnapshot): void {
   if (cell.textContent !== status) cell.replaceChildren(el('span', { class: 'status', 'data-status': status }, status))
   cell.title = silence ?? ''
 }

@@ -1,14 +1,14 @@
 /** The Nodes view: one card per node, with charts of the last 15 minutes. */
-import { bytesText, countText } from '../../output/figures.ts'
-import type { FleetPicture, NodePicture } from '../fleet-picture.ts'
+import { bytesText, countText } from '../../output/format.ts'
+import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
 import { Chart } from './chart.ts'
-import { el, type Part, Parts, say } from './elements.ts'
+import { type Component, el, KeyedList, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { nodeName, showStatus } from './node-name.ts'
 import { ratioText } from './overview.ts'
 import { hitRatioOf, operationsOf, pointsOf, presentOf, spanOf } from './sums.ts'
 
-const lines: readonly (readonly [title: string, of: (node: NodePicture) => string])[] = [
+const lines: readonly (readonly [title: string, of: (node: NodeSnapshot) => string])[] = [
   ['Keys', ({ figures }) => (figures ? countText(figures.entries) : '–')],
   ['Replicas', ({ figures }) => (figures ? countText(figures.replicas) : '–')],
   ['Hit ratio', (node) => ratioText(hitRatioOf([node]))],
@@ -17,9 +17,9 @@ const lines: readonly (readonly [title: string, of: (node: NodePicture) => strin
   ['Zone, weight', ({ zone, weight }) => `${zone || 'none'}, ${weight}`],
 ]
 
-export function nodes(live: Live): Part<FleetPicture> {
+export function nodes(live: Live): Component<FleetSnapshot> {
   const cards = el('div', { class: 'cards' })
-  const parts = new Parts<NodePicture>(
+  const parts = new KeyedList<NodeSnapshot>(
     cards,
     ({ name }) => name,
     ({ name }) => nodeCard(live, name),
@@ -30,7 +30,7 @@ export function nodes(live: Live): Part<FleetPicture> {
   }
 }
 
-function nodeCard(live: Live, name: string): Part<NodePicture> {
+function nodeCard(live: Live, name: string): Component<NodeSnapshot> {
   const status = el('span')
   const address = el('p', { class: 'quiet' })
   const values = lines.map(([title, of]) => ({ title, of, element: el('dd') }))
@@ -43,11 +43,11 @@ function nodeCard(live: Live, name: string): Part<NodePicture> {
     isInSight = !(event as ContentVisibilityAutoStateChangeEvent).skipped
     if (isInSight && latest) show(latest)
   }
-  let latest: NodePicture | undefined
-  const show = (node: NodePicture) => {
+  let latest: NodeSnapshot | undefined
+  const show = (node: NodeSnapshot) => {
     showStatus(status, node)
-    say(address, node.silence === undefined ? node.url : `${node.url}: ${node.silence}`)
-    for (const { of, element } of values) say(element, of(node))
+    setText(address, node.silence === undefined ? node.url : `${node.url}: ${node.silence}`)
+    for (const { of, element } of values) setText(element, of(node))
     if (drawn === live.samples) return
     drawn = live.samples
     const span = spanOf(live.samples)

@@ -1,10 +1,10 @@
 /** The Overview view: fleet-wide statistics, the member list and the hot keys. */
 
 import type { HotKey } from '../../fleet/hot-keys.ts'
-import { bytesText, countText, percentText } from '../../output/figures.ts'
-import type { FleetPicture, NodePicture } from '../fleet-picture.ts'
+import { bytesText, countText, percentText } from '../../output/format.ts'
+import type { FleetSnapshot, NodeSnapshot } from '../fleet-snapshot.ts'
 import { Chart } from './chart.ts'
-import { el, headOf, type Part, Parts, say } from './elements.ts'
+import { type Component, el, headOf, KeyedList, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { nodeName, showStatus } from './node-name.ts'
 import { hitRatioOf, operationsOf, pointsOfAll, presentOf, spanOf, sumOf } from './sums.ts'
@@ -12,7 +12,7 @@ import { hitRatioOf, operationsOf, pointsOfAll, presentOf, spanOf, sumOf } from 
 /** A headline statistic: the value in large type, and the caption below it. */
 type Figure = readonly [large: string, small: string]
 
-const figures: readonly (readonly [title: string, of: (fleet: FleetPicture) => Figure])[] = [
+const figures: readonly (readonly [title: string, of: (fleet: FleetSnapshot) => Figure])[] = [
   ['Nodes', (fleet) => [countText(fleet.nodes.filter(isUp).length), `of ${countText(presentOf(fleet).length)} up`]],
   [
     'Ring',
@@ -39,7 +39,7 @@ const figures: readonly (readonly [title: string, of: (fleet: FleetPicture) => F
   ['Rebalancing', ({ nodes }) => [countText(sumOf(nodes, ({ moving }) => moving)), 'tokens']],
 ]
 
-export function overview(live: Live): Part<FleetPicture> {
+export function overview(live: Live): Component<FleetSnapshot> {
   const cells = figures.map(([title, of]) => {
     const [large, small] = [el('strong'), el('span')]
     return { of, large, small, element: el('div', {}, el('dt', {}, title), el('dd', {}, large, ' ', small)) }
@@ -47,13 +47,13 @@ export function overview(live: Live): Part<FleetPicture> {
   const operations = new Chart({ title: 'Operations per second', format: countText })
   const keys = new Chart({ title: 'Keys', format: countText })
   const rows = el('tbody')
-  const nodes = new Parts<NodePicture>(
+  const nodes = new KeyedList<NodeSnapshot>(
     rows,
     ({ name }) => name,
     ({ name }) => nodeRow(live, name),
   )
   const hotRows = el('tbody')
-  const hotKeys = new Parts<HotKey>(
+  const hotKeys = new KeyedList<HotKey>(
     hotRows,
     ({ cache, key }) => `${cache}/${key}`,
     (hotKey) => hotKeyRow(live, hotKey),
@@ -78,8 +78,8 @@ export function overview(live: Live): Part<FleetPicture> {
     update: (fleet) => {
       for (const { of, large, small } of cells) {
         const [figure, words] = of(fleet)
-        say(large, figure)
-        say(small, words)
+        setText(large, figure)
+        setText(small, words)
       }
       nodes.update(presentOf(fleet))
       hotKeys.update(fleet.hotKeys)
@@ -96,21 +96,21 @@ export function overview(live: Live): Part<FleetPicture> {
   }
 }
 
-function nodeRow(live: Live, name: string): Part<NodePicture> {
+function nodeRow(live: Live, name: string): Component<NodeSnapshot> {
   const [status, entries, operations, memory] = [el('td'), el('td'), el('td'), el('td')]
   return {
     element: el('tr', {}, el('th', { scope: 'row' }, nodeName(live, name)), status, entries, operations, memory),
     update: (node) => {
       const { figures } = node
       showStatus(status, node)
-      say(entries, figures ? countText(figures.entries) : '–')
-      say(operations, figures ? countText(operationsOf(figures)) : '–')
-      say(memory, figures ? bytesText(figures.bytes) : '–')
+      setText(entries, figures ? countText(figures.entries) : '–')
+      setText(operations, figures ? countText(operationsOf(figures)) : '–')
+      setText(memory, figures ? bytesText(figures.bytes) : '–')
     },
   }
 }
 
-function hotKeyRow(live: Live, { cache, key }: HotKey): Part<HotKey> {
+function hotKeyRow(live: Live, { cache, key }: HotKey): Component<HotKey> {
   const perSecond = el('td')
   const open = () => {
     live.wanted = { cache, key }
@@ -119,11 +119,11 @@ function hotKeyRow(live: Live, { cache, key }: HotKey): Part<HotKey> {
   const name = el('button', { class: 'plain key', click: open }, key)
   return {
     element: el('tr', {}, el('th', { scope: 'row' }, name), el('td', {}, cache), perSecond),
-    update: (hotKey) => say(perSecond, countText(hotKey.perSecond)),
+    update: (hotKey) => setText(perSecond, countText(hotKey.perSecond)),
   }
 }
 
-function isUp({ status }: NodePicture): boolean {
+function isUp({ status }: NodeSnapshot): boolean {
   return status === 'alive' || status === 'suspect'
 }
 

@@ -1,21 +1,21 @@
 /** The Ring view: token ownership, the route of a given key, and the most recent ring change. */
 import { hash32, moves, Ring, tokenCount } from '@ringhold/sdk/ring'
-import { countText, percentText, plural } from '../../output/figures.ts'
-import type { FleetPicture } from '../fleet-picture.ts'
-import { el, headOf, type Part, Parts, say } from './elements.ts'
+import { countText, percentText, plural } from '../../output/format.ts'
+import type { FleetSnapshot } from '../fleet-snapshot.ts'
+import { type Component, el, headOf, KeyedList, setText } from './elements.ts'
 import type { Live } from './live.ts'
 import { chip, nodeName } from './node-name.ts'
-import { RingPicture } from './ring-picture.ts'
+import { RingCanvas } from './ring-canvas.ts'
 import { ringInputOf } from './sums.ts'
 
-interface Share {
+interface TokenShare {
   readonly name: string
   readonly tokens: number
 }
 
 /** Creates the Ring view. The page computes the ring from the member list, as every node and client does. */
-export function ringView(live: Live): Part<FleetPicture> {
-  const picture = new RingPicture(live.colours)
+export function ringView(live: Live): Component<FleetSnapshot> {
+  const picture = new RingCanvas(live.colours)
   const middle = el('p', { class: 'middle', 'aria-hidden': 'true' })
   const input = el('input', {
     id: 'ring-key',
@@ -36,7 +36,7 @@ export function ringView(live: Live): Part<FleetPicture> {
     focused = name
     show()
   }
-  const shares = new Parts<Share>(
+  const shares = new KeyedList<TokenShare>(
     rows,
     ({ name }) => name,
     ({ name }) => {
@@ -46,8 +46,8 @@ export function ringView(live: Live): Part<FleetPicture> {
       return {
         element: el('tr', on, el('th', { scope: 'row' }, button), tokens, share),
         update: ({ tokens: count }) => {
-          say(tokens, countText(count))
-          say(share, percentText(count / tokenCount))
+          setText(tokens, countText(count))
+          setText(share, percentText(count / tokenCount))
         },
       }
     },
@@ -58,8 +58,8 @@ export function ringView(live: Live): Part<FleetPicture> {
     const key = input.value
     const token = key === '' || ring.members.length === 0 ? undefined : ring.token(key)
     picture.emphasise({ node: focused, token, silent })
-    say(middle, token === undefined ? `${countText(tokenCount)} tokens` : `token ${countText(token)}`)
-    way.replaceChildren(...(token === undefined ? [] : wayOf(live, ring, key)))
+    setText(middle, token === undefined ? `${countText(tokenCount)} tokens` : `token ${countText(token)}`)
+    way.replaceChildren(...(token === undefined ? [] : routeStepsOf(live, ring, key)))
   }
 
   return {
@@ -94,7 +94,7 @@ export function ringView(live: Live): Part<FleetPicture> {
           'aria-label',
           `Ring diagram: ${countText(tokenCount)} tokens on ${plural(input.members.length, 'node')}. The table lists each node's share.`,
         )
-        if (before) say(lastChange, changeText(before, ring))
+        if (before) setText(lastChange, changeText(before, ring))
       }
       show()
     },
@@ -102,7 +102,7 @@ export function ringView(live: Live): Part<FleetPicture> {
 }
 
 /** Returns list items that explain, step by step, how a request for the key is routed. */
-function wayOf(live: Live, ring: Ring, key: string): Node[] {
+function routeStepsOf(live: Live, ring: Ring, key: string): Node[] {
   const token = ring.token(key)
   const [coordinator = '', ...replicas] = ring.owners(token)
   const hash = hash32(key, ring.seed).toString(16).padStart(8, '0')

@@ -1,10 +1,10 @@
 /** Pure functions that aggregate node statistics for the console's views and charts. */
 import type { RingInput } from '@ringhold/sdk/ring'
 import type { Sample } from '../fleet-feed.ts'
-import type { Figures, FleetPicture, NodePicture } from '../fleet-picture.ts'
+import type { FleetSnapshot, NodeMetrics, NodeSnapshot } from '../fleet-snapshot.ts'
 import type { Point, Span } from './chart.ts'
 
-type Counted = Pick<Figures, 'hits' | 'misses' | 'sets' | 'deletes'>
+type Counted = Pick<NodeMetrics, 'hits' | 'misses' | 'sets' | 'deletes'>
 
 /** Returns a node's total operations per second: hits, misses, sets and deletes. */
 export function operationsOf({ hits, misses, sets, deletes }: Counted): number {
@@ -12,25 +12,25 @@ export function operationsOf({ hits, misses, sets, deletes }: Counted): number {
 }
 
 /** Adds up one metric over all nodes that reported statistics. */
-export function sumOf(nodes: readonly NodePicture[], figure: (figures: Figures) => number): number {
+export function sumOf(nodes: readonly NodeSnapshot[], figure: (figures: NodeMetrics) => number): number {
   return nodes.reduce((sum, { figures }) => sum + (figures ? figure(figures) : 0), 0)
 }
 
 /** Returns the combined hit ratio of the nodes, or undefined if there were no reads. */
-export function hitRatioOf(nodes: readonly NodePicture[]): number | undefined {
+export function hitRatioOf(nodes: readonly NodeSnapshot[]): number | undefined {
   const hits = sumOf(nodes, (figures) => figures.hits)
   const reads = hits + sumOf(nodes, (figures) => figures.misses)
   return reads === 0 ? undefined : hits / reads
 }
 
 /** Returns the members, seed and replication factor from which the fleet's ring is computed. */
-export function ringInputOf({ nodes, ringSeed, copies }: FleetPicture): RingInput {
+export function ringInputOf({ nodes, ringSeed, copies }: FleetSnapshot): RingInput {
   const members = nodes.filter(({ isOnRing }) => isOnRing).map(({ name, zone, weight }) => ({ name, zone, weight }))
   return { members, seed: ringSeed, copies }
 }
 
 /** Returns the fleet's nodes, excluding those that left gracefully. */
-export function presentOf({ nodes }: FleetPicture): readonly NodePicture[] {
+export function presentOf({ nodes }: FleetSnapshot): readonly NodeSnapshot[] {
   return nodes.filter(({ status }) => status !== 'left')
 }
 

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { pipeline } from 'node:stream/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { silenceOf } from '../fleet/node-api.ts'
+import { failureReasonOf } from '../fleet/node-api.ts'
 import { fetchNode } from '../fleet/tls.ts'
 
 /** Timeout for a proxied request. It is long because counting or clearing a large cache takes time. */
@@ -13,7 +13,7 @@ const answerMsMax = 60_000
  */
 const routes = /^\/v1\/caches(\/[^/]+\/(keys|count|batch|tags\/[^/]+\/invalidate))?$/
 
-export interface Question {
+export interface ProxyRequest {
   readonly method: string
   /** The request path, including the query string. */
   readonly path: string
@@ -23,12 +23,12 @@ export interface Question {
 }
 
 /** Returns true if requests for this path are proxied to a node. */
-export function isRelayed(path: string): boolean {
+export function isProxied(path: string): boolean {
   return routes.test(path)
 }
 
 /** Returns true if a request changes nothing: it is a GET, or a batch that contains only `get` commands. */
-export function isReading({ method, path, body }: Question): boolean {
+export function isReadOnly({ method, path, body }: ProxyRequest): boolean {
   if (method === 'GET') return true
   if (method !== 'POST' || !path.endsWith('/batch')) return false
   try {
@@ -42,7 +42,7 @@ export function isReading({ method, path, body }: Question): boolean {
 /**
  * Sends a request to the first node that accepts the connection. Rejects with RINGHOLD_NO_NODES if no node responds.
  */
-export async function relay(question: Question, urls: readonly string[]): Promise<Response> {
+export async function proxyRequest(question: ProxyRequest, urls: readonly string[]): Promise<Response> {
   const { method, path, body, token } = question
   const silences: string[] = []
   for (const url of urls) {
@@ -55,7 +55,7 @@ export async function relay(question: Question, urls: readonly string[]): Promis
         ...(body.length > 0 && { body: new Uint8Array(body) }),
       })
     } catch (error) {
-      const silence = silenceOf(error)
+      const silence = failureReasonOf(error)
       silences.push(`${url}: ${silence}`)
       // Try the next node only if this one refused the connection. After any other failure, it may have executed the
       // request.
@@ -69,15 +69,18 @@ export async function relay(question: Question, urls: readonly string[]): Promis
  * Proxies a node's event stream to the page until the page disconnects. Browsers reconnect automatically, and their
  * `Last-Event-ID` header is forwarded.
  */
-export async function relayEvents(
+export async function proxyEvents(
   page: IncomingMessage,
   response: ServerResponse,
   { urls, token }: { readonly urls: readonly string[]; readonly token: string | undefined },
 ): Promise<void> {
   const listening = new AbortController()
   response.on('close', () => listening.abort())
-  const heard = page.headers['last-event-id']
-  const headers = { ...authorizationOf(token), ...(heard !== undefined && { 'last-event-id': String(heard) }) }
+  const lastEventId = page.headers['last-event-id']
+  const headers = {
+    ...authorizationOf(token),
+    ...(lastEventId !== undefined && { 'last-event-id': String(lastEventId) }),
+  }
   for (const url of urls) {
     const answer = await fetchNode(`${url}/v1/events`, { headers, signal: listening.signal }).catch(() => undefined)
     if (!answer?.ok || !answer.body) continue

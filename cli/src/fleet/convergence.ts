@@ -1,8 +1,9 @@
 /** Waits for the fleet to converge after a membership change, by polling every node's topology until they all agree. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Topology } from '@ringhold/sdk/protocol'
-import { isSettled, statusIn } from './agreement.ts'
-import { fetchTopology, ownAsking } from './node-api.ts'
-import { waitUntil } from './wait-until.ts'
+import { hasConverged, statusIn } from './agreement.ts'
+import { fetchTopology, requestOptionsFromEnv } from './node-api.ts'
 
 /** Timeout for one topology request. A node that takes longer is queried again in the next poll. */
 const answerMsMax = 1_000
@@ -12,7 +13,7 @@ export interface NodeAddress {
   readonly url: string
 }
 
-export interface SettleOptions {
+export interface ConvergenceOptions {
   readonly deadlineMs: number
   readonly signal?: AbortSignal | undefined
 }
@@ -21,8 +22,11 @@ export interface SettleOptions {
  * Waits until all nodes report each other as alive and agree on the ring. Returns their topologies, or undefined on
  * timeout.
  */
-export function waitSettled(nodes: readonly NodeAddress[], options: SettleOptions): Promise<Topology[] | undefined> {
-  return waitUntil(() => settledViews(nodes), options)
+export function waitForConvergence(
+  nodes: readonly NodeAddress[],
+  options: ConvergenceOptions,
+): Promise<Topology[] | undefined> {
+  return waitUntil(() => convergedViews(nodes), options)
 }
 
 /**
@@ -30,15 +34,15 @@ export function waitSettled(nodes: readonly NodeAddress[], options: SettleOption
  * otherwise undefined. The nodes are queried one at a time, stopping at the first incomplete view, so that polling
  * takes little CPU from nodes that are still starting.
  */
-export async function settledViews(nodes: readonly NodeAddress[]): Promise<Topology[] | undefined> {
+export async function convergedViews(nodes: readonly NodeAddress[]): Promise<Topology[] | undefined> {
   const names = nodes.map(({ name }) => name)
   const views: Topology[] = []
   for (const node of nodes) {
-    const [view] = await askAll([node])
+    const [view] = await fetchViews([node])
     if (view === undefined || names.some((name) => statusIn(view, name) !== 'alive')) return undefined
     views.push(view)
   }
-  return isSettled(names, views) ? views : undefined
+  return hasConverged(names, views) ? views : undefined
 }
 
 /**
@@ -46,20 +50,46 @@ export async function settledViews(nodes: readonly NodeAddress[]): Promise<Topol
  * undefined on timeout. The list of remaining nodes is fetched again for each poll, because another node may stop in
  * the meantime.
  */
-export function waitGone(
+export function waitForRemoval(
   name: string,
   survivorsNow: () => Promise<readonly NodeAddress[]>,
-  options: SettleOptions,
+  options: ConvergenceOptions,
 ): Promise<Topology[] | undefined> {
   return waitUntil(async () => {
     const survivors = await survivorsNow()
-    const views = await askAll(survivors)
+    const views = await fetchViews(survivors)
     const isGone = views.every((view) => ['dead', 'left', undefined].includes(statusIn(view, name)))
     return isGone && views.length === survivors.length ? views : undefined
   }, options)
 }
 
-async function askAll(nodes: readonly NodeAddress[]): Promise<Topology[]> {
-  const answers = await Promise.allSettled(nodes.map(({ url }) => fetchTopology(url, ownAsking(answerMsMax))))
+async function fetchViews(nodes: readonly NodeAddress[]): Promise<Topology[]> {
+  const answers = await Promise.allSettled(
+    nodes.map(({ url }) => fetchTopology(url, requestOptionsFromEnv(answerMsMax))),
+  )
   return answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
+}
+
+/**
+ * The polling interval. It is much shorter than the gossip interval (500 ms) and much longer than a loopback request (2
+ * ms).
+ */
+const pollEveryMs = 40
+
+/**
+ * Polls a function until it returns a value other than undefined, and returns that value. Returns undefined on timeout
+ * or abort.
+ */
+export async function waitUntil<T>(
+  poll: () => Promise<T | undefined>,
+  { deadlineMs, signal }: { deadlineMs: number; signal?: AbortSignal | undefined },
+): Promise<T | undefined> {
+  const endAt = performance.now() + deadlineMs
+  while (signal?.aborted !== true) {
+    const answer = await poll()
+    if (answer !== undefined) return answer
+    if (performance.now() >= endAt) return undefined
+    await sleep(pollEveryMs)
+  }
+  return undefined
 }

@@ -42,7 +42,7 @@ export interface Emphasis {
   readonly silent: ReadonlySet<string>
 }
 
-export class RingPicture {
+export class RingCanvas {
   readonly canvas = document.createElement('canvas')
   readonly #colours: Colours
   readonly #isCalm = matchMedia('(prefers-reduced-motion: reduce)')

@@ -14,7 +14,7 @@ export const keyHeader = 'ringhold-console-key'
 const ownHosts = new Set(['127.0.0.1', 'localhost', '[::1]'])
 const keyBytes = 18
 
-export class Gate {
+export class RequestGuard {
   readonly key = randomBytes(keyBytes).toString('base64url')
 
   /**

@@ -6,10 +6,10 @@ import { type HotKey, hotKeysOf } from '../fleet/hot-keys.ts'
 import type { NodeStats } from '../fleet/node-api.ts'
 import type { Rates } from '../fleet/rates.ts'
 import { mergeMembers, type Survey, shownStatus, viewsOf } from '../fleet/survey.ts'
-import { plural } from '../output/figures.ts'
+import { plural } from '../output/format.ts'
 
 /** The statistics of one node. Rates are per second. */
-export interface Figures extends Rates {
+export interface NodeMetrics extends Rates {
   readonly entries: number
   readonly replicas: number
   readonly bytes: number
@@ -21,7 +21,7 @@ export interface Figures extends Rates {
   readonly hotKeys: readonly HotKey[]
 }
 
-export interface NodePicture {
+export interface NodeSnapshot {
   readonly name: string
   readonly url: string
   readonly zone: string
@@ -31,17 +31,17 @@ export interface NodePicture {
   readonly isOnRing: boolean
   /** The reason why the node did not respond, such as "connection refused". */
   readonly silence?: string
-  readonly figures?: Figures
+  readonly figures?: NodeMetrics
 }
 
-export interface FleetPicture {
+export interface FleetSnapshot {
   readonly fleet: string
   readonly ringSeed: number
   readonly copies: number
   /** The ring checksum that all nodes report. Absent if they disagree. */
   readonly ring?: string
   /** All nodes, sorted by name. */
-  readonly nodes: readonly NodePicture[]
+  readonly nodes: readonly NodeSnapshot[]
   readonly hotKeys: readonly HotKey[]
   readonly condition: Condition
 }
@@ -53,7 +53,10 @@ export interface Condition {
 }
 
 /** Combines a node's statistics and its per-second rates into the metrics that the console displays. */
-export function figuresOf({ entries, bytes, memoryBytesMax, copies, hotKeys = [] }: NodeStats, rates: Rates): Figures {
+export function metricsOf(
+  { entries, bytes, memoryBytesMax, copies, hotKeys = [] }: NodeStats,
+  rates: Rates,
+): NodeMetrics {
   return {
     ...rates,
     entries,
@@ -67,12 +70,12 @@ export function figuresOf({ entries, bytes, memoryBytesMax, copies, hotKeys = []
 }
 
 /** Builds a fleet snapshot from a survey and the metrics of each node. */
-export function pictureOf(survey: Survey, figures: ReadonlyMap<string, Figures>): FleetPicture {
+export function snapshotOf(survey: Survey, figures: ReadonlyMap<string, NodeMetrics>): FleetSnapshot {
   const views = viewsOf(survey)
   const { ringSeed, copies } = views[0] as Topology
   const { ring, differences } = agreementOf(views)
   const known = new Map(mergeMembers(views).map((member) => [member.name, member]))
-  const nodes = survey.members.map((member): NodePicture => {
+  const nodes = survey.members.map((member): NodeSnapshot => {
     const { name, url, status, silence } = member
     const { zone = '', weight = 1 } = known.get(name) ?? {}
     const own = figures.get(name)
@@ -91,8 +94,8 @@ export function pictureOf(survey: Survey, figures: ReadonlyMap<string, Figures>)
  * Summarizes the fleet's health by describing its most severe condition. The text avoids numbers that change
  * constantly, because screen readers announce every change.
  */
-export function conditionOf(nodes: readonly NodePicture[], copies: number, differences: readonly string[]): Condition {
-  const withStatus = (...statuses: NodePicture['status'][]) => nodes.filter(({ status }) => statuses.includes(status))
+export function conditionOf(nodes: readonly NodeSnapshot[], copies: number, differences: readonly string[]): Condition {
+  const withStatus = (...statuses: NodeSnapshot['status'][]) => nodes.filter(({ status }) => statuses.includes(status))
   const present = withStatus('alive', 'suspect')
   const having = (name: 'missing' | 'moving' | 'evictions') =>
     present.filter(({ figures }) => (figures?.[name] ?? 0) > 0)
@@ -125,7 +128,7 @@ export function conditionOf(nodes: readonly NodePicture[], copies: number, diffe
 /** Maximum number of node names in the health summary. Further nodes are only counted. */
 const namesMax = 3
 
-function subject(nodes: readonly NodePicture[], one: string, many: string): string {
+function subject(nodes: readonly NodeSnapshot[], one: string, many: string): string {
   const names = nodes.slice(0, namesMax).map(({ name }) => name)
   if (nodes.length > namesMax) names.push(`${nodes.length - namesMax} more`)
   const last = names.pop()

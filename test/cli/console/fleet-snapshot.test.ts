@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { conditionOf, type NodePicture } from '#cli/console/fleet-picture.js'
+import { conditionOf, type NodeSnapshot } from '#cli/console/fleet-snapshot.js'
 
 const idle = {
   hits: 0,
@@ -13,7 +13,11 @@ const idle = {
   memoryBytesMax: 99,
 }
 
-function node(name: string, status: NodePicture['status'], figures: Partial<NodePicture['figures']> = {}): NodePicture {
+function node(
+  name: string,
+  status: NodeSnapshot['status'],
+  figures: Partial<NodeSnapshot['figures']> = {},
+): NodeSnapshot {
   const isOnRing = status === 'alive' || status === 'suspect'
   return {
     name,
@@ -28,7 +32,7 @@ function node(name: string, status: NodePicture['status'], figures: Partial<Node
 
 test('the health summary describes the most severe condition', async (t) => {
   const [a, b] = [node('a', 'alive'), node('b', 'alive')]
-  const rows: [nodes: NodePicture[], level: string, text: RegExp][] = [
+  const rows: [nodes: NodeSnapshot[], level: string, text: RegExp][] = [
     [[a, b], 'good', /^Healthy: 2 nodes agree on the ring, and every key is stored on 2 of them\.$/],
     [[a], 'good', /^One node is up\./],
     [[a, b, node('c', 'left')], 'good', /2 nodes/],

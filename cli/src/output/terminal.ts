@@ -1,0 +1,73 @@
+/**
+ * Terminal output: colours, the progress bar, escaping of keys and writing with backpressure. Colours are used only on
+ * a terminal and without NO_COLOR, and never carry information that the text lacks.
+ */
+
+import { once } from 'node:events'
+import type { Writable } from 'node:stream'
+import { styleText } from 'node:util'
+import type { Status } from '@ringhold/sdk/membership'
+import { SingleBar } from 'cli-progress'
+import type { Context } from '../context.ts'
+
+type Style = Parameters<typeof styleText>[0]
+
+const styles: Record<Status | 'unreachable', Style> = {
+  joining: 'yellow',
+  alive: 'green',
+  suspect: 'yellow',
+  leaving: 'yellow',
+  dead: 'red',
+  left: 'gray',
+  unreachable: 'red',
+}
+
+export type Painter = (style: Style, text: string) => string
+
+/** Returns a function that colours text if the given stream supports colours. */
+export function painterFor(stream: Writable): Painter {
+  return (style, text) => styleText(style, text, { stream })
+}
+
+/** Returns a member's status, coloured for display in a table. */
+export function statusCell(paint: Painter, status: Status | 'unreachable'): string {
+  return paint(styles[status], status)
+}
+
+const harmful = /["\p{Cc}\p{Cf}\u2028\u2029]/u
+const harmfulAll = /[\p{Cc}\p{Cf}\u2028\u2029]/gu
+
+/**
+ * Returns a key in a form that is safe to print. A key that contains quotes, line breaks or control characters is
+ * printed as a JSON string, so that it cannot control the terminal or break line-based tools.
+ */
+export function printable(key: string): string {
+  if (!harmful.test(key)) return key
+  // JSON.stringify leaves some control and formatting characters unescaped, so escape those here.
+  return JSON.stringify(key).replace(harmfulAll, (character) =>
+    [...Array(character.length).keys()]
+      .map((at) => `\\u${character.charCodeAt(at).toString(16).padStart(4, '0')}`)
+      .join(''),
+  )
+}
+
+/** Starts a progress bar on stderr. Returns undefined with `--json`, or if stderr is not a terminal. */
+export function progressBar({ format, terminal }: Context, total: number): SingleBar | undefined {
+  const { stderr } = terminal
+  if (format === 'json' || !('isTTY' in stderr) || stderr.isTTY !== true) return undefined
+  const bar = new SingleBar({
+    format: '{bar} {value}/{total}',
+    stream: stderr as NodeJS.WriteStream,
+    clearOnComplete: true,
+  })
+  bar.start(total, 0)
+  return bar
+}
+
+/**
+ * Writes text to a stream and waits for it to drain if its buffer is full, so that large output does not pile up in
+ * memory.
+ */
+export async function writeTo(stream: Writable, text: string): Promise<void> {
+  if (!stream.write(text)) await once(stream, 'drain')
+}
