@@ -27,7 +27,7 @@ test('a new access token authenticates with --token and with RINGHOLD_TOKEN', as
   t.match(await run(['get', 'k'], { RINGHOLD_TOKEN: token }), { code: 0, stdout: 'v' })
   t.match(await run(['stats', '--token', token]), { code: 0, stdout: /n1/ })
   t.match(await run(['get', 'k']), { code: 1, stderr: /RINGHOLD_UNAUTHORIZED/ })
-  t.match(await run(['members']), { code: 1, stderr: /no token/ })
+  t.match(await run(['members']), { code: 1, stderr: /no access token/ })
   t.match(await run(['clear', '--token', token]), { code: 1, stderr: /RINGHOLD_FORBIDDEN/ })
 })
 
