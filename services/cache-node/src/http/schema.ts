@@ -1,33 +1,33 @@
-/** What the schemas of several routes have in common. */
+/** Schema fragments that several routes share. */
 import type { Ack } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 
 declare module 'fastify' {
-  /** What is told of a route beside what is checked: for scripts/http-document.js. */
+  /** Extra route documentation, from which scripts/http-document.js generates the OpenAPI document. */
   interface FastifySchema {
     readonly summary?: string
-    /** Header fields that the handler reads itself, and what they are for. */
+    /** Descriptions of the request headers that the handler parses itself, by header name. */
     readonly fields?: Readonly<Record<string, string>>
-    /** Media type of a body that the handler reads itself. */
+    /** The media type of a request body that the handler parses itself. */
     readonly takes?: string
-    /** By status, the media type of the reply, or a sentence where it has no body. */
+    /** For each status code, the media type of the reply, or a description if it has no body. */
     readonly replies?: Readonly<Record<number, string>>
   }
 }
 
-/** strict refuses properties that a schema does not name. */
+/** Schema options that reject unknown properties. */
 export const strict = { additionalProperties: false } as const
 
-/** Count is a whole number from 0. */
+/** A non-negative integer. */
 export const Count = Type.Integer({ minimum: 0 })
 
-/** NoQuery refuses every query: a misspelt option is told, not ignored. */
+/** Rejects every query parameter, so that a misspelled option is reported rather than ignored. */
 export const NoQuery = Type.Object({}, strict)
 
-/** WriteQuery is that of writes. */
+/** The query parameters of a write request. */
 export const WriteQuery = Type.Object({ ack: Type.Optional(Type.Enum(['all', 'one', 'none'])) }, strict)
 
-/** ackOf returns the acknowledgement of a query as commands have it. */
+/** Converts the `ack` query parameter to a command's `ack` field, where undefined means the default, `all`. */
 export function ackOf(ack: Ack | undefined): 'one' | 'none' | undefined {
   return ack === 'all' ? undefined : ack
 }

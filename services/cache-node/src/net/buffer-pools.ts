@@ -10,30 +10,36 @@ import { type FrameRoom, frameOverheadBytesMax, highestLimits, type WriterMemory
 import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
-/** What a writer gets at least: all that is put together for one write, and a little. */
+/** The smallest buffer that a reply writer borrows. It holds one full batch of replies, with a little to spare. */
 const answerStepBytes = 294_912
 
-/** Share of the memory for entries that each room may be, and its limits: the largest command fits, or the largest answer behind others. Only what is used of it takes memory. */
+/**
+ * Each pool's size as a fraction of the memory for entries. The limits below ensure that the largest command fits, and
+ * that the largest reply fits behind a batch of others. Only the part of a pool that is used takes physical memory.
+ */
 const share = 1 / 8
 const commandBytesMin = highestLimits.valueBytesMax + frameOverheadBytesMax
 const answerBytesMin = commandBytesMin + answerStepBytes
-/** The least of ownBytesMax. */
+/** The lower bound of `unpooledBytesMax`. */
 const ownBytesMin = 1_048_576
 const bytesMax = 33_554_432
-/** Share of what is above the least size that is left to who comes new. */
+/** The fraction of a pool's capacity above its minimum size that is reserved for new arrivals. */
 const spareShare = 1 / 4
-/** How often BufferPools.look() is to be called, in milliseconds, and for how many looks a sender that pauses in the middle, or a reader that does not read, may hold room that others wait for. */
+/**
+ * The interval between calls of `BufferPools.tick()`. A client that stalls while sending a command or reading a reply
+ * may hold a buffer that others wait for during at most `idleTicksMax` ticks.
+ */
 export const lookEveryMs = 125
 const looksMax = 8
 
 export class BufferPools {
   readonly commands: BufferPool
   readonly answers: BufferPool
-  /** Bytes of answers in memory of their own, and how many there should be at most. */
+  /** Bytes of replies that are allocated outside the pool. `unpooledBytesMax` is the soft limit for them. */
   ownBytes = 0
   readonly ownBytesMax: number
 
-  /** `memoryBytes` is the memory for entries. */
+  /** Sizes both pools in proportion to `memoryBytes`, the node's memory for entries. */
   constructor(memoryBytes: number) {
     const bytes = Math.min(bytesMax, memoryBytes * share)
     this.commands = poolOf(bytes, commandBytesMin)
@@ -41,7 +47,7 @@ export class BufferPools {
     this.ownBytesMax = Math.max(ownBytesMin, bytes)
   }
 
-  /** look is to be called now and then: it evicts who holds up others. */
+  /** Evicts stalled borrowers that hold up other users. Call it every `tickEveryMs`. */
   look(): void {
     this.commands.look()
     this.answers.look()
@@ -53,11 +59,11 @@ function poolOf(wantedBytes: number, bytesMin: number): BufferPool {
   return new BufferPool({ bytes, spareBytes: (bytes - bytesMin) * spareShare, looksMax })
 }
 
-/** CommandBuffers is what a reader of commands borrows from. */
+/** One connection's access to the pool for incoming commands. */
 export class CommandBuffers implements FrameRoom {
   readonly #room: BufferPool
   readonly #user: PoolUser
-  /** What it was lent for a command that is not whole yet. */
+  /** The buffer borrowed for a command that has only partly arrived. */
   lent: Uint8Array | undefined
 
   constructor({ commands }: BufferPools, { onRoom, evicted }: PoolUser) {
@@ -75,7 +81,7 @@ export class CommandBuffers implements FrameRoom {
     this.#room.give(bytes)
   }
 
-  /** progress says that more has come of the command that room was taken for. */
+  /** Records that more bytes of the incomplete command have arrived, which postpones eviction. */
   progress(): void {
     if (this.lent !== undefined) this.#room.progress(this.lent)
   }
@@ -85,7 +91,7 @@ export class CommandBuffers implements FrameRoom {
   }
 }
 
-/** AnswerBuffers is what a writer of answers borrows from. */
+/** One connection's access to the pool for unsent replies. */
 export class AnswerBuffers implements WriterMemory {
   readonly #pools: BufferPools
   readonly #user: PoolUser
@@ -117,7 +123,7 @@ export class AnswerBuffers implements WriterMemory {
     }
   }
 
-  /** leave takes its owner off the queue. */
+  /** Removes this connection from the pool's wait queue. */
   leave(): void {
     this.#pools.answers.leave(this.#user)
   }

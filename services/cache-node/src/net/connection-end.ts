@@ -7,13 +7,13 @@ import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 
-/** The reply that comes last on each connection: all others are sent before it. */
+/** The newest response on each connection. Pipelined responses are sent in order, so it finishes last. */
 const lastReplies = new WeakMap<Socket, ServerResponse>()
 
-/** What is to be done when a connection ends: one listener for all its responses. */
+/** The callbacks to run when each connection closes. All responses on a connection share one `close` listener. */
 const endings = new WeakMap<Socket, Set<() => void>>()
 
-/** whenOver calls `run` once: when the response is done with, or its connection is. */
+/** Calls `run` once, when either the response or its connection closes. */
 export function whenOver(response: ServerResponse, run: () => void): void {
   const { socket } = response.req
   const ending = endingOf(socket)
@@ -25,24 +25,24 @@ export function whenOver(response: ServerResponse, run: () => void): void {
   if (socket.destroyed) process.nextTick(once)
 }
 
-/** beginReply must be called with every response, in the order of their requests. */
+/** Records a response as the newest on its connection. Call it for every response, in request order. */
 export function beginReply(response: ServerResponse): void {
   lastReplies.set(response.req.socket, response)
 }
 
-/** hasNewReply returns what tells whether another response has begun on a connection since. */
+/** Returns a function that reports whether another response has started on the connection since this call. */
 export function hasNewReply(socket: Socket): () => boolean {
   const reply = lastReplies.get(socket)
   return () => lastReplies.get(socket) !== reply
 }
 
-/** lastReplyOf is the response that comes last on a connection; undefined: all are sent. */
+/** Returns the newest response on a connection, or undefined if all responses have been sent. */
 export function lastReplyOf(socket: Socket): ServerResponse | undefined {
   const reply = lastReplies.get(socket)
   return reply?.writableFinished ? undefined : reply
 }
 
-/** repliesSent resolves when a connection has taken the replies to all requests so far, or is closed. */
+/** Resolves when the replies to all requests received so far have been written, or the connection has closed. */
 export function repliesSent(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     const last = lastReplyOf(socket)
@@ -51,14 +51,14 @@ export function repliesSent(socket: Socket): Promise<void> {
   })
 }
 
-/** isCut tells whether nobody gets the response any more. */
+/** Returns whether the response can no longer be delivered, because it or its socket was destroyed. */
 export function isCut({ destroyed, req }: ServerResponse): boolean {
   return destroyed || req.socket.destroyed
 }
 
 /**
- * endSeen resolves when the end of a connection is seen, if that had come by now: it is read in a later turn of the event loop than what
- * came before it. Where a request has waited in its socket, its caller may have hung up long ago.
+ * Destroys the socket if the client has already hung up, which is likely if its request waited long in the kernel. This
+ * takes two event-loop iterations, because Node.js reads the end of a stream later than the data before it.
  */
 export async function endSeen(socket: Socket): Promise<void> {
   await setImmediate()
@@ -66,9 +66,9 @@ export async function endSeen(socket: Socket): Promise<void> {
   if (socket.readableEnded) socket.destroy()
 }
 
-/** cut ends the connection of a response. */
+/** Destroys a response and its connection. */
 export function cut(response: ServerResponse): void {
-  // That of the socket only would let a response that is injected by a test live.
+  // Destroying only the socket would not end a response that a test has injected.
   response.destroy()
   response.req.socket.destroy()
 }

@@ -23,9 +23,9 @@ import { checkHead } from './strictness.ts'
 import { newTlsServer, servingEvent, type TlsOptions } from './tls-server.ts'
 import { requestLog } from './traces.ts'
 
-/** Shortcut answers some requests before the routes see them. */
+/** A fast path that serves some requests before they reach Fastify's router. */
 export interface Shortcut extends Served {
-  /** take answers a request; false: it is for the routes, and nothing happened. */
+  /** Handles a request and returns true, or returns false without side effects to leave it to the router. */
   take(request: IncomingMessage, response: ServerResponse): boolean
 }
 
@@ -35,23 +35,25 @@ export interface ListenerOptions {
   readonly logger: FastifyBaseLogger
   readonly patience?: Patience
   readonly shortcut?: Shortcut
-  /** Why a request is sent away, whatever it wants; undefined: it is not. Default: none is. */
+  /**
+   * Returns the error with which to reject a request before routing, or undefined to accept it. Default: accept all.
+   */
   readonly refusal?: (request: IncomingMessage) => RingholdError | undefined
-  /** Default: one address may have all connections. */
+  /** Limits the connections per IP address. Default: no limit. */
   readonly addressLimit?: AddressLimit | undefined
-  /** Default: it speaks plain HTTP. */
+  /** TLS settings. Default: plain HTTP. */
   readonly tls?: TlsOptions | undefined
 }
 
-/** Patience is how long things may take, in milliseconds. Node looks every `checkMs`: limits are late by that at most. */
+/** A listener's timeouts in milliseconds. Node.js checks them every `checkMs`, so they can fire that much later. */
 export interface Patience {
-  /** Until the head of a request is there; from when the connection stands. */
+  /** The time allowed for the request headers to arrive, counted from when the connection is established. */
   readonly headMs: number
-  /** Until the whole request is there: a megabyte over a slow line. */
+  /** The time allowed for the whole request to arrive. The default suits a megabyte over a slow link. */
   readonly requestMs: number
   /**
-   * Without a byte in either direction: above the longest long-poll, and between requests longer than clients keep idle
-   * connections, so that they close first. Replies say it.
+   * The time after which a connection without traffic is closed, as announced in the Keep-Alive header. It exceeds the
+   * longest long poll and the idle timeouts of clients, so that clients close first.
    */
   readonly silenceMs: number
   readonly checkMs: number
@@ -64,19 +66,19 @@ export const defaultPatience: Patience = {
   checkMs: 1_000,
 }
 
-/** connectionsMax is how many connections a listener holds at a time: 10,000 clients, and room for those who look after the node. */
+/** The most connections that a listener keeps open: 10,000 for clients, and the rest for operators and monitoring. */
 export const connectionsMax = 10_240
 
-/** Node refuses request heads above 16 KiB, so that every key that arrives fits. */
+/** The router's limit for a path parameter. It matches Node's 16 KiB header limit, so any key that arrives fits. */
 const paramCharsMax = 16_384
 
-/** newListener makes a listener without routes. */
+/** Creates a Fastify instance with Ringhold's parsing rules, timeouts and error handling, but no routes. */
 export function newListener(options: ListenerOptions): FastifyInstance {
   const { self, logger, shortcut } = options
   const late = new LateRequests(self)
   const app = Fastify({
     loggerInstance: logger,
-    // Requests are counted, not logged, and need no logger of their own each.
+    // Requests are counted in metrics rather than logged, so they need no child logger.
     logController: new LogController({ disableRequestLogging: true }),
     childLoggerFactory: (parent) => parent,
     routerOptions: { maxParamLength: paramCharsMax },
@@ -85,9 +87,9 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     ajv: { customOptions: { removeAdditional: false, coerceTypes: false, validateSchema: false, verbose: true } },
     serverFactory: (routes) => newServer(routes, options),
     forceCloseConnections: 'idle',
-    // While it closes a node still answers what comes over connections that stand; it has announced its leave before.
+    // During shutdown, keep serving requests on open connections. The node has already announced that it is leaving.
     return503OnClosing: false,
-    // What the router refuses goes past the hooks.
+    // Errors from Fastify's router bypass the hooks and the error handler, so they are converted here.
     frameworkErrors: (error, request, reply) => {
       sendProblem(reply, codedError(error, request.url), self)
     },
@@ -95,7 +97,8 @@ export function newListener(options: ListenerOptions): FastifyInstance {
       const pending = lastReplyOf(socket)
       if (pending === undefined && error.code === 'ERR_HTTP_REQUEST_TIMEOUT') return late.add(socket)
       if (!socket.writable || error.code === 'ECONNRESET' || pending?.headersSent) return socket.destroy()
-      // Requests before the one that cannot be read are answered first. One that is not whole is never answered.
+      // Answer earlier pipelined requests before reporting the malformed one. An incomplete request is never answered,
+      // so do not wait for it.
       if (pending?.req.complete) await repliesSent(socket)
       socket.end(rawProblem(unreadable(error), self))
     },
@@ -104,7 +107,7 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     checkHead(raw)
     done()
   })
-  // Routes that take a body say how; for all others it is let go, unread and uncounted.
+  // Routes that accept a body register their own parser. All other bodies are discarded, with no size check.
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (_request, payload, parsed) => {
     payload.resume()
@@ -125,7 +128,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     requestTimeout: patience.requestMs,
     keepAliveTimeout: patience.silenceMs,
     connectionsCheckingInterval: patience.checkMs,
-    // Node would answer a missing Host by itself, without a problem.
+    // Node.js would reject a missing Host header itself, without a problem details body. `checkHead` does it instead.
     requireHostHeader: false,
   }
   const listener: RequestListener = (request, response) => {
@@ -144,16 +147,17 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
   server.maxConnections = connectionsMax
   if (addressLimit !== undefined) limitAddresses(server, addressLimit)
   server.setTimeout(patience.silenceMs)
-  // Node would drop fields beyond the first 2,000 without a word, a condition among them; 16 KiB bound them as well.
+  // Node.js would silently drop headers after the first 2,000, which could lose an If-Match. The 16 KiB header limit
+  // still bounds their number.
   server.maxHeadersCount = 0
-  // An expectation that Node does not know is refused like all else that is not understood.
+  // Treat a request with an unknown Expect header like any other, so that `checkHead` rejects it with problem details.
   server.on('checkExpectation', (request, response) => server.emit('request', request, response))
   return server
 }
 
 /**
- * What is left of a body that is too large is let go unread, for as long as a request may take. Fastify would close the
- * connection: to a sender that still sends, that is a reset, which may reach it before the 413 does.
+ * After a 413, discards the rest of the body until the request timeout. Fastify would close the connection instead, and
+ * a client that is still sending could get a TCP reset before it reads the reply.
  */
 function hearOutTooLargeBodies(app: FastifyInstance): void {
   app.addHook('onSend', (request, reply, _payload, done) => {
@@ -165,11 +169,11 @@ function hearOutTooLargeBodies(app: FastifyInstance): void {
   })
 }
 
-/** Once a listener closes, the last reply on each connection says that it ends, also to a request that was under way. */
+/** During shutdown, adds `Connection: close` to the last reply on each connection, including requests in flight. */
 function sayGoodbye(app: FastifyInstance): void {
   const connections = new Set<Socket>()
   app.server.on(servingEvent(app.server), (socket: Socket) => {
-    // It begins anew behind each upgrade that is declined.
+    // The event fires again for the same socket after each declined upgrade.
     if (connections.has(socket)) return
     connections.add(socket)
     socket.once('close', () => connections.delete(socket))
@@ -184,17 +188,18 @@ function sayGoodbye(app: FastifyInstance): void {
   })
 }
 
+/** A connection whose request timed out. */
+interface Late {
+  readonly socket: Socket
+  /** Returns whether a request has arrived since the timeout. */
+  readonly hasCome: () => boolean
+}
+
 /**
  * Closes connections whose request timed out. Node.js can report thousands at once, so they are queued and closed in
  * time slices. If this process was paused, a request may have arrived unread; it is read before the first slice and
  * served.
  */
-interface Late {
-  readonly socket: Socket
-  /** Whether a request has come after all. */
-  readonly hasCome: () => boolean
-}
-
 export class LateRequests {
   /** The name of this node. */
   readonly #self: string
@@ -204,7 +209,7 @@ export class LateRequests {
     this.#self = self
   }
 
-  /** add has a connection ended soon. */
+  /** Queues a connection to be answered with 408 and closed. */
   add(socket: Socket): void {
     if (this.#waiting.push({ socket, hasCome: hasNewReply(socket) }) === 1) setImmediate(() => this.#endSome())
   }
@@ -215,7 +220,7 @@ export class LateRequests {
     let ended = 0
     do {
       const { socket, hasCome } = this.#waiting[ended++] as Late
-      // Whoever sends nothing may not close either.
+      // Destroy the socket after the reply, because a silent client may never close its side.
       if (socket.writable && !hasCome()) socket.end(reply, () => socket.destroy())
     } while (ended < this.#waiting.length && performance.now() < until)
     this.#waiting = this.#waiting.slice(ended)
@@ -233,10 +238,10 @@ export interface AddressLimit {
   readonly onRefused: (address: string) => void
 }
 
-/** limitAddresses must be called when a server has all its listeners for connections. */
+/** Enforces the connection limit per IP address. Call it after all other `connection` listeners have been added. */
 export function limitAddresses(server: Server, { connectionsMax, onRefused }: AddressLimit): void {
   const open = new Map<string, number>()
-  /** A connection begins anew behind each upgrade that is declined. */
+  /** Sockets already counted. The `connection` event fires again for a socket after each declined upgrade. */
   const counted = new WeakSet<Socket>()
   server.prependListener('connection', (socket: Socket) => {
     const { remoteAddress: address = '' } = socket

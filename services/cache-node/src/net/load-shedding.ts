@@ -9,21 +9,21 @@
  */
 import type { TurnClock } from './slice.ts'
 
-/** Between two looks. */
+/** The interval between calls of `Overload.tick()`. */
 export const beatEveryMs = 100
-/** How late a look may be. */
+/** A tick counts as late if it is delayed by more than this. */
 export const lateMsMax = 500
-/** So many looks in a row must be late, each with so many requests since the one before. */
+/** The node is overloaded after this many consecutive late ticks, each with at least `requestsMin` new requests. */
 const lateBeatsMin = 2
 export const requestsMin = 100
-/** For how long a turn takes requests where the node is full. */
+/** An overloaded node accepts requests only for this long in each event-loop iteration. */
 export const takingMsMax = 100
-/** After so many looks without anybody who was sent away it is not full any more. */
+/** The overload ends after this many ticks in which no request was shed. */
 const calmBeats = 10
 
 export interface OverloadOptions {
   readonly turns: Pick<TurnClock, 'turn'>
-  /** Milliseconds on the monotonic clock. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
 }
 
@@ -33,7 +33,7 @@ export class Overload {
   #beatAt: number
   #lateBeats = 0
   #requests = 0
-  /** Looks for which it stays full. */
+  /** Ticks left until the overload ends, or 0 if the node is not overloaded. */
   #fullBeats = 0
   #turn = -1
   #turnBegunAt = 0
@@ -44,7 +44,7 @@ export class Overload {
     this.#beatAt = now()
   }
 
-  /** beat is to be called every beatEveryMs. */
+  /** Measures the event-loop delay and updates the overload state. Call it every `overloadTickMs`. */
   beat(): void {
     const now = this.#now()
     const isLate = now - this.#beatAt - beatEveryMs > lateMsMax && this.#requests >= requestsMin
@@ -55,7 +55,7 @@ export class Overload {
     else if (this.#fullBeats > 0) this.#fullBeats--
   }
 
-  /** sheds counts a request, and tells whether it is to be sent away. */
+  /** Counts a request and returns whether it should be shed. */
   sheds(): boolean {
     this.#requests++
     if (this.#fullBeats === 0) return false
@@ -77,25 +77,25 @@ export class Overload {
  * late. Its length cannot be queried, but an iteration without a new connection shows that it is empty.
  */
 
-/** Without such a turn for so long, connections count as having waited. */
+/** The accept backlog counts as long once every event-loop iteration for this long has accepted a connection. */
 export const waitedMsMin = 100
-/** What they sent is read a few turns after they were accepted. */
+/** A connection's first request is read within this many event-loop iterations after it was accepted. */
 export const turnsToRead = 4
 
 export class AcceptBacklog {
   readonly #now: () => number
   #emptyAt = 0
-  /** Since the last connection; at turnsToRead they are not counted on. */
+  /** Event-loop iterations since the last accepted connection. Counting stops at `iterationsToRead`. */
   #turns = turnsToRead
-  /** Whether a request that is read now may have waited there. */
+  /** Whether a request that is read now may have waited a long time in the accept backlog. */
   isLong = false
 
-  /** `now` gives milliseconds on the monotonic clock. */
+  /** `now` returns the monotonic time in milliseconds. */
   constructor(now: () => number) {
     this.#now = now
   }
 
-  /** accepted is to be called for each connection. */
+  /** Records a newly accepted connection. */
   accepted(): void {
     if (this.#turns === turnsToRead) setImmediate(this.#countTurn)
     if (this.#turns > 1) this.#emptyAt = this.#now()

@@ -1,64 +1,65 @@
 /**
- * The memory for what passes between nodes: copies of large values that wait for replicas, what is put together for a peer,
- * and messages that come in pieces.
+ * The buffer pool for traffic between nodes: copies of large values that await replication, outgoing batches, and
+ * messages that arrive in several chunks. Leaving these to the garbage collector used five times the bytes in flight.
  *
- *      take ─► a piece of one block of fixed size ─► give           the block is full: memory of its own, back at once
+ * Buffers come from one fixed-size block. When it is full, they are allocated separately and freed as soon as they are
+ * returned. Unlike with the client pools (buffer-pools.ts), callers never wait: two nodes waiting for each other's
+ * buffers would deadlock, and the bytes in flight between nodes are bounded elsewhere.
  *
- * Nobody waits for it, unlike for the rooms of clients (buffer-pools.ts): two nodes that wait for each other's room would
- * stand still, and how much is under way between them is bounded elsewhere. Left to the garbage collector it took five
- * times as much as was under way.
- *
- * Whatever is lent must be given back, also where connections break.
+ * Every borrowed buffer must be returned, even when a connection breaks.
  */
 import type { FrameRoom, WriterMemory } from '@ringhold/sdk/protocol'
 import type { ValueMemory } from '../replication/commands/value-memory.ts'
 import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
-/** Smaller things cost the garbage collector less than room does. */
+/** Smaller values are not pooled, because garbage collection is cheaper for them. */
 const roomyBytesMin = 32_768
-/** The smallest share memory of this size, which the collector frees: to allocate some for each takes longer than to store it. */
+/**
+ * Very small values share garbage-collected slabs of this size, because a separate allocation would take longer than
+ * storing the value.
+ */
 const slabBytes = 16_384
 const stepBytes = 262_144
-/** Share of the memory for entries that it is, and its limits. */
+/** The pool's size as a fraction of the memory for entries, within the limits below. */
 const share = 1 / 32
 const bytesMin = 8 * 2 ** 20
 const bytesMax = 64 * 2 ** 20
 
-/** It never holds up anybody, so it is never evicted. */
+/** The pool's only user. Its callbacks never run, because nothing waits for this pool. */
 const user: PoolUser = { onRoom: () => {}, evicted: () => {} }
 
 export class PeerBufferPool implements FrameRoom, ValueMemory {
-  /** What writers borrow from. */
+  /** The same pool, with sizes rounded up for the growing buffers of frame writers. */
   readonly writers: WriterMemory = {
     take: (bytes) => this.take(stepped(bytes)),
     takeOrWait: (bytes) => this.take(stepped(bytes)),
     give: (bytes) => this.give(bytes),
   }
   readonly #room: BufferPool
-  /** Memory of its own that is lent. */
+  /** Borrowed buffers that were allocated outside the pool because it was full. */
   readonly #own = new Set<ArrayBufferLike>()
   #ownBytes = 0
   #slab = new ArrayBuffer(slabBytes)
   #slabUsed = 0
 
-  /** `memoryBytes` is the memory for entries. */
+  /** Sizes the pool in proportion to `memoryBytes`, the node's memory for entries. */
   constructor(memoryBytes: number) {
     const bytes = Math.min(bytesMax, Math.max(bytesMin, memoryBytes * share))
     this.#room = new BufferPool({ bytes, looksMax: Number.POSITIVE_INFINITY })
   }
 
-  /** bytes is the size of the block. */
+  /** The capacity of the pool in bytes. */
   get bytes(): number {
     return this.#room.bytes
   }
 
-  /** lentBytes is how much is lent, in all. */
+  /** The number of bytes currently borrowed, including buffers allocated outside the pool. */
   get lentBytes(): number {
     return this.#room.lentBytes + this.#ownBytes
   }
 
-  /** take lends `bytes`, with whatever they were used for before. */
+  /** Borrows a buffer of `bytes`. It is not zeroed and may hold old data. */
   take(bytes: number): Uint8Array {
     const piece = this.#room.takeNow(bytes, user)
     if (piece !== undefined) return piece
@@ -68,7 +69,7 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
     return own
   }
 
-  /** give takes back what was lent. */
+  /** Returns a borrowed buffer to the pool, or frees it if it was allocated separately. */
   give(bytes: Uint8Array): void {
     if (this.#room.owns(bytes)) this.#room.give(bytes)
     else if (this.#own.delete(bytes.buffer)) {
@@ -77,14 +78,14 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
     } else throw new TypeError('the buffer is not currently borrowed from this pool')
   }
 
-  /** copy makes a copy of a value. */
+  /** Returns a copy of a value. Pass the copy to `release` when it is no longer needed. */
   copy(value: Uint8Array): Uint8Array {
     const copy = value.length < roomyBytesMin ? this.#small(value.length) : this.take(value.length)
     copy.set(value)
     return copy
   }
 
-  /** release takes a copy back. Nobody may look at it any more. */
+  /** Frees a buffer that `copy` returned. It must not be read afterwards. */
   release(copy: Uint8Array): void {
     if (copy.length >= roomyBytesMin) this.give(copy)
   }
@@ -100,7 +101,10 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
   }
 }
 
-/** What a writer gets: twice as much as before, as long as that is little, for it moves all that it has each time. */
+/**
+ * Rounds up the size of a writer's buffer, because the writer copies its contents each time it grows. Sizes double up
+ * to `stepBytes` and then grow in steps of that size.
+ */
 function stepped(bytes: number): number {
   const usual = Math.max(roomyBytesMin, 2 ** Math.ceil(Math.log2(bytes)))
   return usual <= stepBytes ? usual : Math.ceil(bytes / stepBytes) * stepBytes

@@ -1,6 +1,6 @@
 /**
  * Converts every error into an application/problem+json reply, whether it comes from Ringhold, Fastify or Node's HTTP
- * parser.
+ * parser, and answers requests that match no route.
  */
 import { STATUS_CODES } from 'node:http'
 import { etagOf, headerNames, problemOf, RingholdError } from '@ringhold/sdk/protocol'
@@ -8,14 +8,14 @@ import type { FastifyError, FastifyInstance, FastifyReply } from 'fastify'
 import { traceOf } from './traces.ts'
 import { validationDetail } from './validation-errors.ts'
 
-/** ProblemReply is the reply that carries an error. */
+/** An HTTP error reply with a problem details body (RFC 9457). */
 export interface ProblemReply {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: Buffer
 }
 
-/** problemReply makes the reply of the node `self` to a request that failed. */
+/** Builds the HTTP reply for an error. `self` is the name of this node. */
 export function problemReply(error: RingholdError, self: string): ProblemReply {
   const { ring, version, retryAfterMs } = error.facts
   const body = Buffer.from(JSON.stringify(problemOf(error, self)))
@@ -31,14 +31,17 @@ export function problemReply(error: RingholdError, self: string): ProblemReply {
   return { status: error.status, headers, body }
 }
 
-/** sendProblem answers a request of a route with an error. */
+/** Sends an error as a problem details reply through Fastify. */
 export function sendProblem(reply: FastifyReply, error: RingholdError, self: string): FastifyReply {
   const { status, headers, body } = problemReply(error, self)
-  // As bytes: Fastify would add a charset, which this media type does not have.
+  // The body is a Buffer, because for a string Fastify would add a charset, which this media type does not define.
   return reply.code(status).headers(headers).send(body)
 }
 
-/** rawProblem is a whole reply for a connection whose request never became one: too large a head, or no HTTP at all. */
+/**
+ * Serializes a complete HTTP error reply for writing directly to a socket. It is used when no request could be parsed,
+ * for example because the headers were too large.
+ */
 export function rawProblem(error: RingholdError, self: string): Buffer {
   const { status, headers, body } = problemReply(error, self)
   const fields = { date: new Date().toUTCString(), ...headers, connection: 'close' }
@@ -46,7 +49,7 @@ export function rawProblem(error: RingholdError, self: string): Buffer {
   return Buffer.concat([Buffer.from(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`), body])
 }
 
-/** answerProblems makes an instance answer all errors of its routes with problems; what is our own fault is logged. */
+/** Installs an error handler that answers with problem details and logs internal errors. */
 export function answerProblems(app: FastifyInstance, self: string): void {
   app.setErrorHandler<Error>((raised, request, reply) => {
     const error = codedError(raised, request.url)
@@ -56,7 +59,10 @@ export function answerProblems(app: FastifyInstance, self: string): void {
   })
 }
 
-/** codedError gives any error its code: errors of ours as they are, client errors of Fastify by what they mean. */
+/**
+ * Converts any error to a RingholdError. Fastify's client errors get the matching code, and unknown errors become
+ * RINGHOLD_INTERNAL.
+ */
 export function codedError(raised: Error, url: string): RingholdError {
   if (raised instanceof RingholdError) return raised
   const { code, statusCode = 500, message, validation, validationContext } = raised as Partial<FastifyError> & Error
@@ -79,7 +85,7 @@ export function codedError(raised: Error, url: string): RingholdError {
   return new RingholdError('RINGHOLD_INTERNAL', { cause: raised })
 }
 
-/** unreadable is the error of a request that Node's parser gave up, with the status that Node has for it. */
+/** Converts an error from Node's HTTP parser to a RingholdError with the status that Node.js would have sent. */
 export function unreadable({ code }: NodeJS.ErrnoException): RingholdError {
   const detail = `the request is not valid HTTP (${code})`
   switch (code) {
@@ -98,17 +104,16 @@ function hasKey(url: string): boolean {
   return url.startsWith('/v1/caches/') || url.startsWith('/v1/explain/')
 }
 
-/**
- * A request that matches no route gets 405 with an Allow header if its path has routes for other methods, and 404
- * otherwise.
- */
-/** Served is a path, as a router has it, and the methods that are answered there. */
+/** A route pattern, such as `/v1/caches/:cache`, and the HTTP methods that it supports. */
 export interface Served {
   readonly url: string
   readonly methods: readonly string[]
 }
 
-/** answerUnknownRoutes must be called before the routes are added. `beside` is what is served without a route. */
+/**
+ * Answers a request that matches no route: 405 with an Allow header if its path supports other methods, and 404
+ * otherwise. Call it before adding routes. `beside` lists the paths that are served outside the router.
+ */
 export function answerUnknownRoutes(app: FastifyInstance, self: string, beside: readonly Served[]): void {
   const methodsOf = new Map(beside.map(({ url, methods }) => [url, new Set(methods)]))
   app.addHook('onRoute', ({ url, method }) => {

@@ -8,7 +8,7 @@ export const sliceMs = 5
 
 export interface TimeSliceOptions {
   readonly turns: TurnClock
-  /** Milliseconds on the monotonic clock. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
 }
 
@@ -36,8 +36,8 @@ export class TimeSlice {
 }
 
 /**
- * A turn clock tells the turns of the event loop apart, so that work can be shared out fairly: whoever had its slice of
- * this turn goes on in the next, after everybody else had a chance.
+ * Numbers the iterations of the event loop, for fair scheduling. A connection that has used up its time slice continues
+ * in the next iteration, after the others have run.
  */
 export class TurnClock {
   #turn = 0
@@ -47,7 +47,7 @@ export class TurnClock {
     this.#turn++
   }
 
-  /** turn is a number that is another one after the loop has gone on. */
+  /** A number that identifies the current event-loop iteration. It differs in any later iteration. */
   get turn(): number {
     if (!this.#isArmed) {
       this.#isArmed = true

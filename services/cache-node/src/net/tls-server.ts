@@ -1,9 +1,9 @@
 /**
- * An HTTP server that speaks TLS and looks at the first byte of each connection: whoever does not begin a handshake is
- * served all the same while a fleet changes over, and otherwise told so in words.
+ * An HTTPS server that detects plaintext clients by the first byte of each connection. They are served while a fleet
+ * migrates to TLS, and otherwise get a readable HTTP error.
  *
- *      connection ─► first byte ─┬─► 0x16: handshake ─► HTTP
- *                                └─► any other: HTTP, or a problem
+ *      connection ─► first byte ─┬─► 0x16: TLS handshake ─► HTTP
+ *                                └─► any other: plain HTTP, or an error reply
  */
 import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer, type Server as SecureServer } from 'node:https'
@@ -15,9 +15,9 @@ import { rawProblem } from './problems.ts'
 
 export interface TlsOptions {
   readonly certificates: Certificates
-  /** Whether the other side must show a certificate of the authority. */
+  /** Whether clients must present a certificate signed by the CA (mutual TLS). */
   readonly isMutual: boolean
-  /** Whether connections without TLS are taken too. */
+  /** Whether plaintext connections are accepted too. */
   readonly isOptional: boolean
 }
 
@@ -25,23 +25,26 @@ export interface TlsServerOptions extends TlsOptions {
   /** The name of this node. */
   readonly self: string
   readonly settings: ServerOptions
-  /** How long a connection may take to begin, and to shake hands, in milliseconds. */
+  /** The timeout in milliseconds for a connection's first byte, and again for its TLS handshake. */
   readonly handshakeMs: number
 }
 
-/** The first byte of a record that begins a handshake (RFC 8446 §5.1). */
+/** The first byte of a TLS handshake record (RFC 8446 §5.1). */
 const handshakeByte = 0x16
 
-/** newTlsServer makes a server that listens to nothing yet. */
+/** Creates an HTTPS server that is not yet listening. */
 export function newTlsServer(options: TlsServerOptions, listener: RequestListener): Server {
   const { certificates, isMutual, isOptional, self, settings, handshakeMs } = options
   const identity = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
   const server = createServer({ ...settings, ...identity, handshakeTimeout: handshakeMs }, listener)
   certificates.onChange(() => server.setSecureContext(certificates.options))
-  // It would be answered as a request that cannot be read, and there is nobody who could read that.
+  // By default, a failed handshake would get an HTTP error reply, which the client could not read.
   server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket: TLSSocket) => socket.destroy())
   const shakeHands = server.listeners('connection') as ((socket: Socket) => void)[]
-  /** Connections without HTTP yet, by where they come from: Node closes those with HTTP by itself. */
+  /**
+   * Connections that have not finished the handshake, by remote address and port. On shutdown, Node.js closes only
+   * those that have reached its HTTP layer.
+   */
   const early = new Map<string, Socket>()
   const closeIdle = server.closeIdleConnections.bind(server)
   server.closeIdleConnections = () => {
@@ -73,12 +76,12 @@ function originOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`
 }
 
-/** servingEvent is the event by which a server is given the connections that it speaks HTTP on. */
+/** Returns the name of the event that hands a connection to the server's HTTP layer. */
 export function servingEvent(server: Server | SecureServer): 'connection' | 'secureConnection' {
   return 'setSecureContext' in server ? 'secureConnection' : 'connection'
 }
 
-/** serve has a server speak HTTP on a connection, from its next byte on. */
+/** Hands a socket to the server's HTTP layer, which parses from the next unread byte. */
 export function serve(server: Server | SecureServer, socket: Socket): void {
   server.emit(servingEvent(server), socket)
 }

@@ -7,16 +7,16 @@ import type { FastifyBaseLogger } from 'fastify'
 import type { SessionHandler } from '../session/handler.ts'
 
 const wellFormed = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/
-/** Of a path: its route and cache. Keys may be secrets, as those of sessions are. */
+/** Only this many path segments are logged, enough for the route and cache. Keys may be secret, such as session IDs. */
 const partsShown = 4
 
-/** traceOf returns what a log line about the request is to have: nothing, if the request belongs to no trace. */
+/** Returns a request's `traceparent` as a log field, or an empty object if the header is missing or malformed. */
 export function traceOf({ headers }: IncomingMessage): { readonly traceparent?: string } {
   const { traceparent } = headers
   return typeof traceparent === 'string' && wellFormed.test(traceparent) ? { traceparent } : {}
 }
 
-/** requestLog returns what logs requests that belong to a trace; undefined where nobody would read it. */
+/** Returns a function that logs each traced HTTP request, or undefined if debug logging is off. */
 export function requestLog(
   logger: FastifyBaseLogger,
 ): ((request: IncomingMessage, response: ServerResponse) => void) | undefined {
@@ -34,7 +34,7 @@ export function requestLog(
   }
 }
 
-/** commandLog returns what logs commands that belong to a trace, when they end; undefined where nobody would read it. */
+/** Returns a function that logs each traced command when it completes, or undefined if debug logging is off. */
 export function commandLog(logger: FastifyBaseLogger): SessionHandler['trace'] {
   if (!isTalkative(logger)) return undefined
   return (traceparent, { type: command, cache }) => {
