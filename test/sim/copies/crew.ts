@@ -1,27 +1,27 @@
-/** A crew of processes that share the seeds of a job, one for each core. */
+/** A pool of worker processes, one per CPU core, that divide the seeds of a simulation job among themselves. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Job, Line } from './worker.ts'
 
-/** Every process has a core to itself, and a plan makes young garbage in plenty. */
+/** V8 flags for the workers. Each worker has only one core, and a simulation allocates many short-lived objects. */
 const memory = ['--single-threaded-gc', '--max-semi-space-size=64']
 
 export interface CrewOptions extends Job {
   readonly onLine: (line: Line) => void
-  /** How many processes. Default: as many as there are cores. */
+  /** The number of worker processes. Defaults to the number of CPU cores. */
   readonly processes?: number
-  /** What node gets before the worker. */
+  /** Extra Node.js flags, placed before the worker script on the command line. */
   readonly execArguments?: readonly string[]
   readonly environment?: Readonly<Record<string, string>>
-  /** Ends the job early, as if all seeds had been run. */
+  /** Aborting this signal stops the workers, and the job resolves as if all seeds had run. */
   readonly signal?: AbortSignal
 }
 
 /**
- * runCrew resolves when all seeds have been run, when the signal came, or, in a race, when one has failed. Rejects when a
- * worker fails by itself.
+ * Runs the seeds in worker processes. Resolves when all seeds have run, when the signal aborts, or, if `isRace` is set,
+ * when the first seed fails. Rejects if a worker process crashes.
  */
 export async function runCrew(options: CrewOptions): Promise<void> {
   const { seeds, onLine, processes = availableParallelism(), isRace, signal } = options

@@ -1,6 +1,6 @@
 /**
- * The history of one key, as only a simulation can know it: every version that was ever issued, who holds what at this
- * moment, what was promised to clients, and whether a loss is excused.
+ * The complete history of one key in a simulation: every version ever issued, the version that each node holds now,
+ * what was acknowledged to clients, and which versions may legitimately be lost.
  */
 import type { Change } from '#node/store/store.js'
 import type { SimKey } from './keys.ts'
@@ -10,29 +10,31 @@ export interface Issued {
   readonly type: Change['type']
   readonly operation: number | undefined
   readonly length: number
-  /** When it was first stored anywhere. */
+  /** The time at which this version was first stored on any node. */
   readonly at: number
-  /** When it expires, on the clock of the simulation. */
+  /** The expiry time of this version, on the simulation's clock. */
   expiresAt: number
-  /** The processes that ever held it. */
+  /** The node processes that have ever held this version. */
   readonly heldBy: Set<SimNode>
-  /** An operation returned that wrote it. */
+  /** True once the write that produced this version has been acknowledged. */
   isAcknowledged: boolean
 }
 
 export interface Held {
   readonly version: number
   readonly type: Change['type']
-  /** On the clock of the simulation. */
+  /** The expiry time of this copy, on the simulation's clock. */
   readonly expiresAt: number
 }
 
-/** What a client was told, and nobody has overwritten since. */
+/** The latest write to a key that was acknowledged to a client. */
 export interface Acknowledged {
   readonly version: number
-  /** How many copies it was acknowledged with, or as many as there were members since, if they were fewer. */
+  /**
+   * The number of copies reported in the acknowledgement. It is lowered if the fleet later has fewer members than that.
+   */
   copies: number
-  /** Holders that crashed since there were as many as promised. */
+  /** The number of nodes holding this write that have crashed since it last had all its acknowledged copies. */
   crashes: number
 }
 
@@ -40,24 +42,32 @@ export class History {
   readonly key: SimKey
   readonly issued = new Map<number, Issued>()
   readonly holders = new Map<SimNode, Held>()
-  /** The highest version that each process ever held. */
+  /** The highest version of the key that each node process has ever held. */
   readonly everHeld = new Map<SimNode, number>()
   promise: Acknowledged | undefined
-  /** The highest version that some operation has shown to a client: later ones must not show less. */
+  /** The highest version that any operation has returned to a client. Later operations must not return a lower one. */
   shown = 0
-  /** How often what was shown was lost with all that held it, and need not be seen again. */
+  /** How many times `shown` was reset, for example because all copies of that version were lost. */
   hidings = 0
-  /** Up to which version nobody need remember: it was evicted, or as many holders crashed as it had copies. */
+  /**
+   * Versions up to this one may legitimately be missing, because they were evicted or as many nodes crashed as they had
+   * copies.
+   */
   excusedUpTo = 0
 
-  /** The highest version that went with a process. */
+  /** The highest version of the key that a node held when its process ended. */
   crashedUpTo = 0
-  /** Up to which version some node evicted it. It is not sent there again, so owners may differ in it for good. */
+  /**
+   * The highest version that any node has evicted. An evicted version is not sent to that node again, so the owners may
+   * differ on it permanently.
+   */
   evictedUpTo = 0
-  /** Whether a node ever evicted it for want of room. */
+  /** Whether any node has evicted the key because it was short of memory. */
   wasEvicted = false
 
-  /** The versions of tombstones that no delete wrote: a node made them up for a key that it does not hold. */
+  /**
+   * The versions of synthetic tombstones, which a node generated for a key that it does not hold. No delete wrote them.
+   */
   readonly standIns = new Set<number>()
 
   constructor(key: SimKey) {
@@ -69,7 +79,7 @@ export class History {
     this.hidings++
   }
 
-  /** holdersOf counts who holds this version or a higher one now. */
+  /** Returns the number of nodes that hold an unexpired copy of this version or a higher one. */
   holdersOf(version: number, now: number): number {
     let count = 0
     for (const held of this.holders.values()) if (held.version >= version && held.expiresAt > now) count++
@@ -82,15 +92,15 @@ export class History {
     return count
   }
 
-  /** isRemembered tells whether a process that is still party to the fleet has ever held this version or a later one. */
+  /** Returns true if a node process that still takes part in the fleet has ever held this version or a later one. */
   isRemembered(version: number): boolean {
     for (const [{ isParty }, highest] of this.everHeld) if (isParty && highest >= version) return true
     return false
   }
 
   /**
-   * isGone tells whether this version may be missing by now: it was evicted, lost with all its holders, or has expired, or a
-   * later one has that may have replaced it.
+   * Returns true if this version may legitimately be missing: it was evicted, all nodes that held it were lost, or it
+   * has expired. A later version that has expired also counts, because it may have replaced this one.
    */
   isGone(version: number, now: number): boolean {
     if (version <= this.excusedUpTo) return true
@@ -98,14 +108,14 @@ export class History {
     return false
   }
 
-  /** hasCrashed tells whether processes that held this version crashed, as many as it may take to lose it. */
+  /** Returns true if enough nodes holding this version have crashed to explain its loss. */
   hasCrashed(version: number): boolean {
     const { promise } = this
     if (version > this.crashedUpTo) return false
     return promise === undefined || version > promise.version || promise.crashes >= promise.copies
   }
 
-  /** isDeletedAbove tells whether there was a delete after this version. */
+  /** Returns true if the key was deleted after this version was written. */
   isDeletedAbove(version: number): boolean {
     for (const [other, { type }] of this.issued) if (type === 'tombstone' && other > version) return true
     return false

@@ -1,4 +1,4 @@
-/** The keys and values of the traffic. A value says which key it was written to, and by which operation. */
+/** Keys and values for the simulated workload. Each value encodes its key and the operation that wrote it. */
 import { hash32, Ring, seedOfFleet } from '@ringhold/sdk/ring'
 
 export const fleetName = 'simulated'
@@ -17,7 +17,7 @@ const keysMax = 600
 const encoder = new TextEncoder()
 let all: SimKey[] | undefined
 
-/** keysOf returns so many keys, which share some twenty tokens. */
+/** Returns `count` keys, which are concentrated on about twenty ring tokens. */
 export function keysOf(count: number): SimKey[] {
   all ??= manyKeys()
   return all.slice(0, count)
@@ -34,7 +34,7 @@ function manyKeys(): SimKey[] {
   return keys
 }
 
-/** bytesOf returns the value that an operation writes to a key. */
+/** Returns the value that an operation writes to a key. */
 export function bytesOf(key: SimKey, operation: number, length: number): Uint8Array {
   const value = new Uint8Array(Math.max(length, headerBytes))
   const view = new DataView(value.buffer)
@@ -44,7 +44,7 @@ export function bytesOf(key: SimKey, operation: number, length: number): Uint8Ar
   return value
 }
 
-/** readValue tells what a value says of itself; undefined when it is damaged. */
+/** Decodes the key index and operation number from a value. Returns undefined if the value is corrupt. */
 export function readValue(value: Uint8Array): { readonly key: number; readonly operation: number } | undefined {
   if (value.length < headerBytes) return undefined
   const view = new DataView(value.buffer, value.byteOffset, value.byteLength)

@@ -1,6 +1,7 @@
 /**
- * What a message is worth once it left: on the wire it is bytes, which nobody changes any more. And what it is worth once it
- * was taken: the memory of copies that were read is used again at once, so whoever keeps them must have bytes of their own.
+ * Models the memory ownership of peer messages without serializing them. A sent message is copied, so later changes by
+ * the sender do not affect it. The buffers of a received message are overwritten as soon as its handler returns, which
+ * exposes code that keeps them without copying.
  */
 import { CommandView } from '@ringhold/sdk/protocol'
 import type { ValueMemory } from '#node/replication/commands/value-memory.js'
@@ -9,7 +10,7 @@ import type { Copy, PeerReply, PeerRequest } from '#node/replication/wire/messag
 
 const spoilt = 0x21
 
-/** Memory that spoils what is released, as the next who uses it would. */
+/** An allocator that overwrites each buffer on release, to expose use-after-free bugs. */
 export const spoilingMemory: ValueMemory = {
   copy: (value) => new Uint8Array(value),
   release: (copy) => {
@@ -17,7 +18,10 @@ export const spoilingMemory: ValueMemory = {
   },
 }
 
-/** lent passes a message on to whoever takes it, with copies in memory that is good for no longer than that. */
+/**
+ * Calls `take` with a message whose records are valid only during the call. Their keys and values are overwritten
+ * afterwards.
+ */
 export function lent<Message extends PeerRequest | PeerReply>(
   message: Message,
   take: (message: Message) => void,
@@ -31,7 +35,7 @@ export function lent<Message extends PeerRequest | PeerReply>(
   }
 }
 
-/** copyOfRequest returns what the other end reads. */
+/** Returns a copy of the request as the receiving node would decode it. */
 export function copyOfRequest(request: PeerRequest): PeerRequest {
   switch (request.type) {
     case 'claim':
@@ -73,7 +77,10 @@ export function copyOfReply(reply: PeerReply): PeerReply {
   }
 }
 
-/** A command as a peer reads it: when it is due by the clock of another node it cannot know. */
+/**
+ * Returns a copy of a command as a peer would decode it. The absolute deadline is dropped, because it refers to the
+ * sender's clock.
+ */
 function read(command: CommandView): CommandView {
   const copy = command.kept()
   copy.dueAt = Number.POSITIVE_INFINITY

@@ -1,19 +1,18 @@
 /**
- * The oracle judges what it sees of stores, coordinators and clients after every event. It reports breaches as sentences;
- * a run without any is one in which
+ * The oracle observes stores, coordinators and clients, and reports a violation ("breach") if one of these invariants
+ * does not hold:
  *
- *   - a hit is a value that was written to that key, and no key has two values under one version
- *   - what a store holds of a key never falls in version, and expires when it was to expire
- *   - a write that is acknowledged with so many copies was held by so many processes, and nobody else coordinated its
- *     token by then
- *   - what was acknowledged is held by someone until it is overwritten, expires, is evicted, or as many of its holders
- *     crashed, without a repair in between, as it had copies
- *   - a version floor hides an acknowledged entry only after links were broken or a process crashed
- *   - a write is not begun after its deadline (but for what nodes with wrong clocks pass on over broken links)
- *   - a write that came from its client once does not overwrite what was acknowledged since it was executed
- *   - while no link was broken, a write is executed once however often it was sent
- *   - while no link was broken: each operation on a key sees at least what any operation that ended before it saw or
- *     wrote (versions are the order of writes, so that this is linearizability of each key, checked as it happens)
+ *   - A hit returns a value that was written to that key, and no key has two values with the same version.
+ *   - The version of a key in a store never decreases, and entries expire on time.
+ *   - A write acknowledged with N copies was held by N processes, and its token had no other coordinator at that time.
+ *   - An acknowledged write stays on some node until it is overwritten, expires or is evicted, or until as many of its
+ *     holders have crashed as it had copies, with no repair in between.
+ *   - A version floor hides an acknowledged entry only after a link failure or a crash.
+ *   - A write does not start after its deadline, unless nodes with skewed clocks forwarded it over faulty links.
+ *   - A write that its client sent only once does not overwrite a write acknowledged after its first execution.
+ *   - While no link has failed, a write executes once, however often it is retried.
+ *   - While no link has failed, each key is linearizable: an operation sees at least the version that any previously
+ *     completed operation saw or wrote. Versions order the writes, so this is checked as the run proceeds.
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
 import type { Change } from '#node/store/store.js'
@@ -22,14 +21,17 @@ import { readValue, type SimKey } from './keys.ts'
 import type { SimNode } from './sim-node.ts'
 import type { Cause } from './watched-store.ts'
 
-/** By how much a value may expire late or early: clocks run at different rates, and messages take time. */
+/** How much earlier or later than scheduled a value may expire, to allow for clock drift and message delay. */
 const expiryToleranceMs = 1_000
 
-/** By how much a write may be begun late: clocks run at different rates, and on the wall, which counts for what is passed on, they differ. */
+/**
+ * How long after its deadline a write may start, to allow for clock drift. Forwarded writes get a larger tolerance,
+ * because their deadlines depend on the nodes' wall clocks, which differ.
+ */
 const lateToleranceMs = 50
 const lateToleranceOfPassedOnMs = 500
 
-/** What an operation writes, until when it may be begun, and the version that it was executed with last. */
+/** A write issued by the workload: its key and value size, its deadline, and the version of its latest execution. */
 interface Written {
   readonly key: number
   readonly ttlMs: number | undefined
@@ -37,31 +39,34 @@ interface Written {
   readonly until: number
   version: number | undefined
   isPassedOn: boolean
-  /** How often a node got it from its client. */
+  /** How many times the client's request for this write has arrived at a node. */
   arrivals: number
 }
 
-/** What a client asked for, and when. */
+/** A client's request and the time at which it started. */
 export interface Asked {
   readonly key: SimKey
   readonly command: ByteCommand
   readonly operation: number
   readonly at: number
-  /** What had been shown of the key when it began, and how often that had been lost by then. */
+  /** The key's `History.shown` and `History.hidings` at the time the request started. */
   readonly shown: number
   readonly hidings: number
 }
 
 export interface OracleOptions {
   readonly now: () => number
-  /** How many owners each token has. */
+  /** The replication factor: the number of owners per token. */
   readonly copies: number
   readonly note: (text: string) => void
-  /** The highest version floor that any process has for a token. */
+  /** Returns the highest version floor that any running node has for a token. */
   readonly highestFloor: (token: number) => number
-  /** The same without ceilings: a floor that a syncing coordinator has adopted takes effect when its sync ends. */
+  /**
+   * Like `highestFloor`, but not capped by the tokens' ceilings. A floor that a coordinator adopts during a sync takes
+   * effect only when the sync ends.
+   */
   readonly highestDropped: (token: number) => number
-  /** Who coordinates a token beside this process. */
+  /** Returns another node that also coordinates the token, if there is one. */
   readonly coordinatorBeside: (node: SimNode, token: number) => SimNode | undefined
 }
 
@@ -72,16 +77,19 @@ function isAckAll(command: ByteCommand): boolean {
 export class Oracle {
   readonly breaches: string[] = []
   readonly histories: readonly History[]
-  /** Whether no link was broken since the fleet was last at rest. */
+  /**
+   * True if no link has failed since the fleet last converged. The strictest invariants are checked only while this is
+   * true.
+   */
   isStrict = true
-  /** When the fleet was last at rest again after broken links. */
+  /** The time at which the fleet last converged after link failures. */
   healedAt = Number.NEGATIVE_INFINITY
-  /** Whether any process has ended without leaving. */
+  /** Whether any node process has ended without leaving the fleet gracefully. */
   hasCrashed = false
   readonly #byName = new Map<string, History>()
-  /** What each operation writes, by its number. */
+  /** All writes issued by the workload, indexed by operation number. */
   readonly #writes: Written[] = []
-  /** When each version was issued. */
+  /** The simulation time at which each version was issued. */
   readonly #stampedAt = new Map<number, number>()
   readonly #now: () => number
   readonly #copies: number
@@ -113,7 +121,7 @@ export class Oracle {
     return this.#byName.get(name) as History
   }
 
-  /** newOperation numbers a write. */
+  /** Registers a write and returns its operation number. */
   newOperation(key: SimKey, length: number, ttlMs: number | undefined, until: number): number {
     return (
       this.#writes.push({ key: key.index, ttlMs, length, until, version: undefined, isPassedOn: false, arrivals: 0 }) -
@@ -121,13 +129,15 @@ export class Oracle {
     )
   }
 
-  /** arrived is called when a node gets a command from a client. */
+  /** Called when a node receives a command from a client. */
   arrived(command: ByteCommand): void {
     const write = this.#writtenBy(command)
     if (write !== undefined) write.arrivals++
   }
 
-  /** passedOn is called when a node has another execute a command: how long that took they tell by their clocks. */
+  /**
+   * Called when a node forwards a command to a peer. The two nodes estimate the transit time from their wall clocks.
+   */
   passedOn(command: ByteCommand): void {
     const write = this.#writtenBy(command)
     if (write !== undefined) write.isPassedOn = true
@@ -138,7 +148,7 @@ export class Oracle {
     return this.#writes[written?.operation ?? -1]
   }
 
-  /** stamped is called when a node issues a version, as it begins to execute a write. */
+  /** Called when a node issues a version, which marks the start of a write's execution. */
   stamped(version: number): void {
     this.#stampedAt.set(version, this.#now())
   }
@@ -166,12 +176,12 @@ export class Oracle {
     write.version = version
   }
 
-  /** Called when a node answers a fetch with a tombstone that it does not hold. */
+  /** Called when a node sends a synthetic tombstone for a key that it does not hold. */
   stoodIn(name: string, version: number): void {
     this.#byName.get(name)?.standIns.add(version)
   }
 
-  // What stores do.
+  // Checks on changes to the nodes' stores.
 
   changed(node: SimNode, name: string, change: Change | undefined, cause: Cause) {
     const history = this.history(name)
@@ -193,7 +203,8 @@ export class Oracle {
     if (change.type === 'entry' && Math.abs(expiresAt - issued.expiresAt) > expiryToleranceMs + node.transferMs) {
       this.breach(`${node.name} lets ${name} expire at ${expiresAt} instead of ${issued.expiresAt}`)
     }
-    // It may have waited for replicas in a process that stood still, and has less time left than a new one.
+    // The write may have waited for replicas while its coordinator was paused, so its remaining TTL can be shorter than
+    // requested.
     if (issued.at === now) issued.expiresAt = Math.min(issued.expiresAt, expiresAt)
     history.holders.set(node, { version: change.version, type: change.type, expiresAt })
     history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, change.version))
@@ -201,7 +212,10 @@ export class Oracle {
     if (promise !== undefined && history.holdersOf(promise.version, now) >= promise.copies) promise.crashes = 0
   }
 
-  /** Such a tombstone may remove only what was deleted, overwritten or evicted, or what a floor may hide. */
+  /**
+   * Checks that a synthetic tombstone removes only an entry that was deleted, overwritten or evicted, or that a version
+   * floor may hide.
+   */
   #replacedByStandIn(node: SimNode, history: History, version: number): void {
     const { promise, key } = history
     const goneAt = this.#now() + expiryToleranceMs
@@ -229,7 +243,7 @@ export class Oracle {
     if (change.type === 'entry' && written?.key !== history.key.index) {
       this.breach(`${node.name} stored a value that was never written to ${name}`)
     }
-    // A version of which nobody is left who knows may be issued again, by a node that was started anew.
+    // A restarted node may issue a version again if none of the nodes that held that version is still in the fleet.
     const isSame = known?.type === change.type && known.operation === written?.operation
     const isForgotten = known !== undefined && ![...known.heldBy].some(({ isParty }) => isParty)
     if (known !== undefined && !isSame && !isForgotten) {
@@ -255,7 +269,7 @@ export class Oracle {
     return issued
   }
 
-  /** A store has nothing of a key any more. */
+  /** Called when a node's store no longer holds a key. Checks that the removal is legitimate. */
   #left(node: SimNode, history: History, cause: Cause) {
     const held = history.holders.get(node)
     if (held === undefined) return
@@ -277,18 +291,21 @@ export class Oracle {
       history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
     }
     if (cause === 'evicted' || cause === 'told') history.evictedUpTo = Math.max(history.evictedUpTo, held.version)
-    // What was evicted on one side of a split may take with it what the other side wrote.
+    // An eviction on one side of a network partition may also remove a value that the other side wrote.
     if (cause === 'told' && history.wasEvicted) history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
     if (node.isDroppingAll) return this.#lost(node, history, held.version)
     if (cause === 'evicted' || held.version <= history.excusedUpTo || history.holdersOf(held.version, now) > 0) return
-    // Those that had it may have crashed while it was on its way that they did.
+    // The other nodes holding this version may have crashed while their confirmation that they hold it was in flight.
     if (history.hasCrashed(held.version)) return this.#excuse(history, held.version)
     if (!history.isGone(held.version, now + expiryToleranceMs)) {
       this.breach(`${node.name} let the last copy of ${name} at ${held.version} go (${cause})`)
     }
   }
 
-  /** A tombstone may go early if a floor replaces it: that of its store, or that of the owners when a stray is dropped. */
+  /**
+   * Returns true if a version floor covers the tombstone, so that it may be dropped early. This is the store's own
+   * floor, or the owners' floor when a stray copy is dropped.
+   */
   #isUnderFloor({ store }: SimNode, { key }: History, cause: Cause, version: number): boolean {
     if (cause === 'dropped') return this.#highestDropped(key.token) >= version
     return store.floors.dropped(key.token) >= version
@@ -299,12 +316,15 @@ export class Oracle {
     if (history.shown <= version) history.hideAll()
   }
 
-  /** Who leaves has others keep what it held, as many as it sees: on its side of a split, if there is one. */
+  /**
+   * Lowers the expected number of copies when a node leaves. The node can hand its entries only to the members of its
+   * own ring, which during a partition are those on its side.
+   */
   #hasLess({ ring }: SimNode, { promise }: History): void {
     if (promise) promise.copies = Math.min(promise.copies, Math.max(1, ring.members.length))
   }
 
-  /** ended is called when a process has said farewell, and when it ends: all that it held is gone. */
+  /** Called when a node announces that it has left, and again when its process ends. All its copies count as lost. */
   ended(node: SimNode): void {
     this.hasCrashed ||= !node.isLeaving
     for (const history of this.histories) {
@@ -312,7 +332,7 @@ export class Oracle {
       const held = history.holders.get(node)
       history.holders.delete(node)
       if (held !== undefined) this.#lost(node, history, held.version)
-      // What is gone and nobody knows of any more may be followed by a lower version, of a clock that is slow.
+      // Once a version is gone and no remaining node has seen it, a node with a slow clock may issue a lower version.
       if (history.isGone(history.shown, this.#now()) && !history.isRemembered(history.shown)) history.hideAll()
     }
   }
@@ -334,28 +354,29 @@ export class Oracle {
         history.excusedUpTo = Math.max(history.excusedUpTo, version)
       }
     }
-    // What was shown but not acknowledged may go with the first crash.
+    // A version that a client has read but that was never acknowledged may be lost in a single crash.
     if (shown > 0 && history.holdersOf(shown, now) === 0) {
       history.excusedUpTo = Math.max(history.excusedUpTo, shown)
       history.hideAll()
     }
   }
 
-  // What nodes say.
+  // Checks on the results that nodes report.
 
-  /** executed is called when a node that coordinates a key has brought a command to its outcome. */
+  /** Called when a key's coordinator has finished executing a command. */
   executed(node: SimNode, command: ByteCommand, outcome: Outcome): void {
     if (node.isZombie) this.breach(`${node.name} answers, but stood still and has heard from nobody since`)
     const history = this.#byName.get(Buffer.from(command.key).toString('latin1'))
     const { type } = outcome
-    // Numbers and values with tags are judged by others.
+    // The counter and tag workloads use other keys and check them themselves.
     if (history === undefined) return
     if (type !== 'created' && type !== 'replaced' && type !== 'deleted' && type !== 'absent') return
     const { version, copies } = outcome
     if (version === undefined || copies === undefined) return
     const ever = history.everHolding(version)
     const { name, token } = history.key
-    // What it merely passed on, for a peer that could not reach the coordinator, another executed.
+    // Check only writes that this node executed itself. It may instead have forwarded the write for a peer that could
+    // not reach the coordinator.
     const isJudged = this.isStrict && isAckAll(command) && node.hasIssued(version)
     const other = isJudged ? this.#coordinatorBeside(node, token) : undefined
     if (other !== undefined) {
@@ -363,7 +384,7 @@ export class Oracle {
     }
     if (copies > ever)
       this.breach(`${node.name} acknowledged ${copies} copies of ${name} at ${version}, there are ${ever}`)
-    // One more may have it that is no owner any more, and drops it.
+    // Cap the count at the replication factor, because one of the copies may be on a former owner that will drop it.
     this.#promised(history, version, Math.min(copies, ever, this.#copies))
   }
 
@@ -376,17 +397,18 @@ export class Oracle {
     if (crashes >= copies) history.excusedUpTo = Math.max(history.excusedUpTo, version)
   }
 
-  // What clients see.
+  // Checks on the results that clients observe.
 
   ask(key: SimKey, command: ByteCommand, operation: number): Asked {
     const { shown, hidings } = this.history(key.name)
     return { key, command, operation, at: this.#now(), shown, hidings }
   }
 
-  /** answered is called when an operation of a client ended with an outcome. */
+  /** Called when a client's operation has completed with an outcome. */
   answered(asked: Asked, outcome: Outcome) {
     const history = this.history(asked.key.name)
-    // Whoever saw a version that was lost with all its holders since is not to see it again.
+    // If all copies of the version that clients had seen were lost during this operation, the operation need not see
+    // that version.
     const shown = asked.hidings === history.hidings ? asked.shown : 0
     switch (outcome.type) {
       case 'hit':
@@ -427,18 +449,22 @@ export class Oracle {
       this.breach(`${name} at ${version} was read ${Math.round(at - issued.expiresAt)} ms after it expired`)
     }
     if (this.isStrict && version < shown) this.breach(`${name} shows ${version} after ${shown} was shown`)
-    // What nobody holds any more was lost on the way of this answer, and judged then.
+    // If no node holds this version any more, it was lost while the reply was in flight, and that loss has already been
+    // checked.
     if (history.holdersOf(version, this.#now()) > 0) history.shown = Math.max(history.shown, version)
   }
 
   #sawNothing(history: History, { shown, key }: Asked): void {
     if (!this.isStrict || shown === 0 || history.issued.get(shown)?.type === 'tombstone') return
-    // Any delete above it may have come before, of which nobody told yet.
+    // A miss is legitimate if there is a later delete, even one whose reply has not reached a client yet.
     if (history.isGone(shown, this.#now() + expiryToleranceMs) || history.isDeletedAbove(shown)) return
     this.breach(`${key.name} is missing after ${shown} was shown`)
   }
 
-  /** A conditional write must not have overwritten anything but what it named, as far as that was there to be overwritten. */
+  /**
+   * Checks that a conditional write did not overwrite an acknowledged version newer than the one it expected, unless
+   * that version was already gone.
+   */
   #wrote(history: History, { command }: Asked, version: number): void {
     const condition = conditionOf(command)
     if (!this.isStrict || condition?.type !== 'version') return
@@ -450,6 +476,6 @@ export class Oracle {
     }
   }
 
-  /** transferMs is how long copies may be under way. */
+  /** An upper bound on how long a replicated record can be in flight. */
   transferMs = 0
 }

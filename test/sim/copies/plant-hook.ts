@@ -1,8 +1,11 @@
-/** Replaces a piece of the compiled text of one module as it is loaded. It must be there exactly once. */
+/**
+ * A module loader hook that plants a bug by replacing a piece of one module's compiled source. The text to replace must
+ * occur exactly once.
+ */
 import type { LoadHook } from 'node:module'
 
 export interface Plant {
-  /** End of the path of the module. */
+  /** A suffix of the path of the module to patch. */
   readonly file: string
   readonly find: string
   readonly replace: string

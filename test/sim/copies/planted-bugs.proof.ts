@@ -1,4 +1,4 @@
-/** That the simulator bites: each planted bug is caught within 200 seeds. */
+/** A mutation test for the simulator: each deliberately planted bug must be caught within 200 seeds. */
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t, { test } from 'tap'

@@ -1,4 +1,7 @@
-/** Rings of the simulation, computed once for all nodes and clients: the same input makes the same ring. */
+/**
+ * A cache of rings shared by all simulated nodes and clients. Sharing is safe because the same input always produces
+ * the same ring.
+ */
 import { Ring, type RingInput } from '@ringhold/sdk/ring'
 
 const ringsMax = 2_000

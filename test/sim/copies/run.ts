@@ -1,5 +1,7 @@
 /**
- * One run: start ─► chaos ─► heal ─► calm ─► traffic without faults ─► calm ─► final checks.
+ * Runs one simulation plan through its phases:
+ *
+ *  start ─► inject faults ─► heal ─► converge ─► traffic without faults ─► converge ─► final checks
  */
 import type { Plan } from './plan.ts'
 import { lost, unrest } from './rest.ts'
@@ -7,9 +9,9 @@ import { World } from './world.ts'
 
 export interface Result {
   readonly plan: Plan
-  /** What went wrong, in sentences; empty: nothing. */
+  /** One message per invariant violation. Empty if the run passed. */
   readonly breaches: readonly string[]
-  /** Equal for two runs of one plan. */
+  /** A hash of the event trace. Two runs of the same plan must have the same hash. */
   readonly hash: string
   readonly messages: number
   readonly virtualMs: number
@@ -24,7 +26,10 @@ const finalTrafficMs = 1_500
 const callMsMax = 3_000
 const lastingMsMax = 20_000
 const stepMs = 200
-/** Messages that a node may cause in a second at rest: gossip with three others about twice a second, and comparisons. */
+/**
+ * The most messages per second that an idle node may cause. This allows for gossip with three peers about twice a
+ * second, plus anti-entropy comparisons.
+ */
 const messagesPerSecondMax = 80
 
 export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result {
@@ -83,7 +88,10 @@ function phases(world: World): void {
   calm(world)
 }
 
-/** settle waits until the fleet is at rest. */
+/**
+ * Runs the simulation until the fleet has converged, then checks for lost writes. Returns false if an invariant was
+ * violated.
+ */
 function settle(world: World, when: string, msMax: number): boolean {
   const { schedule, oracle } = world
   const giveUpAt = world.now + msMax
@@ -101,7 +109,7 @@ function settle(world: World, when: string, msMax: number): boolean {
   return false
 }
 
-/** calm checks that a fleet at rest is quiet, and still at rest a while later. */
+/** Checks that a converged fleet sends few messages, and that it is still converged a few seconds later. */
 function calm(world: World): void {
   const { network, schedule, oracle, running } = world
   const seconds = 3
@@ -109,6 +117,6 @@ function calm(world: World): void {
   schedule.runUntil(world.now + seconds * 1_000)
   const rate = (network.messages - before) / seconds / running.length
   if (rate > messagesPerSecondMax) oracle.breach(`${Math.round(rate)} messages per node and second at rest`)
-  // Copies that expire do so at slightly different times in different places, so a comparison may find them differing.
+  // An entry expires at a slightly different time on each replica, so anti-entropy repair may briefly find differences.
   settle(world, 'that lasts', lastingMsMax)
 }

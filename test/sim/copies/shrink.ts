@@ -1,4 +1,7 @@
-/** Shrinking: the smallest plan that still fails, by leaving out one fault after the other, and then whatever else can go. */
+/**
+ * Shrinks a failing simulation plan. It removes the faults one at a time, then simplifies the other parameters, and
+ * keeps each change after which the plan still fails.
+ */
 import type { Plan } from './plan.ts'
 import { type Result, run } from './run.ts'
 
@@ -27,7 +30,9 @@ export function shrink(failing: Plan): Result {
   return run(smallest.plan, { keepsLines: true })
 }
 
-/** report shows a failed run so that it can be understood, and run again. */
+/**
+ * Formats a failed run: its seed, the first invariant violations, the plan that reproduces it, and the end of the log.
+ */
 export function report({ plan, breaches, lines }: Result, linesShown = 60): string {
   return [
     `seed ${plan.seed}`,

@@ -1,9 +1,9 @@
 /**
- * One process of a node: the pure parts of production, wired to each other as services/cache-node/src/node.ts does it,
- * on a network and clocks of the simulation.
+ * One simulated node process. It wires the production state machines together as services/cache-node/src/node.ts does,
+ * but runs them on the simulated network and clocks.
  *
- *      gossip, commands, requests of peers, timers ─► Membership, Copies ─► effects ─► network
- *                                                          │ WatchedStore, WatchedClock ─► oracle
+ *       gossip, commands, peer requests, timers ─► membership, replication ─► effects ─► network
+ *                                                           │ store and clock events ─► oracle
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
@@ -34,25 +34,25 @@ import { streamOf } from './streams.ts'
 import { nameOf, WatchedStore } from './watched-store.ts'
 import type { World } from './world.ts'
 
-/** Answer is what a client gets. */
+/** A node's reply to a client's command. */
 export type Answer =
   | { readonly type: 'outcome'; readonly outcome: Outcome; readonly by: string; readonly ring: string }
   | { readonly type: 'error'; readonly error: RingholdError; readonly ring: string }
 
-/** SentCommand is a command as a client sends it, perhaps not for the first time. */
+/** A command as a client sends it, with the idempotency key and deadline that stay the same across retries. */
 export interface SentCommand {
   readonly command: ByteCommand
   readonly client: number
   readonly sequence: number
   readonly until: number
-  /** Of a plain caller of HTTP. */
+  /** The connection state of a plain HTTP client. Absent for SDK clients. */
   readonly caller?: { readonly destroyed: boolean }
 }
 
 const gossipTickMs = 100
 const { tickIntervalMs: copiesTickMs, restIntervalMs: restTickMs } = defaultCopiesSettings
 const sweepMs = 100
-/** As in production: a node that leaves waits so long for others to take over. */
+/** How long a leaving node waits for its peers to take over its tokens. The value is the same as in production. */
 const leaveTimeoutMs = 10_000
 
 export class SimNode implements Server {
@@ -79,10 +79,13 @@ export class SimNode implements Server {
   #isPerforming = false
   #isZombie = false
   #frozenAt = 0
-  /** When it last woke from a freeze that makes a zombie. Replies to what it asked before shorter ones still count. */
+  /**
+   * When the node last resumed from a pause long enough to fence it. After a shorter pause, replies to earlier requests
+   * still count as contact with a peer.
+   */
   #wokeAt = 0
   #requests = 0
-  /** Numbers of the ticks of copies: only the one that was asked for last counts. */
+  /** The sequence number of the most recently scheduled replication tick. Ticks scheduled earlier are ignored. */
   #ticks = 0
   #isResting = false
 
@@ -152,8 +155,8 @@ export class SimNode implements Server {
   }
 
   /**
-   * Whether it stood still for so long that others may have taken over, and has not heard from any of them since. Who knows
-   * of nobody else has nobody to wait for.
+   * True if the node was paused long enough for peers to take over its tokens, and no peer has replied since. Always
+   * false for a node that knows no peers.
    */
   get isZombie(): boolean {
     return this.#isZombie && this.#hasPeers
@@ -163,7 +166,10 @@ export class SimNode implements Server {
     return this.condition === 'up' || this.condition === 'frozen'
   }
 
-  /** Whether it is party to anything. Who has said farewell runs for a moment still, but nobody asks it for what it has. */
+  /**
+   * True if the node still takes part in the fleet. A node that has announced its departure runs a little longer, but
+   * peers no longer request its data.
+   */
   get isParty(): boolean {
     return this.isRunning && this.membership.self.status !== 'left'
   }
@@ -176,7 +182,10 @@ export class SimNode implements Server {
     return this.#clock.trueMs(localMs)
   }
 
-  /** hasIssued tells whether a version is of this node: names of a simulation differ in their last character. */
+  /**
+   * Returns true if this node issued the version. The node ID in a version is unique here, because simulated node names
+   * differ in their last character.
+   */
   hasIssued(version: number): boolean {
     return version % nodeIdsMax === this.#mark
   }
@@ -185,7 +194,7 @@ export class SimNode implements Server {
     return this.membership.view.get(name)
   }
 
-  // Its life.
+  // The node's lifecycle.
 
   start(): void {
     this.#input(() => this.#gossip(this.membership.start(this.localNow)))
@@ -202,7 +211,10 @@ export class SimNode implements Server {
     })
   }
 
-  /** end stops the process: 'down' when the host goes on, 'silent' when it does not. */
+  /**
+   * Stops the node's process. With 'down', the host stays up and refuses connections; with 'silent', the host stops
+   * responding too.
+   */
   end(condition: 'down' | 'silent'): void {
     this.condition = condition
     this.#world.ended(this)
@@ -227,7 +239,7 @@ export class SimNode implements Server {
     for (const run of this.#waiting.splice(0)) this.#input(run)
   }
 
-  /** leave goes in good order: off the ring, until others have what it holds, then away. */
+  /** Leaves the fleet gracefully: gives up the node's tokens, waits until peers hold its entries, and then exits. */
   leave(): void {
     if (this.isLeaving || this.condition !== 'up') return
     this.isLeaving = true
@@ -243,9 +255,9 @@ export class SimNode implements Server {
     this.#later(200, depart)
   }
 
-  // What reaches it.
+  // Inputs from clients and peers.
 
-  /** command is a command of a client, which tells which write it is and until when it may be begun. */
+  /** Handles a client's command. A write carries an idempotency key and a deadline. */
   command(
     { command, client, sequence, until, caller }: SentCommand,
     origin: Origin,
@@ -276,7 +288,7 @@ export class SimNode implements Server {
     })
   }
 
-  /** cut is a request to clear a cache, or to invalidate tags. */
+  /** Handles a request to clear a cache or to invalidate tags. */
   cut(what: Cutting, reply: (isDone: boolean) => void): void {
     this.#input(() => {
       this.copies.cut(what, this.#moment, (error) => reply(error === undefined))
@@ -284,7 +296,7 @@ export class SimNode implements Server {
     })
   }
 
-  /** scan is a request for a page of keys. */
+  /** Handles a request for one page of a key scan. */
   scan(request: ScanRequest, reply: (page: ScanPage | RingholdError) => void): void {
     this.#input(() => {
       this.copies.scan(request, this.#moment, reply)
@@ -292,7 +304,7 @@ export class SimNode implements Server {
     })
   }
 
-  /** topology is what a client asks for its ring. */
+  /** Handles a client's topology request by returning this node's ring. */
   topology(reply: (ring: Ring) => void): void {
     this.#input(() => reply(this.ring))
   }
@@ -328,7 +340,7 @@ export class SimNode implements Server {
     return { now: this.localNow, wallMs: this.wallMs }
   }
 
-  /** Runs an input now, or when the process runs again; what comes of it is looked at by the world. */
+  /** Processes an input now, or queues it if the node is paused. Afterwards the simulation checks the node's state. */
   #input(run: () => void): void {
     if (this.condition === 'frozen') this.#waiting.push(run)
     if (this.condition !== 'up') return
@@ -344,7 +356,10 @@ export class SimNode implements Server {
     this.#later(localMs, again)
   }
 
-  /** As the replicator does: rarely at rest, and soon again when that is over. */
+  /**
+   * Schedules the next replication tick. As in production, ticks are infrequent while replication is idle and frequent
+   * otherwise.
+   */
   #tickLater(): void {
     const tick = ++this.#ticks
     this.#isResting = this.copies.isAtRest
@@ -359,7 +374,7 @@ export class SimNode implements Server {
     this.#world.schedule.after(this.trueMs(localMs), () => this.#input(run))
   }
 
-  // What comes of it.
+  // Execution of the effects that the state machines return.
 
   #gossip(effects: readonly MembershipEffect[]): void {
     for (const effect of effects) {
@@ -431,7 +446,8 @@ export class SimNode implements Server {
     const world = this.#world
     const target = world.at(this.member(to)?.urls.peer ?? '')
     const sent = copyOfRequest(request)
-    // A write in flight is not in the store yet either, but has an idempotency key.
+    // Skip records with an idempotency key. They are writes in flight, which are not in the store yet but are not
+    // synthetic tombstones.
     if (request.type === 'apply') this.#noteStandIns(request.copies.filter(({ identity }) => identity === undefined))
     world.asked(this, to, request)
     world.network.exchange<Replied>({
@@ -450,7 +466,10 @@ export class SimNode implements Server {
     })
   }
 
-  /** Tells the oracle of the tombstones in a reply that stand for a key which the store does not hold. */
+  /**
+   * Reports synthetic tombstones to the oracle. These are outgoing tombstones for keys that this node's store does not
+   * hold.
+   */
   #noteStandIns(copies: readonly Copy[]): void {
     for (const { type, cache, key, version } of copies) {
       if (type !== 'tombstone' || cache !== cacheName) continue
@@ -471,13 +490,13 @@ export class SimNode implements Server {
   }
 }
 
-/** Replied is what a peer answers. */
+/** A peer's reply together with its envelope. */
 export interface Replied {
   readonly envelope: Envelope
   readonly reply: PeerReply
 }
 
-/** A hybrid clock that reports when it does not rise. */
+/** A hybrid logical clock that reports a violation if the versions it issues do not strictly increase. */
 class RisingClock extends HybridClock {
   readonly #name: string
   readonly #oracle: Oracle

@@ -1,4 +1,6 @@
-/** Settings of the nodes: intervals that only cost virtual time are shorter than in production. */
+/**
+ * Settings for the simulated nodes. Some intervals are shorter than in production, so that runs need less virtual time.
+ */
 
 import type { MembershipSettings } from '#node/membership/settings.js'
 import type { CopiesSettings } from '#node/replication/settings.js'
@@ -12,9 +14,9 @@ export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partia
   return {
     compareIntervalMs: 2_000,
     tombstoneGraceMs,
-    // Small pages make syncs take many steps, and bounds that are reached.
+    // Small pages force a sync to take many steps and to reach its size limits.
     pageBytesMax: seed % 2 === 0 ? 400 : 262_144,
-    // Few tokens in a claim make many messages, which takes a few times as long to play.
+    // Only some seeds use small claims, because they cause many more messages and make a run several times slower.
     claimTokensMax: seed % (limits === undefined ? 4 : 16) === 0 ? 256 : 4_096,
     hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
     waitingMax: seed % 7 === 0 ? 20 : 4_096,

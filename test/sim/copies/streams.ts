@@ -1,11 +1,14 @@
-/** One stream of random numbers for each purpose, all from one seed: removing a fault leaves what the others draw alone. */
+/**
+ * Derives an independent random stream for each purpose from one seed, so that removing a fault from a plan does not
+ * change the random numbers used elsewhere.
+ */
 import { seededRandom } from '../random.ts'
 
 export type Random = () => number
 
 export type Range = readonly [min: number, max: number]
 
-/** streamOf returns the stream of that name: the same one for the same seed and name. */
+/** Returns a random number generator that depends only on the seed and the stream's name. */
 export function streamOf(seed: number, name: string): Random {
   let mixed = Math.imul(seed + 1, 0x9e3779b1)
   for (let at = 0; at < name.length; at++) {

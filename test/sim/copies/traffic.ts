@@ -1,4 +1,7 @@
-/** The traffic: operations on random keys by random clients, in an open loop: nobody waits for anybody. */
+/**
+ * The simulator's main workload: random clients run operations on random keys. The load is open-loop, so new operations
+ * start without waiting for earlier ones.
+ */
 import type { ByteCommand, Condition } from '@ringhold/sdk/protocol'
 import { bytesMaxMin } from '#node/store/byte-store.js'
 import { bytesOf, cacheName, contentType, type SimKey } from './keys.ts'
@@ -10,14 +13,14 @@ const smallBytes = 24
 const largeBytes: readonly [number, number] = [300_000, 1_000_000]
 
 export class Traffic {
-  /** How operations ended, by type. */
+  /** The number of finished operations per result type. */
   readonly endings = new Map<string, number>()
   isSqueezing = false
   underWay = 0
   readonly #world: World
   readonly #random: Random
   readonly #keys: readonly SimKey[]
-  /** What was read or written last, for conditions. */
+  /** The last version read or written for each key, used to build conditional writes. */
   readonly #seen = new Map<string, number>()
   #isOn = false
 
@@ -42,7 +45,7 @@ export class Traffic {
     this.#isOn = false
   }
 
-  /** readAll reads each key once. */
+  /** Reads each key once. */
   readAll(): void {
     for (const key of this.#keys) {
       this.#do(key, { type: 'get', cache: cacheName, key: key.bytes }, -1)
@@ -50,7 +53,7 @@ export class Traffic {
   }
 
   #one() {
-    // Half of the traffic goes to a few keys, so that operations meet.
+    // Half of the traffic goes to a few hot keys, so that operations on the same key overlap.
     const random = this.#random
     if (this.isSqueezing) this.#write(oneOf(random, this.#keys), undefined)
     const hot = Math.min(6, this.#keys.length)

@@ -1,20 +1,20 @@
-/** A ByteStore that tells of everything that happens to the keys of the traffic in it. */
+/** A ByteStore that reports every change to the workload's keys, so that the simulator can check its invariants. */
 import { ByteStore, type ByteStoreOptions, bytesMaxMin } from '#node/store/byte-store.js'
 import type { ApplyResult, Change, Entry, KeyLocation, KeyRange, WriteResult } from '#node/store/store.js'
 
-/** Cause is why an entry is not there any more, or another one. */
+/** The reason why a key's entry or tombstone was replaced or removed. */
 export type Cause = 'written' | 'removed' | 'evicted' | 'told' | 'dropped' | 'floored'
 
 export interface StoreEvents {
-  /** A key has another entry or tombstone than before; undefined: none. */
+  /** Called when a key's entry or tombstone changes. `change` is undefined if the store no longer holds the key. */
   readonly changed: (key: string, change: Change | undefined, cause: Cause) => void
-  /** The keys that should be there. */
+  /** Returns the keys that the store is expected to hold, with their versions. */
   readonly held: () => Iterable<
     { readonly name: string; readonly place: KeyLocation } & Pick<Change, 'type' | 'version'>
   >
-  /** Whether entries may be evicted for want of room. */
+  /** Whether the store may run short of memory and evict entries. */
   readonly isSmall: boolean
-  /** Whether tombstones may be dropped early. */
+  /** Whether the store may drop tombstones before their grace period ends. */
   readonly isForgetful: boolean
 }
 
@@ -90,7 +90,7 @@ export class WatchedStore extends ByteStore {
     this.#events.changed(nameOf(place.key), undefined, cause)
   }
 
-  /** Finds out what is not there any more. */
+  /** Reports each expected key that has disappeared from the store. */
   #look(cause: Cause, now: number): void {
     for (const { name, place, type, version } of this.#events.held()) {
       if (cause === 'floored' && type !== 'tombstone') continue

@@ -1,6 +1,6 @@
 /**
- * A process that runs plans and reports each as a line of JSON: `node worker.js '{"seeds":[1,2],"times":2}'`. The kept
- * plans are named instead of numbered.
+ * A worker process that runs simulation plans and prints one line of JSON per plan: `node worker.js
+ * '{"seeds":[1,2],"times":2}'`. Regression plans from kept-plans.ts are given by name instead of by seed.
  */
 import { keptPlans } from './kept-plans.ts'
 import { planOf } from './plan.ts'
@@ -8,22 +8,22 @@ import { run } from './run.ts'
 import { report, shrink } from './shrink.ts'
 
 export interface Job {
-  /** Numbers of seeds, or names of kept plans. */
+  /** The plans to run: numeric seeds, or names of regression plans in kept-plans.ts. */
   readonly seeds: readonly (number | string)[]
-  /** 2: each is run twice, and both traces must be equal. */
+  /** How many times each plan runs. All runs of a plan must produce the same trace hash. */
   readonly times: number
-  /** End at the first failure, without shrinking it. */
+  /** If true, the job stops at the first failure and does not shrink the failing plan. */
   readonly isRace: boolean
 }
 
 export interface Line {
   readonly seed: number | string
-  /** undefined: all rules held. */
+  /** A description of the failure, or undefined if all invariants held. */
   readonly failure: string | undefined
   readonly counts: Readonly<Record<string, number>>
 }
 
-// Whoever interrupts the crew means all of it: its head says what was done, and ends the others.
+// Ignore Ctrl-C, which reaches the whole process group. The parent process prints a summary and then kills its workers.
 process.on('SIGINT', () => {})
 
 const { seeds, times, isRace } = JSON.parse(process.argv[2] ?? '{}') as Job

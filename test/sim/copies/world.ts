@@ -1,8 +1,8 @@
 /**
- * The world of one run: the schedule, the network, the nodes and clients on it, and those who judge them.
+ * The state of one simulation run: the event schedule, the network, the nodes, the clients and the invariant checkers.
  *
- * Nothing in here happens but by an event of the schedule, and nothing is drawn but from streams of the seed: the same
- * plan gives the same run, event by event, which the trace proves.
+ * Everything happens in a scheduled event, and all randomness derives from the seed. The same plan therefore produces
+ * the same sequence of events, which the trace hash verifies.
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { PeerMessage } from '#node/membership/membership.js'
@@ -29,18 +29,19 @@ import { Traffic } from './traffic.ts'
 const wallMs = 1_790_000_000_000
 const linesMax = Number(process.env.SIM_LINES ?? 120)
 const gossipKept = 100
-/** Bounds are looked at every so many events. */
+/** The number of node events between two checks of the limit on waiting commands. */
 const looksPerStatus = 2_000
 const waitingMax = 4_096
 
 /**
- * Whether what is held of a member is that it is gone, or soon may be, and is said of this very process; or of one before
- * it, of which the others here had forgotten when this one came up, so that it did not take a higher incarnation, or which
- * is given up only now that this one is a member.
+ * Returns true if a gossiped member record wrongly reports a running node as suspect or gone. The record may describe
+ * the running process itself. It may also describe an earlier process of the same name, in two cases: the peers had
+ * forgotten that process, so the new one did not take a higher incarnation; or the earlier process was declared gone
+ * only after the new one had joined.
  */
 function isAccused({ instance, membership: { self } }: SimNode, said: Member, isNews: boolean): boolean {
   const isDoubted = said.status === 'suspect' || said.status === 'dead'
-  // Who is silent while it leaves is taken to have left.
+  // A node that stops responding during a graceful leave is marked as having left.
   const isGivenUp = said.status === 'left' && self.status !== 'left'
   if ((isDoubted || isGivenUp) && said.instance === instance) return true
   return isGone(said.status) && self.status === 'alive' && (isNews || self.incarnation <= said.incarnation)
@@ -61,9 +62,9 @@ export class World {
   readonly clients: readonly SimClient[]
   readonly keys: readonly SimKey[]
   readonly seedNames: readonly string[]
-  /** How often something happened that only sometimes does. */
+  /** Counters for rare events, by name. They show which situations a run has covered. */
   readonly counts = new Map<string, number>()
-  /** The last lines of what happened; kept only where they will be read. */
+  /** The most recent lines of the event log. They are recorded only if `keepsLines` is set. */
   readonly lines: string[] = []
   isChaos = false
   readonly #keepsLines: boolean
@@ -72,7 +73,9 @@ export class World {
   readonly #clocks = new Map<string, LocalClock>()
   readonly #gossip = new Map<string, PeerMessage[]>()
   readonly #wrong = new Map<SimNode, Set<string>>()
-  /** Whom each process held present, rightly or not, when its view changed last. */
+  /**
+   * For each node process, the members that it considered present at its last view change, whether correctly or not.
+   */
   readonly #present = new Map<SimNode, ReadonlySet<string>>()
   #hash = 0x811c9dc5
   #looks = 0
@@ -119,29 +122,32 @@ export class World {
     return (this.#hash >>> 0).toString(16).padStart(8, '0')
   }
 
-  /** Whom a process that starts now is told to ask: all at the very beginning, then those that run. */
+  /**
+   * The seed addresses for a node that starts now: the plan's initial seeds at time 0, and the running nodes after
+   * that.
+   */
   get seeds(): string[] {
     const names = this.now === 0 ? this.seedNames.slice(0, this.plan.seedsKnown) : this.running.map(({ name }) => name)
     return names.map(urlOf)
   }
 
-  /** Names of all nodes that were started so far, in that order. */
+  /** The names of all nodes started so far, in the order of their first start. */
   get everStarted(): string[] {
     return [...this.#byName.keys()]
   }
 
-  /** The processes that run, in the order of the first starts of their names. */
+  /** The running node processes, ordered by when each node name was first started. */
   get running(): SimNode[] {
     return [...this.#byName.values()].filter(({ isRunning }) => isRunning)
   }
 
-  /** How long a message may take, and with it by how much a copy may expire late. */
+  /** An upper bound on message delay, which is also how much later a replica's copy of an entry may expire. */
   get transferMs(): number {
     let longest = this.plan.latencyMs[1]
     let frozen = 0
     for (const fault of this.plan.faults) {
       if (fault.type === 'slow') longest = Math.max(longest, fault.latencyMs[1])
-      // What waits in the sockets of a process that stands still gets old there.
+      // Messages to a paused process wait in its sockets, so pauses add to the delay.
       if (fault.type === 'freeze') frozen += fault.ms
     }
     return 10 * longest + frozen
@@ -187,9 +193,9 @@ export class World {
     }
   }
 
-  // What nodes report.
+  // Callbacks through which the simulated nodes report events.
 
-  /** departed: the node has said farewell. */
+  /** Called when a node has announced that it left the fleet. */
   departed(node: SimNode): void {
     this.say(`${node.name} has left`)
     this.oracle.ended(node)
@@ -204,7 +210,7 @@ export class World {
     this.tickets.ended(node)
     this.deleting.ended(node)
     this.coordination.gone(node)
-    // Where the last one of a fleet left, it comes back.
+    // If the last node has ended after the fault phase, restart it so that the fleet is not empty.
     if (!this.isChaos && this.running.length === 0) this.schedule.after(100, () => this.start(node.name))
     if (node.condition !== 'down') return
     for (const other of this.running) {
@@ -220,7 +226,10 @@ export class World {
     if (waiting > waitingMax) this.oracle.breach(`${node.name} keeps ${waiting} commands waiting`)
   }
 
-  /** viewed looks for members that are held gone though they run. */
+  /**
+   * Called when a node's membership view changes. Records the running members that the node wrongly considers suspect
+   * or gone.
+   */
   viewed(node: SimNode): void {
     this.trace(`view ${node.name} ${node.ring.checksum}`, 0)
     const before = this.#wrong.get(node)
@@ -259,20 +268,22 @@ export class World {
     if (kept.length < gossipKept) kept.push(message)
   }
 
-  /** replayGossip has a node receive old messages again. */
+  /** Delivers a random sample of old gossip messages to a node again. */
   replayGossip(name: string, random: Random): void {
     const node = this.named(name)
     const kept = this.#gossip.get(urlOf(name)) ?? []
     for (const message of kept) if (random() < 0.3) node?.gossip(message, () => {})
   }
 
-  /** troubled: others have reason to hold this node gone, or it them. */
+  /**
+   * Records that this node and its peers may legitimately consider each other dead, and relaxes the strict invariants.
+   */
   troubled(node: SimNode): void {
     for (const name of this.everStarted) if (name !== node.name) this.coordination.trouble(node.name, name)
     this.#notStrict(`${node.name} stands still`)
   }
 
-  /** breakages is called when faults begin or end. */
+  /** Called when a fault begins or ends. Relaxes the strict invariants if a link is faulty or a node is paused. */
   breakages(): void {
     const { network } = this
     const isCut = [...network.cuts.keys()].some((pair) => !pair.includes('client'))
@@ -287,7 +298,7 @@ export class World {
     this.counts.set(what, (this.counts.get(what) ?? 0) + by)
   }
 
-  /** trace adds to what two runs of one plan must have in common. */
+  /** Adds an event to the trace hash, which must be the same for two runs of one plan. */
   trace(text: string, figure: number): void {
     let hash = Math.imul(this.#hash ^ (this.now * 64), 0x01000193) ^ figure
     for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
@@ -312,15 +323,19 @@ export class World {
     return this.#isApart(a, b) || this.#isApart(b, a) || (this.#misjudges(a) && this.#misjudges(b))
   }
 
-  /** Whether a node holds another gone that runs, or one that the other counts on: it did not ask that one. */
+  /**
+   * Returns true if the first node wrongly considers the second one gone, or any member of the second one's ring. In
+   * that case the first node did not contact that member before taking over tokens.
+   */
   #isApart(node: SimNode, { name, ring }: SimNode): boolean {
     const wrong = this.#wrong.get(node)
     return wrong !== undefined && (wrong.has(name) || ring.members.some((member) => wrong.has(member.name)))
   }
 
   /**
-   * Whether a node holds anybody gone that runs. Who comes up when a split has just healed, and hears of both sides that the
-   * other is gone, knows of nobody; two of them do not know of each other.
+   * Returns true if the node wrongly considers any running node gone. A node that starts just after a partition heals
+   * may learn from each side that the other side is dead, and so know no live peers. Two such nodes are unaware of each
+   * other.
    */
   #misjudges(node: SimNode): boolean {
     return (this.#wrong.get(node)?.size ?? 0) > 0
