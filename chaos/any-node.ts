@@ -1,18 +1,18 @@
-/** Reads keys as `curl` would: by plain HTTP, each through another node, which forwards where it has to. */
+/** Reads keys over plain HTTP, as `curl` would. Requests rotate over the nodes, which forward them when necessary. */
 import { Agent, get } from 'node:http'
 
 export interface Round {
   readonly hits: number
   readonly misses: number
   readonly failures: number
-  /** How often each kind of failure: the code of the error, or what became of the connection. */
+  /** Number of failures by cause: the body of the error response, or the connection error. */
   readonly codes: Readonly<Record<string, number>>
 }
 
 const atOnce = 32
 const timeoutMs = 5_000
 
-/** readThroughAnyNode reads every key once; key i goes to node i + `turn`. */
+/** Reads every key once. Key i is requested from node i + `turn`, modulo the number of nodes. */
 export async function readThroughAnyNode(
   urls: readonly string[],
   keys: readonly string[],
@@ -44,7 +44,7 @@ export async function readThroughAnyNode(
 
 interface Answer {
   readonly status?: number | undefined
-  /** Why it is neither a hit nor a miss. */
+  /** The error, if the response was neither a hit nor a miss. */
   readonly why?: string
 }
 

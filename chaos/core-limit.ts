@@ -1,14 +1,17 @@
-/** Holds processes together to a share of one core, as the limit of a container does: when they have used it, all stand still. It needs /proc. */
+/**
+ * Limits a group of processes to a fraction of one CPU core, like a container's CPU quota. All of them are paused when
+ * the quota is used up. Requires /proc.
+ */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { NodeProcess } from '#support/node-process.js'
 import { tickMs, ticksOf } from './core-shares.ts'
 
 const lookEveryMs = 10
-/** What they have not used of so long a time they may use later. */
+/** Unused CPU quota accumulates for at most this long. */
 const periodMs = 100
 
 export class CoreLimit {
-  /** Processor time of all of them since they started. */
+  /** Total CPU time of all the processes since they started. */
   usedMs = 0
   readonly #nodes: readonly NodeProcess[]
   readonly #held: Promise<void>

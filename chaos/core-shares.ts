@@ -1,21 +1,24 @@
 /**
- * Whose the cores were, second by second: a fleet that was denied them has not shown what it can do. Counted from what
- * the system says of itself and of the processes that were started here; where there is no /proc, nothing is counted.
+ * Samples how much CPU unrelated processes use each second, because a result measured on a busy machine understates the
+ * fleet's performance. The numbers come from /proc. Nothing is sampled on systems without it.
  */
 import { readFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 
 interface CoreShare {
-  /** When it was counted, in milliseconds on the monotonic clock. */
+  /** Time of the sample, in milliseconds on the monotonic clock. */
   readonly atMs: number
-  /** Cores of everybody but the nodes and this process, in the time before. */
+  /** CPU cores used since the previous sample by processes other than the nodes and the harness. */
   readonly others: number
 }
 
 const everyMs = 1_000
-/** Linux tells programs of times in hundredths of a second. */
+/** Linux reports CPU times in hundredths of a second. */
 export const tickMs = 10
-/** Fields of /proc/PID/stat after the name of the program: time in user mode is the twelfth, in the system the thirteenth. */
+/**
+ * Index of the user-mode CPU time among the fields that follow the program name in /proc/PID/stat. The system time
+ * comes next.
+ */
 const userField = 11
 
 export class CoreShares {
@@ -26,7 +29,7 @@ export class CoreShares {
   #atMs = performance.now()
   #timer: NodeJS.Timeout
 
-  /** `pids` lists the processes that are the fleet's. */
+  /** `pids` returns the process IDs of the fleet's nodes. */
   constructor(pids: () => readonly number[]) {
     this.#pids = pids
     this.#timer = setInterval(() => void this.#count(), everyMs)
@@ -37,13 +40,15 @@ export class CoreShares {
     clearInterval(this.#timer)
   }
 
-  /** othersMean is how many cores others had on average; undefined: it was not counted. */
+  /** Average number of cores used by unrelated processes, or undefined if there are no samples. */
   get othersMean(): number | undefined {
     const { length } = this.#shares
     return length === 0 ? undefined : rounded(this.#shares.reduce((sum, { others }) => sum + others, 0) / length)
   }
 
-  /** othersBetween is how many cores others had at the most; undefined: it was not counted. */
+  /**
+   * Returns the peak number of cores used by unrelated processes in the interval, or undefined if there are no samples.
+   */
   othersBetween(fromMs: number, toMs: number): number | undefined {
     const within = this.#shares.filter(({ atMs }) => atMs > fromMs && atMs <= toMs + everyMs)
     return within.length === 0 ? undefined : Math.max(...within.map(({ others }) => others))
@@ -61,7 +66,7 @@ export class CoreShares {
     this.#shares.push({ atMs: now, others: rounded(all - own) })
   }
 
-  /** What the processes of the fleet, and this one, have used since it was asked last. */
+  /** Returns the CPU time in milliseconds that the nodes and the harness have used since the previous call. */
   async #ownTime(): Promise<number> {
     const spent = await Promise.all(
       [process.pid, ...this.#pids()].map(async (pid) => {
@@ -82,7 +87,7 @@ async function busyTime(): Promise<number | undefined> {
   return (user + (nice ?? 0) + (system ?? 0) + (hard ?? 0) + (soft ?? 0)) * tickMs
 }
 
-/** ticksOf is the processor time that a process has used; undefined: it cannot be told. */
+/** Returns the CPU time that a process has used, in clock ticks, or undefined if it is not available. */
 export async function ticksOf(pid: number): Promise<number | undefined> {
   const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => undefined)
   const fields = text?.slice(text.lastIndexOf(')') + 2).split(' ')

@@ -1,15 +1,17 @@
-/** Asks one node itself, as a client that routes: what it does not coordinate it refuses. */
+/**
+ * Sends requests to one specific node with forwarding turned off, so the node rejects keys that it does not coordinate.
+ */
 import { headerNames, keyPath } from '@ringhold/sdk/protocol'
 import type { Operation } from './operation.ts'
 
 const timeoutMs = 2_000
 
-/** getAt reads a key at one node; undefined where it did not answer for the fleet (421, 503) or not at all. */
+/** Reads a key from one node. Returns undefined if the node rejects the request (421, 503) or does not respond. */
 export function getAt(url: string, key: string): Promise<Operation | undefined> {
   return at(url, 'get', key)
 }
 
-/** setAt writes a key at one node likewise; what was not acknowledged is 'unknown', for it may have been executed. */
+/** Writes a key to one node. An unacknowledged write has the result 'unknown', because it may have been executed. */
 export async function setAt(url: string, key: string, value: string): Promise<Operation> {
   const beganMs = performance.now()
   const answered = await at(url, 'set', key, value)

@@ -1,18 +1,20 @@
-/** Why operations failed: by the second in which they were due, by code, and by what the error says of the nodes. */
+/** Groups failed operations by the second in which they were scheduled, the error code and the error detail. */
 import type { Operation } from './operation.ts'
 
 export interface Failures {
   readonly second: number
   readonly code: string
-  /** What the error says, where numbers are left out so that the same cause counts as one. */
+  /** The error detail, with IDs and counts masked so that failures with the same cause are grouped together. */
   readonly why: string
   readonly count: number
 }
 
-/** Causes of one run at most: a line of JSON is to be read. */
+/** Maximum number of failure groups per run, to keep the JSON report readable. */
 const causesMax = 60
 
-/** failuresOf counts what failed. Second 0 begins when the first operation was due, as in the table of seconds. */
+/**
+ * Counts failed operations by group. As in the per-second table, second 0 starts with the first scheduled operation.
+ */
 export function failuresOf(operations: readonly Operation[]): Failures[] {
   const begin = operations.reduce((least, { dueMs }) => Math.min(least, dueMs), Number.POSITIVE_INFINITY)
   const counts = new Map<string, { second: number; code: string; why: string; count: number }>()

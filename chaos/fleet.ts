@@ -1,4 +1,4 @@
-/** A fleet of real processes that a scenario breaks, and what its nodes say of themselves meanwhile. */
+/** Runs a fleet of real node processes for a chaos scenario, and queries the nodes' statistics and topology. */
 import type { Topology } from '@ringhold/sdk/protocol'
 import { freePorts } from '#support/free-ports.js'
 import { NodeProcess } from '#support/node-process.js'
@@ -7,28 +7,28 @@ import type { Network } from './network.ts'
 
 export interface FleetOptions {
   readonly size: number
-  /** Places for nodes that join later. Default: 1. */
+  /** Number of extra addresses to reserve for nodes that join later. Default: 1. */
   readonly spare?: number
   readonly copies?: number
   readonly memory?: string
-  /** Where the nodes live; undefined: all on the loopback of this machine. */
+  /** The virtual network in which the nodes run. By default they all listen on loopback. */
   readonly network?: Network | undefined
   readonly preload?: readonly string[]
-  /** Variables for one node, by its index. */
+  /** Returns extra environment variables for the node with the given index. */
   readonly envOf?: (index: number) => Readonly<Record<string, string>>
 }
 
-/** NodePlace is where a node listens. */
+/** A node's name and listening addresses. */
 interface NodePlace {
   readonly name: string
   readonly host: string
   readonly port: number
   readonly peerPort: number
-  /** The network namespace in which it runs; undefined: that of this process. */
+  /** The node's network namespace. By default the node shares the harness's namespace. */
   readonly namespace?: string | undefined
 }
 
-/** Report is what a node says at /v1/stats, as far as scenarios ask. */
+/** The fields of a node's /v1/stats response that the scenarios use. */
 export interface Report {
   readonly node: string
   readonly ring: string
@@ -53,16 +53,16 @@ export interface Report {
 }
 
 const askTimeoutMs = 3_000
-/** Asking costs the nodes what they should settle with. */
+/** Polling faster would take CPU time away from the nodes while they converge. */
 const pollMs = 100
-/** Its nodes may listen beyond loopback. */
+/** The nodes need a shared secret because they may listen on addresses other than loopback. */
 const secret = 'the-secret-of-a-fleet-in-trouble'
 
 export class Fleet {
   readonly nodes: (NodeProcess | undefined)[] = []
   readonly #options: FleetOptions
   readonly #places: readonly NodePlace[]
-  /** Every process that was started, those that are gone included. */
+  /** Every process that was started, including those that have exited. */
   readonly #processes: NodeProcess[] = []
 
   private constructor(options: FleetOptions, places: readonly NodePlace[]) {
@@ -70,7 +70,7 @@ export class Fleet {
     this.#places = places
   }
 
-  /** start starts a fleet and resolves when it is settled. */
+  /** Starts a fleet and waits until it has converged. */
   static async start(options: FleetOptions): Promise<Fleet> {
     const fleet = new Fleet(options, await placesOf(options))
     try {
@@ -114,7 +114,7 @@ export class Fleet {
     return node
   }
 
-  /** spawn starts a node at a place, where one ran before or nobody did; it does not wait until it has joined. */
+  /** Starts or restarts the node with the given index, without waiting for it to join. */
   spawn(index: number): NodeProcess {
     return this.#spawn(index)
   }
@@ -123,24 +123,30 @@ export class Fleet {
     await this.node(index).end('SIGKILL')
   }
 
-  /** reports asks the running nodes what they hold. Rejects when one does not answer. */
+  /** Fetches the statistics of all running nodes. Rejects if a node does not respond. */
   async reports(): Promise<Report[]> {
     return Promise.all(this.running.map((node) => ask<Report>(node, '/v1/stats')))
   }
 
-  /** topologies asks the running nodes, or those of them that are wanted, for their rings. */
+  /** Fetches the topology from every running node that passes the filter. */
   async topologies(wants: (node: NodeProcess) => boolean = () => true): Promise<Topology[]> {
     return Promise.all(this.running.filter(wants).map((node) => ask<Topology>(node, '/v1/topology')))
   }
 
-  /** agree waits until the running nodes have one ring of exactly themselves; returns how long that took. */
+  /**
+   * Waits until all running nodes have the same ring and it contains exactly those nodes. Returns the elapsed
+   * milliseconds.
+   */
   async agree(withinMs = patienceMs): Promise<number> {
     const since = performance.now()
     await this.#until('the nodes agree on one ring', withinMs, async () => (await this.#disagreements()) === undefined)
     return performance.now() - since
   }
 
-  /** settle waits until they agree, hold as many copies as they should, and nothing moves; returns how long that took. */
+  /**
+   * Waits until the nodes agree on the ring, all tokens are fully replicated and rebalancing has finished. Returns the
+   * elapsed milliseconds.
+   */
   async settle(withinMs = patienceMs): Promise<number> {
     const since = performance.now()
     let last: string | undefined
@@ -152,12 +158,12 @@ export class Fleet {
     return performance.now() - since
   }
 
-  /** surprises lists the nodes that ended by themselves, with what they said last. */
+  /** The nodes that exited unexpectedly, each with its last output. */
   get surprises(): string[] {
     return this.#processes.flatMap((node) => (node.endedByItself ? [`${node.name}: ${node.output}`] : []))
   }
 
-  /** warnings counts what nodes warned of, by node and text. */
+  /** The number of logged warnings, by node and message. */
   get warnings(): Record<string, number> {
     const counts: Record<string, number> = {}
     for (const node of this.#processes) {
@@ -166,7 +172,7 @@ export class Fleet {
     return counts
   }
 
-  /** end kills what runs. */
+  /** Kills all node processes. */
   async end(): Promise<void> {
     await Promise.all(this.#processes.map((node) => node.end('SIGKILL')))
   }
@@ -224,7 +230,7 @@ export class Fleet {
   }
 }
 
-/** Lines that are no JSON of our logger count as they are. */
+/** Returns the warnings that a node logged. Lines that are not JSON are returned verbatim. */
 function warningsOf({ name, output }: NodeProcess): string[] {
   return output.split('\n').flatMap((line) => {
     if (line === '') return []

@@ -1,6 +1,6 @@
 /**
- * `npm run chaos [-- --only=NAME,NAME] [--short] [--list]`: plays the scenarios against real processes, tells on stderr what
- * it sees, and writes one line of JSON on stdout for each. Exits with 1 when a promise was broken.
+ * `npm run chaos [-- --only=NAME,NAME] [--short] [--list]` runs the fault scenarios against real processes. It prints
+ * progress to stderr and one line of JSON per scenario to stdout. The exit code is 1 if any check fails.
  */
 import { Network } from './network.ts'
 import { giveUp, optionsOf } from './options.ts'

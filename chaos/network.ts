@@ -1,18 +1,19 @@
 /**
- * A network that can be broken, for a fleet on one machine: a namespace for each node, all on one bridge.
+ * A virtual network for injecting partitions and packet loss on one machine. Each node has its own network namespace,
+ * and one bridge connects them.
  *
- *      this process ── bridge 10.77.N.254 ─┬─ node-1  10.77.N.1      rules live in the namespace of the node that
- *                                          ├─ node-2  10.77.N.2      does not hear, and go with it
- *                                          └─ …
+ *       this process ── bridge 10.77.N.254 ─┬─ node-1  10.77.N.1      firewall rules live in the receiving node's
+ *                                           ├─ node-2  10.77.N.2      namespace and are deleted with it
+ *                                           └─ …
  *
- * It needs root, `ip` and `iptables`. What is cut between two nodes is dropped without a word, as a broken link does.
+ * Requires root, `ip` and `iptables`. Packets between partitioned nodes are dropped silently, as on a broken link.
  */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
 const hostsMax = 32
-/** Networks at a time on one machine: the third number of their addresses. */
+/** Maximum number of concurrent networks on one machine. A network's number is the third octet of its addresses. */
 const numbers = 250
 
 export class Network {
@@ -25,7 +26,7 @@ export class Network {
     this.#number = number
   }
 
-  /** isPossible tells whether this process may make networks. */
+  /** Returns whether this process is allowed to create network namespaces and firewall rules. */
   static async isPossible(): Promise<boolean> {
     if (process.getuid?.() !== 0) return false
     const name = `rh-try-${process.pid}-${Network.#tried++}`
@@ -52,7 +53,7 @@ export class Network {
     }
   }
 
-  /** make opens a network with room for `hosts` nodes. */
+  /** Creates a network for `hosts` nodes. */
   static async make(hosts: number): Promise<Network> {
     if (hosts > hostsMax) throw new TypeError(`a network has at most ${hostsMax} hosts`)
     const network = await Network.#claim()
@@ -65,10 +66,10 @@ export class Network {
     return network
   }
 
-  /** The bridge is the claim: who made it has the number, also beside other processes. */
+  /** Reserves a free network number by creating its bridge. Only one process can create a bridge with a given name. */
   static async #claim(): Promise<Network> {
     for (let tried = 0; tried < numbers; tried++) {
-      // The system takes a while to forget the names of the network before.
+      // Use a new number each time, because the kernel releases the previous network's interface names with a delay.
       const network = new Network(1 + ((process.pid + Network.#made++) % numbers))
       try {
         await run('ip', ['link', 'add', network.#bridge, 'type', 'bridge'])
@@ -88,24 +89,24 @@ export class Network {
     return `rh${this.#number}-${index + 1}`
   }
 
-  /** nowhere is an address of this network that nobody has. */
+  /** An address in this network that is not assigned to any host. */
   get nowhere(): string {
     return `10.77.${this.#number}.200`
   }
 
-  /** cut drops everything between two groups of nodes, in both directions. */
+  /** Partitions two groups of nodes by dropping all packets between them, in both directions. */
   async cut(side: readonly number[], otherSide: readonly number[]): Promise<void> {
     await Promise.all([this.#deafen(side, otherSide), this.#deafen(otherSide, side)])
   }
 
-  /** lose drops a share of the packets that each node receives from the others, at random. */
+  /** Randomly drops the given fraction of the packets that each node receives from other nodes. */
   async lose(share: number): Promise<void> {
     const subnet = `10.77.${this.#number}.0/27`
     const rule = ['-A', 'INPUT', '-s', subnet, '-m', 'statistic', ...lossOf(share), '-j', 'DROP']
     await Promise.all(this.#namespaces.map((name) => inside(name, ['iptables', '-w', ...rule])))
   }
 
-  /** heal ends what cut and lose began. */
+  /** Removes all partitions and packet loss. */
   async heal(): Promise<void> {
     await Promise.all(this.#namespaces.map((name) => inside(name, ['iptables', '-w', '-F', 'INPUT'])))
   }
@@ -136,7 +137,7 @@ export class Network {
   async #open(hosts: number): Promise<void> {
     await run('ip', ['addr', 'add', `10.77.${this.#number}.254/24`, 'dev', this.#bridge])
     await run('ip', ['link', 'set', this.#bridge, 'up'])
-    // Where bridges pass through the packet filter, what container engines forbid others holds for ours as well.
+    // Container engines set the FORWARD policy to DROP, which also affects this bridge if bridged traffic is filtered.
     await run('iptables', ['-w', '-I', 'FORWARD', ...this.#own])
     for (let index = 0; index < hosts; index++) await this.#addHost(index)
   }

@@ -1,6 +1,6 @@
 /**
- * Load in an open loop: operations are due at fixed times, whether or not earlier ones have come back. A closed loop
- * would stop asking just when the fleet is slow, and report the silence as good service (coordinated omission).
+ * Open-loop load generator: operations start on a fixed schedule, whether or not earlier ones have completed. A closed
+ * loop would send fewer requests exactly when the fleet is slow, and so hide the latency (coordinated omission).
  */
 import type { Client, Operation } from './operation.ts'
 
@@ -8,18 +8,18 @@ export interface OpenLoadOptions {
   readonly clients: readonly Client[]
   readonly keys: readonly string[]
   readonly perSecond: number
-  /** Share of reads. Default: 0.8. */
+  /** Fraction of operations that are reads. Default: 0.8. */
   readonly reads?: number
-  /** Names the writer in its values, which must be unique. Default: 'load'. */
+  /** A label that is included in every written value to keep the values unique. Default: 'load'. */
   readonly writer?: string
 }
 
 const tickMs = 5
-/** Operations under way at most; what is due beyond is left out and counted: then the run says nothing. */
+/** Maximum number of operations in flight. Further operations are skipped and counted, which invalidates the run. */
 const underWayMax = 20_000
 
 export class OpenLoad {
-  /** How many operations could not be begun. */
+  /** Number of operations that were skipped because too many were in flight. */
   leftOut = 0
   readonly #options: OpenLoadOptions
   readonly #underWay = new Set<Promise<Operation>>()
@@ -36,7 +36,7 @@ export class OpenLoad {
     this.#timer = setInterval(() => this.#tick(), tickMs)
   }
 
-  /** stop begins nothing more and resolves when everything has come back. */
+  /** Stops starting operations and waits for those in flight to complete. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
     await Promise.all(this.#underWay)

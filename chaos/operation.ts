@@ -1,21 +1,24 @@
-/** An operation as a client saw it: what was asked, when, and what came back. Times are milliseconds on the monotonic clock. */
+/**
+ * Records each operation's request, timing and result as the client saw them. Times are milliseconds on the monotonic
+ * clock.
+ */
 import { Ringhold, RingholdError } from '@ringhold/sdk'
 
 export interface Operation {
   readonly kind: 'set' | 'get' | 'delete'
   readonly key: string
-  /** When it should have begun by the schedule, when it began, and when it ended. */
+  /** The scheduled start time, the actual start time and the end time. */
   readonly dueMs: number
   readonly beganMs: number
   readonly endedMs: number
-  /** 'failed': it was not executed. 'unknown': nobody knows whether it was. */
+  /** 'failed' means that the operation was not executed. 'unknown' means that it may have been executed. */
   readonly result: 'done' | 'failed' | 'unknown'
-  /** The value that was written, or read; undefined: a miss, or a delete. */
+  /** The value that was written or read. Undefined for a miss or a delete. */
   readonly value: string | undefined
   readonly version: number | undefined
   /** How many nodes confirmed a write. */
   readonly copies: number | undefined
-  /** Code of the error of what was not done, and what it says: the node that was asked, and why it did not answer. */
+  /** The error code and detail of an unsuccessful operation. The detail names the node and the cause. */
   readonly code: string | undefined
   readonly detail?: string | undefined
 }
@@ -31,7 +34,7 @@ interface Trouble {
   readonly detail?: string | undefined
 }
 
-/** Client performs operations and keeps what came of them. */
+/** Wraps an SDK client and records every operation with its result. */
 export class Client {
   readonly sdk: Ringhold
   readonly operations: Operation[] = []

@@ -1,14 +1,14 @@
-/** The options of a command that a developer runs: benchmarks and chaos. */
+/** Command-line parsing for the benchmarks and the chaos runner. */
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 
 const usageExitCode = 2
 const helpOptions = ['--help', '-h']
 
 type Options = NonNullable<ParseArgsConfig['options']>
-/** Values are what parseArgs makes of Options: those with a default are always there. */
+/** The option values that `parseArgs` returns. Options with a default are always present. */
 export type Values<Chosen extends Options> = ReturnType<typeof parseArgs<{ options: Chosen }>>['values']
 
-/** optionsOf reads the options of this process. `--help` prints its usage and ends it, an unknown option ends it with 2. */
+/** Parses the process's command line. `--help` prints the usage and exits. An unknown option exits with code 2. */
 export function optionsOf<Chosen extends Options>(usage: string, options: Chosen): Values<Chosen> {
   if (process.argv.some((argument) => helpOptions.includes(argument))) {
     process.stdout.write(`Usage: ${usage}\n`)
@@ -21,7 +21,7 @@ export function optionsOf<Chosen extends Options>(usage: string, options: Chosen
   }
 }
 
-/** giveUp says what is wrong with how this process was called, and ends it with 2. */
+/** Prints a command-line error and the usage, then exits with code 2. */
 export function giveUp(usage: string, complaint: string): never {
   process.stderr.write(`${complaint}\nUsage: ${usage}\n`)
   process.exit(usageExitCode)

@@ -1,4 +1,4 @@
-/** What clients saw, second by second: what the classic exercise's own harness set out to print and never did. */
+/** Summarizes the results and latencies that clients saw in each second of a scenario. */
 import type { Operation } from './operation.ts'
 import type { Violation } from './register-checker.ts'
 
@@ -6,19 +6,22 @@ export interface Second {
   readonly second: number
   readonly success: number
   readonly miss: number
-  /** Wrong, stale or overtaken. */
+  /** Number of operations with a consistency violation other than a false miss. */
   readonly wrong: number
   readonly failed: number
-  /** How late the load began its operations at the worst: the starvation of the harness, not of the fleet. */
+  /** The longest delay in starting a scheduled operation. A high value means that the harness was short of CPU. */
   readonly lateMs: number
-  /** Cores that neither the fleet nor the harness had, where that is known. */
+  /** CPU cores used by processes other than the nodes and the harness, if known. */
   readonly othersCores: number | undefined
-  /** From when the operation was due. */
+  /** Latency is measured from the operation's scheduled start time. */
   readonly p50Ms: number
   readonly p99Ms: number
 }
 
-/** perSecond counts operations by the second in which they were due. `othersBetween` tells how many cores others had. */
+/**
+ * Summarizes operations by the second in which they were scheduled. `othersBetween` returns the number of cores that
+ * unrelated processes used in an interval.
+ */
 export function perSecond(
   operations: readonly Operation[],
   violations: readonly Violation[],
@@ -39,7 +42,7 @@ export function perSecond(
   })
 }
 
-/** percentile returns the value that so much of a list does not exceed. */
+/** Returns a percentile of the values. `share` is between 0 and 1. */
 export function percentile(values: readonly number[], share: number): number {
   const sorted = [...values].sort((a, b) => a - b)
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
@@ -62,7 +65,7 @@ function summaryOf(
   }
 }
 
-/** tableOf prints seconds, one a line. */
+/** Formats the summaries as a table with one row per second. */
 export function tableOf(seconds: readonly Second[]): string {
   const head = 'second  success   miss  wrong  failed  late ms   p50 ms   p99 ms  cores of others'
   const rows = seconds.map(({ second, success, miss, wrong, failed, lateMs, p50Ms, p99Ms, othersCores }) =>

@@ -1,11 +1,12 @@
 /**
- * Judges histories of single keys. Every reply carries the version, so each read names the write that it saw, and what
- * NP-hard searches find elsewhere shows in one pass over each key's begins and ends, in order of time:
+ * Checks that each key behaved like a linearizable register. The general problem is NP-hard, but here every reply
+ * carries a version that identifies the write. One pass over a key's operations in time order is therefore enough:
  *
- *      floor = highest version of any operation that has ended      a later one must not see, or be given, less
+ *       floor = the highest version of any operation that completed before this one started
  *
- * A read below its floor is stale; a miss above a floor is a false miss; a write that is given no higher version than
- * its floor was overtaken: acknowledged, and lost. A value that nobody wrote to the key is wrong whatever its version.
+ * A read below the floor is 'stale'. A miss when the floor is above zero is a 'false-miss'. A write whose version does
+ * not exceed the floor is 'overtaken': it was acknowledged but lost. A value that was never written to the key is
+ * 'wrong', whatever its version.
  */
 import type { Operation } from './operation.ts'
 
@@ -14,16 +15,16 @@ export type Offence = 'wrong' | 'stale' | 'false-miss' | 'overtaken'
 export interface Violation {
   readonly offence: Offence
   readonly operation: Operation
-  /** The version that the operation should have reached. */
+  /** The highest version of any operation that completed before this operation started. */
   readonly floor: number
 }
 
-/** checkRegisters returns what cannot have happened if every key were one register. Histories must hold no deletes. */
+/** Returns the operations that violate linearizability for their key. The history must not contain deletes. */
 export function checkRegisters(operations: readonly Operation[]): Violation[] {
   return [...groupByKey(operations).values()].flatMap(checkRegister)
 }
 
-/** countOffences counts violations by their kind. */
+/** Counts violations by kind. */
 export function countOffences(violations: readonly Violation[]): Record<Offence, number> {
   const counts: Record<Offence, number> = { wrong: 0, stale: 0, 'false-miss': 0, overtaken: 0 }
   for (const { offence } of violations) counts[offence]++
@@ -50,7 +51,7 @@ function checkRegister(operations: readonly Operation[]): Violation[] {
   let floor = 0
   let next = 0
   for (const operation of begins) {
-    // What ends in the very moment in which this begins counts as concurrent.
+    // An operation that ends at the exact moment when this one starts counts as concurrent.
     for (; (ends[next] as Operation).endedMs < operation.beganMs; next++) {
       floor = Math.max(floor, (ends[next] as Operation).version ?? 0)
     }

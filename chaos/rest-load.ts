@@ -1,13 +1,16 @@
 /**
- * Load by plain HTTP through any node, four reads to one write, as an application with a keep-alive agent makes it: a request
- * takes an idle connection or opens one, and hangs up when its time is over. On bare sockets, since it has to be several
- * times as fast as the nodes beside it.
+ * HTTP load generator that sends four reads per write to random nodes. Like a keep-alive agent, it reuses an idle
+ * connection or opens a new one, and closes the connection on timeout. It uses raw sockets because it must be several
+ * times faster than the nodes that share its machine.
  */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { keyPath } from '@ringhold/sdk/protocol'
 
-/** Tally is what became of requests. 'refused': by a reply. 'unanswered': in time. 'unsent': all connections were busy. */
+/**
+ * Request counts by outcome. 'refused' requests got a non-2xx response, 'unanswered' ones timed out or lost their
+ * connection, and 'unsent' ones found all connections busy.
+ */
 export type Tally = Record<'served' | 'refused' | 'unanswered' | 'unsent', number>
 
 interface Line {
@@ -23,7 +26,7 @@ interface Pool {
 }
 
 const timeoutMs = 2_000
-/** To each node. */
+/** Maximum number of connections per node. */
 const connectionsMax = 1_000
 const tickMs = 5
 const value = 'x'.repeat(100)
@@ -37,7 +40,7 @@ export class RestLoad {
     this.#paths = keys.map((key) => keyPath('default', key))
   }
 
-  /** saturate keeps so many requests under way. */
+  /** Keeps a fixed number of requests in flight for the given time (closed loop). */
   async saturate(underWay: number, seconds: number): Promise<Tally> {
     const tally = newTally()
     const endMs = performance.now() + seconds * 1_000
@@ -48,7 +51,10 @@ export class RestLoad {
     return tally
   }
 
-  /** offer begins requests at a rate, whatever became of earlier ones. It resolves when the last is begun; the tally is whole when that has ended. */
+  /**
+   * Starts requests at a fixed rate (open loop). Resolves once the last request has started. The promise in the result
+   * resolves once all requests have completed.
+   */
   async offer(perSecond: number, seconds: number): Promise<{ readonly tally: Promise<Tally> }> {
     const tally = newTally()
     const [begunMs, all] = [performance.now(), Math.ceil(perSecond * seconds)]
@@ -95,7 +101,7 @@ function open({ url, all, idle }: Pool): Line {
     line.received = ''
     idle.push(line)
   })
-  // What is wrong with a socket shows in its close, which always follows.
+  // Socket errors are handled in the 'close' event, which always follows.
   socket.on('error', () => {})
   socket.on('close', () => {
     all.delete(line)

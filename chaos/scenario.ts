@@ -1,4 +1,4 @@
-/** A scenario is a fault, what is promised through it, and the play that shows it. */
+/** Defines and runs chaos scenarios. A scenario injects a fault and checks the guarantees that must hold during it. */
 import type { Failures } from './failures.ts'
 import type { Second } from './per-second.ts'
 import { type Check, Stage } from './stage.ts'
@@ -6,12 +6,12 @@ import { type Check, Stage } from './stage.ts'
 export interface Scenario {
   readonly name: string
   readonly title: string
-  /** Whether it needs a network of its own, which only root can make. */
+  /** Whether the scenario needs a virtual network, which only root can create. */
   readonly needsNetwork?: boolean
   readonly play: (stage: Stage) => Promise<void>
 }
 
-/** Run is what is left of a scenario: one line of JSON. */
+/** The result of a scenario, printed as one line of JSON. */
 export interface Run {
   readonly scenario: string
   readonly length: 'short' | 'long'
@@ -20,7 +20,7 @@ export interface Run {
   readonly checks: readonly Check[]
   readonly figures: Readonly<Record<string, unknown>>
   readonly seconds: readonly Second[]
-  /** What failed, and why. */
+  /** Failed operations, grouped by second and cause. */
   readonly failures: readonly Failures[]
 }
 
@@ -29,7 +29,7 @@ export interface RunOptions {
   readonly log: (text: string) => void
 }
 
-/** runScenario plays a scenario to its end, whatever happens, and leaves no process behind. */
+/** Runs a scenario and then stops all its processes. An exception in the scenario is recorded as a failed check. */
 export async function runScenario(scenario: Scenario, { isLong, log }: RunOptions): Promise<Run> {
   const stage = new Stage({ isLong, log })
   const since = performance.now()

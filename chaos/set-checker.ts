@@ -1,18 +1,24 @@
-/** Judges what is there in the end: what was acknowledged must be there, what was deleted must not, nothing else may. */
+/**
+ * Checks the final state of the cache: acknowledged writes must be present, deleted keys must be absent, and every
+ * value must have been written by a client.
+ */
 import type { Operation } from './operation.ts'
 
 export interface Verdict {
-  /** Keys whose acknowledged write is gone, or older than acknowledged. */
+  /** Keys that are missing or hold a version older than their last acknowledged write. */
   readonly lost: string[]
-  /** Keys that were deleted after their last write and are there. */
+  /** Keys that still exist although they were deleted after their last write. */
   readonly resurrected: string[]
-  /** Keys with a value that nobody wrote to them. */
+  /** Keys that hold a value that no client wrote to them. */
   readonly phantoms: string[]
   /** Keys that could not be read. */
   readonly unread: string[]
 }
 
-/** checkSet compares the last reads of keys with everything that was done before. Deletes must not overlap writes of their key. */
+/**
+ * Compares the final read of each key with the history of writes. A delete must not be concurrent with a write to the
+ * same key.
+ */
 export function checkSet(history: readonly Operation[], finalReads: readonly Operation[]): Verdict {
   const writes = new Map<string, Operation[]>()
   for (const operation of history) {

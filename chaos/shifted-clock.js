@@ -1,6 +1,7 @@
 /**
- * A wall clock that is wrong, for one node: loaded before it, this shifts Date by CHAOS_CLOCK_MS, and at each SIGWINCH
- * by the next of CHAOS_CLOCK_JUMPS_MS, the last of which stays. The monotonic clock goes right, as it does on such machines.
+ * Preload script that simulates clock skew on one node. It offsets `Date` by CHAOS_CLOCK_MS. Each SIGWINCH switches to
+ * the next offset in CHAOS_CLOCK_JUMPS_MS, and the last offset stays in effect. The monotonic clock is unaffected, as
+ * on a real machine with a wrong wall clock.
  */
 const jumps = (process.env.CHAOS_CLOCK_JUMPS_MS ?? '').split(',').filter(Boolean).map(Number)
 let shiftMs = Number(process.env.CHAOS_CLOCK_MS ?? 0)

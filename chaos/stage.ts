@@ -1,4 +1,4 @@
-/** What a scenario plays on: its fleet, its clients, the checks that it makes and the figures that it leaves. */
+/** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { CoreLimit } from './core-limit.ts'
 import { CoreShares } from './core-shares.ts'
@@ -11,18 +11,18 @@ import { perSecond, type Second } from './per-second.ts'
 import { checkRegisters, countOffences, type Violation } from './register-checker.ts'
 import { checkSet, type Verdict } from './set-checker.ts'
 
-/** Check is one promise, kept or not, and what was seen. */
+/** The result of checking one guarantee, with the observed values. */
 export interface Check {
   readonly promise: string
   readonly isKept: boolean
   readonly seen: unknown
 }
 
-/** How long clients of short plays wait: a call that is never answered is told from one that shares its cores with other tests. */
+/** Client timeout in short runs. It is long so that calls do not fail merely because other tests share the CPU. */
 const patientMs = 8_000
 const fillAtOnce = 100
 const readAtOnce = 1_000
-/** Different warnings of nodes that are kept. */
+/** Maximum number of distinct node warnings in the report. */
 const warningsMax = 40
 
 export class Stage {
@@ -47,7 +47,7 @@ export class Stage {
     this.#log(text)
   }
 
-  /** check notes whether a promise was kept. */
+  /** Records and logs whether a guarantee held. */
   check(promise: string, isKept: boolean, seen: unknown): void {
     this.checks.push({ promise, isKept, seen })
     this.#log(`${isKept ? 'kept  ' : 'BROKEN'}  ${promise}: ${JSON.stringify(seen)}`)
@@ -70,14 +70,14 @@ export class Stage {
     return network
   }
 
-  /** client connects a client. It waits as long as by default in long plays, which need the machine for themselves. */
+  /** Connects a client. Long runs need an otherwise idle machine and use the SDK's default timeout. */
   async client(nodes: readonly string[], options: Parameters<typeof Client.connect>[1] = {}): Promise<Client> {
     const client = await Client.connect(nodes, { ...(!this.isLong && { timeoutMs: patientMs }), ...options })
     this.#ends.push(() => client.close())
     return client
   }
 
-  /** limit holds the nodes of a fleet together to a share of one core. */
+  /** Limits the combined CPU use of a fleet's nodes to a fraction of one core. */
   limit(fleet: Fleet, share: number): CoreLimit {
     const limit = new CoreLimit(fleet.running, share)
     this.#ends.push(() => limit.lift())
@@ -91,17 +91,17 @@ export class Stage {
     return load
   }
 
-  /** fill writes each key once. */
+  /** Writes each key once. */
   async fill(client: Client, keys: readonly string[], writer = 'fill'): Promise<Operation[]> {
     return inGroups(keys, fillAtOnce, (key) => client.set(key, `${key} ${writer}`))
   }
 
-  /** readAll reads each key once. */
+  /** Reads each key once. */
   async readAll(client: Client, keys: readonly string[]): Promise<Operation[]> {
     return inGroups(keys, readAtOnce, (key) => client.get(key))
   }
 
-  /** judgeEnd reads every key by a new client, and notes what is lost, resurrected or made up. */
+  /** Reads every key with a new client and checks for lost, resurrected and phantom values. */
   async judgeEnd(fleet: Fleet, keys: readonly string[], history: readonly Operation[]): Promise<Verdict> {
     const reader = await this.client(fleet.urls, { timeoutMs: 10_000 })
     const verdict = checkSet(history, await this.readAll(reader, keys))
@@ -112,7 +112,7 @@ export class Stage {
     return verdict
   }
 
-  /** judgeHistory checks every key as a register, and keeps the table of seconds. */
+  /** Checks that every key behaved like a linearizable register, and records the per-second summaries. */
   judgeHistory(operations: readonly Operation[], allowed: readonly Violation['offence'][] = []): Violation[] {
     const violations = checkRegisters(operations)
     this.seconds = perSecond(operations, violations, (from, to) => this.#cores.othersBetween(from, to))
@@ -124,7 +124,7 @@ export class Stage {
     return violations
   }
 
-  /** judgeHoldings compares what the nodes hold in sum with as many copies of each key. */
+  /** Checks that the nodes together hold exactly the configured number of copies of each key. */
   async judgeHoldings(fleet: Fleet, keys: number): Promise<void> {
     const reports = await fleet.reports()
     const sum = (of: (copies: (typeof reports)[number]['copies']) => number) =>
@@ -140,13 +140,13 @@ export class Stage {
     })
   }
 
-  /** judgeProcesses checks that no node ended but those that were ended. */
+  /** Checks that no node exited unexpectedly. */
   judgeProcesses(): void {
     const surprises = this.#fleets.flatMap((fleet) => fleet.surprises)
     if (surprises.length > 0) this.check('no node ends by itself', false, surprises)
   }
 
-  /** end closes what was opened, the last first, also after a failure. */
+  /** Releases the scenario's resources in reverse order of creation. Also runs after a failure. */
   async end(): Promise<void> {
     const warnings = Object.entries(Object.assign({}, ...this.#fleets.map((fleet) => fleet.warnings)))
     if (warnings.length > 0) this.figure('warnings', Object.fromEntries(warnings.slice(0, warningsMax)))
@@ -154,7 +154,7 @@ export class Stage {
     this.#delay.disable()
     this.#cores.stop()
     this.figure('othersCores', this.#cores.othersMean)
-    // A harness that was starved itself has not measured the fleet.
+    // Report the harness's own event-loop delay, because measurements are unreliable if the harness was short of CPU.
     this.figure('harnessDelayP99Ms', Math.round(this.#delay.percentile(99) / 1e6))
   }
 }
