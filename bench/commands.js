@@ -11,7 +11,7 @@ import { BufferPools } from '#node/net/buffer-pools.js'
 import { TurnClock } from '#node/net/slice.js'
 import { newCounters } from '#node/replication/commands/counters.js'
 import { Executor } from '#node/replication/commands/executor.js'
-import { Copies } from '#node/replication/engine.js'
+import { ReplicationEngine } from '#node/replication/engine.js'
 import { Session } from '#node/session/session.js'
 import { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
@@ -62,7 +62,7 @@ function nodeSide(valueBytes) {
   const fleet = { seed: seedOfFleet('bench'), copies: 1 }
   const answers = () => 'yes'
   const core = { self: 'a', fleet, store, limits: defaultLimits, random: Math.random, answers }
-  const copies = new Copies({ ...core, clock: new HybridClock('a'), counters: newCounters() })
+  const copies = new ReplicationEngine({ ...core, clock: new HybridClock('a'), counters: newCounters() })
   const urls = { client: 'http://a', peer: 'http://a' }
   const member = { name: 'a', urls, incarnation: 1, status: 'alive', zone: '', weight: 1, instance: 'a' }
   const ring = new Ring({ ...fleet, members: [member] })
@@ -72,7 +72,7 @@ function nodeSide(valueBytes) {
     copies.tick({ now: tick * 20, wallMs: tick * 20 })
   }
   const onEffects = () => copies.takeEffects()
-  const executor = new Executor({ copies, store, limits: defaultLimits, now, wallMs: Date.now, onEffects })
+  const executor = new Executor({ engine: copies, store, limits: defaultLimits, now, wallMs: Date.now, onEffects })
   const fail = (error) => {
     throw error
   }

@@ -5,7 +5,7 @@
 import type { PeerMessage } from '#node/membership/membership.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
 import { TokenSet } from '#node/replication/token-set.js'
-import type { Copy, Envelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
+import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 import type { Member } from '#sdk/membership/index.js'
 import {
@@ -121,8 +121,8 @@ export const session: Readonly<Record<string, (writer: FrameWriter) => void>> = 
 
 const tokens = TokenSet.of([0, 7, 8, 16_383])
 const digest = { token: 527, entries: 3, low: 0xdead_beef, high: 1 }
-const entry: Copy = { type: 'entry', ...place, ...text, version, ttlMs: 59_000 }
-const tombstone: Copy = { type: 'tombstone', ...place, version, ttlMs: 599_000 }
+const entry: ReplicatedRecord = { type: 'entry', ...place, ...text, version, ttlMs: 59_000 }
+const tombstone: ReplicatedRecord = { type: 'tombstone', ...place, version, ttlMs: 599_000 }
 const identity = { client: 450_110_401, sequence: 9 }
 const cuts = [
   { cache: 'sessions', version, ttlMs: 600_000 },
@@ -175,7 +175,7 @@ export const replies: Readonly<Record<string, PeerReply>> = {
     type: 'released',
     held: tokens,
     digests: [digest],
-    outcomes: [{ ...identity, token: 8, version, type: 'replaced' }],
+    dedupEntries: [{ ...identity, token: 8, version, type: 'replaced' }],
     cuts,
   },
   'peer: scanned': { type: 'scanned', keys: [place.key], to: 527 },
@@ -210,7 +210,7 @@ export const gossip = {
   'gossip: refusal': { type: 'refusal', code: 'RINGHOLD_WRONG_FLEET', detail: 'this is the fleet "other"' },
 } as const satisfies Record<string, PeerMessage>
 
-export const envelope: Envelope = { from: 'node-1', incarnation: 3, clock: version }
+export const envelope: PeerEnvelope = { from: 'node-1', incarnation: 3, clock: version }
 /** Commands and answers carry a number of the asker's. */
 export const id = 7
 

@@ -38,11 +38,11 @@ import { readSecrets } from './peers/secrets.ts'
 import { type Counters, newCounters } from './replication/commands/counters.ts'
 import { Executor } from './replication/commands/executor.ts'
 import type { Watches } from './replication/commands/watches.ts'
-import { Copies } from './replication/engine.ts'
+import { ReplicationEngine } from './replication/engine.ts'
 import { isHandedOver } from './replication/handover.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
-import { dedupWritesFor, defaultCopiesSettings } from './replication/settings.ts'
-import type { CopiesStatus } from './replication/status.ts'
+import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
+import type { ReplicationStatus } from './replication/status.ts'
 import { Upkeep } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
@@ -89,7 +89,7 @@ export class CacheNode {
   readonly samples = new CommandSamples(Math.random, performance.now())
   readonly #options: NodeOptions
   readonly rings: RingOfView
-  readonly #copies: Copies
+  readonly #copies: ReplicationEngine
   readonly #clients: ClientListener
   readonly #peers: Listener
   readonly #pool: PeerBufferPool
@@ -140,7 +140,7 @@ export class CacheNode {
       onStrangers: (count, address) =>
         logger.warn({ count, address }, 'refused: a node that does not prove that it has a secret of this fleet'),
     })
-    this.#copies = new Copies({
+    this.#copies = new ReplicationEngine({
       self: config.name,
       fleet,
       store: this.store,
@@ -163,13 +163,13 @@ export class CacheNode {
       logger,
       timer: this.#timer,
       clock: this.clock,
-      settings: defaultCopiesSettings,
+      settings: defaultReplicationSettings,
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
       onCut: (cache, isOfTag) => this.#observer.cut(cache, isOfTag),
     })
     this.executor = new Executor({
-      copies: this.#copies,
+      engine: this.#copies,
       store: this.store,
       caches: config.caches,
       samples: this.samples,
@@ -230,7 +230,7 @@ export class CacheNode {
   }
 
   /** What this node tells of copies. */
-  get copies(): CopiesStatus {
+  get copies(): ReplicationStatus {
     return this.#copies.status
   }
 
@@ -309,7 +309,7 @@ export class CacheNode {
       seeds: config.seeds.filter((seed) => seed !== urls.peer),
       joinTimeoutMs,
       random: Math.random,
-      settings: { apartMsMax: defaultCopiesSettings.tombstoneGraceMs / 2, ...membershipSettings },
+      settings: { apartMsMax: defaultReplicationSettings.tombstoneGraceMs / 2, ...membershipSettings },
     })
     this.#gossiper = new Gossiper({
       membership: this.#membership,

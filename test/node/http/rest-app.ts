@@ -13,7 +13,7 @@ import { BufferPools } from '#node/net/buffer-pools.js'
 import { newListener } from '#node/net/listener.js'
 import { newCounters } from '#node/replication/commands/counters.js'
 import { Executor } from '#node/replication/commands/executor.js'
-import { Copies } from '#node/replication/engine.js'
+import { ReplicationEngine } from '#node/replication/engine.js'
 import type { Readiness } from '#node/replication/ownership/decide.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Store } from '#node/store/store.js'
@@ -51,7 +51,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     execute: (...command) => executor.begin(...command),
   }
   const moment = () => ({ now: rest.now, wallMs: 1_700_000_000_000 + rest.now })
-  const copies = new Copies({
+  const copies = new ReplicationEngine({
     self: 'n1',
     fleet: { seed: 1, copies: 1 },
     store,
@@ -63,7 +63,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   })
   copies.viewChanged({ view: new Map(), ring, incarnation: 1 }, moment())
   const executor = new Executor({
-    copies,
+    engine: copies,
     store,
     now: () => moment().now,
     wallMs: () => moment().wallMs,

@@ -4,7 +4,7 @@ import { test } from 'tap'
 import type { BufferPool } from '#node/net/buffer-pool.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { TurnClock } from '#node/net/slice.js'
-import type { Executed } from '#node/replication/commands/executor.js'
+import type { CommandResult } from '#node/replication/commands/executor.js'
 import type { HitSink } from '#node/replication/hit-sink.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { Session } from '#node/session/session.js'
@@ -13,8 +13,8 @@ import { bytesOf, commands, helloBytes, Listener } from '../session/frames.ts'
 import { loneHandler } from '../session/lone-handler.ts'
 
 const large = 1_000_000
-const miss: Executed = { outcome: { type: 'miss' }, by: 'n1' }
-const created: Executed = { outcome: { type: 'created', version: 1, copies: 1 }, by: 'n1' }
+const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
+const created: CommandResult = { outcome: { type: 'created', version: 1, copies: 1 }, by: 'n1' }
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 /** A node whose gets are hits of as many bytes as their keys say, and which remembers the sum of what was set. */

@@ -7,11 +7,11 @@ import { type CopyReply, type CopyRequest, copyProtocol, headersTo, misaddressed
 import { Keyring, type KeyringOptions } from '#node/peers/keyring.js'
 import { PeerLink, type PeerLinkOptions, type Settled } from '#node/peers/peer-link.js'
 import { PeerServer } from '#node/peers/peer-server.js'
-import type { Envelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
+import type { PeerEnvelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits, type RingholdError } from '#sdk/protocol/index.js'
 
-export const envelope: Envelope = { from: 'a', incarnation: 1, clock: 1 }
+export const envelope: PeerEnvelope = { from: 'a', incarnation: 1, clock: 1 }
 
 export interface PeerListener {
   readonly url: string

@@ -2,7 +2,7 @@ import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
 import { Replicator } from '#node/peers/replicator.js'
-import type { Copies } from '#node/replication/engine.js'
+import type { ReplicationEngine } from '#node/replication/engine.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { keyringOf } from './peer-listener.ts'
 
@@ -12,7 +12,7 @@ function replicatorOf(t: Test) {
     copies.ticks++
     return []
   }
-  const copies = { isAtRest: false, ticks: 0, tick, takeEffects: () => [] }
+  const copies = { isIdle: false, ticks: 0, tick, takeEffects: () => [] }
   const timer = { ms: 0, run: () => {}, made: 0 }
   const rest = { ms: 0, beat: () => {} }
   t.intercept(globalThis, 'setTimeout', {
@@ -22,7 +22,7 @@ function replicatorOf(t: Test) {
     self: 'a',
     fleet: 'f',
     limits: defaultLimits,
-    copies: copies as unknown as Copies,
+    copies: copies as unknown as ReplicationEngine,
     pool: new PeerBufferPool(0),
     keyring: keyringOf([]),
     logger: pino({ level: 'silent' }),
@@ -33,7 +33,7 @@ function replicatorOf(t: Test) {
       },
     },
     clock: performance,
-    settings: { tickIntervalMs: 20, restIntervalMs: 100 },
+    settings: { tickIntervalMs: 20, idleTickIntervalMs: 100 },
     view: () => new Map(),
     onRingSuspect: () => {},
     onCut: () => {},
@@ -49,7 +49,7 @@ test('copies are ticked often while anything is under way, and rarely at rest', 
   timer.run()
   rest.beat()
   t.strictSame([copies.ticks, timer.made], [1, 2], 'not with the beat as long as anything is under way')
-  copies.isAtRest = true
+  copies.isIdle = true
   timer.run()
   rest.beat()
   t.strictSame([copies.ticks, timer.made], [3, 2], 'with the beat, and no timer, at rest')
@@ -57,7 +57,7 @@ test('copies are ticked often while anything is under way, and rarely at rest', 
 
 test('a rest ends with what ends it, not with the tick after it', async (t) => {
   const { replicator, copies, timer, rest } = replicatorOf(t)
-  copies.isAtRest = true
+  copies.isIdle = true
   replicator.start()
   const turn = async () => {
     replicator.performSoon()
@@ -65,7 +65,7 @@ test('a rest ends with what ends it, not with the tick after it', async (t) => {
   }
   await turn()
   t.equal(timer.made, 0, 'who is still at rest goes on with it')
-  copies.isAtRest = false
+  copies.isIdle = false
   await turn()
   t.strictSame([timer.ms, timer.made], [20, 1])
   await turn()

@@ -28,7 +28,7 @@ function fleetWithKeys(names: readonly string[]): SmallNet {
 function clear(net: SmallNet, at: string): { error: RingholdError | 'none' | undefined } {
   const box: { error: RingholdError | 'none' | undefined } = { error: undefined }
   const { copies, moment } = net.node(at)
-  copies.cut({ cache: 'default' }, moment, (error) => {
+  copies.invalidate({ cache: 'default' }, moment, (error) => {
     box.error = error ?? 'none'
   })
   net.node(at).perform(copies.takeEffects())
@@ -104,7 +104,7 @@ test('a clear waits for a member that does not answer, until that is dead', asyn
 function invalidate(net: SmallNet, at: string, tag: string): { error: RingholdError | 'none' | undefined } {
   const box: { error: RingholdError | 'none' | undefined } = { error: undefined }
   const { copies, moment } = net.node(at)
-  copies.cut({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, moment, (error) => {
+  copies.invalidate({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, moment, (error) => {
     box.error = error ?? 'none'
   })
   net.node(at).perform(copies.takeEffects())
@@ -220,7 +220,7 @@ test('invalidations beyond the rounds in flight wait and share a round, and none
   const boxes = Array.from({ length: 3_000 }, (_, tag) => invalidate(net, 'a', `tag-${tag}`))
   let abandoned: RingholdError | undefined
   const { copies, moment, store } = net.node('a')
-  copies.cut({ cache: 'other', caller: { destroyed: true } }, moment, (error) => {
+  copies.invalidate({ cache: 'other', caller: { destroyed: true } }, moment, (error) => {
     abandoned = error
   })
   net.run(3 * cutMs)

@@ -1,7 +1,7 @@
 /** Commands whose write follows from what the key has: counting, touching, taking. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { defaultCopiesSettings } from '#node/replication/settings.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[]): SmallNet {
@@ -113,14 +113,14 @@ test('a value that is read and touched goes to its replica once', async (t) => {
   run(net, net.node('a'), key, { type: 'get-and-touch' })
   const [copy] = net.sent.slice(before).flatMap(({ request }) => (request.type === 'apply' ? request.copies : []))
   t.equal(copy?.type, 'entry')
-  t.equal(copy?.identity?.answer, undefined)
+  t.equal(copy?.identity?.savedReply, undefined)
 })
 
 test('a take that comes again when its value had to make room is refused, and takes nothing else', async (t) => {
   const net = fleet(['a'])
   const a = net.node('a')
   const value = 'x'.repeat(65_536)
-  for (let at = 0; at <= defaultCopiesSettings.dedupValueBytesMax / value.length; at++) {
+  for (let at = 0; at <= defaultReplicationSettings.dedupValueBytesMax / value.length; at++) {
     a.set('key', value)
     run(net, a, 'key', { type: 'take' }, 20_000 + at)
   }

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { type Answer, Leases } from '#node/replication/commands/leases.js'
+import { type LeaseResult, Leases } from '#node/replication/commands/leases.js'
 import { tagHash } from '#node/store/tag-log.js'
 import { encodeTag, packTags } from '#sdk/protocol/index.js'
 
@@ -8,9 +8,9 @@ const a = place('a')
 
 /** Asks for a lease of 1,000 ms, and waits for 300 at most; returns what it was told, at once or later. */
 function asker(leases: Leases) {
-  return (lease: number, { now = 0, key = a, waitMs = 300 } = {}): Answer[] => {
-    const told: Answer[] = []
-    const answer = leases.ask(key, { lease, ttlMs: 1000, waitMs, now }, (later) => told.push(later))
+  return (lease: number, { now = 0, key = a, waitMs = 300 } = {}): LeaseResult[] => {
+    const told: LeaseResult[] = []
+    const answer = leases.request(key, { lease, ttlMs: 1000, waitMs, now }, (later) => told.push(later))
     if (answer !== undefined) told.push(answer)
     return told
   }
@@ -45,9 +45,9 @@ test('a lease that is not prolonged goes to the first who waits, and one that is
   leases.tick(1500)
   t.strictSame([second, third], [['given'], []])
   t.notOk(leases.isHeld(a, 1, 1500))
-  leases.end(a, 1)
+  leases.release(a, 1)
   t.ok(leases.isHeld(a, 2, 1500), 'only its holder can end it')
-  leases.end(a, 2)
+  leases.release(a, 2)
   t.strictSame(third, ['free'])
   t.equal(leases.size, 0)
 })
@@ -68,8 +68,8 @@ test('leases of tokens that go elsewhere, and of a cache that is cleared, are go
     ask(1, { key })
     return ask(2, { key })
   })
-  leases.keep((token) => token !== 7)
-  leases.cut('sessions')
+  leases.retainTokens((token) => token !== 7)
+  leases.invalidated('sessions')
   t.strictSame(waiting, [['held'], ['changed'], []])
   t.strictSame(
     [moved, cleared, kept].map((key) => leases.isHeld(key, 1, 0)),
@@ -96,11 +96,11 @@ test('what was loaded is refused when one of its tags was invalidated since, and
   const leases = new Leases()
   const ask = asker(leases)
   const [shop, list] = [packTags(['shop']), packTags(['shop', 'list'])]
-  leases.cut('default', tagHash(encodeTag('list')))
+  leases.invalidated('default', tagHash(encodeTag('list')))
   ask(1)
   t.ok(leases.isHeld(a, 1, 0, list), 'that was before the load')
-  leases.cut('default', tagHash(encodeTag('list')))
-  leases.cut('other', tagHash(encodeTag('shop')))
+  leases.invalidated('default', tagHash(encodeTag('list')))
+  leases.invalidated('other', tagHash(encodeTag('shop')))
   ask(1, { now: 500 })
   const waiting = ask(2, { now: 500 })
   t.ok(leases.isHeld(a, 1, 500, shop))
@@ -111,7 +111,7 @@ test('what was loaded is refused when one of its tags was invalidated since, and
 test('a client that fills the lease table loses its own leases, not those of other clients or caches', async (t) => {
   const leases = new Leases({ leasesMax: 10 })
   const grant = (key: typeof a, client: number) =>
-    leases.ask(key, { lease: 1, ttlMs: 1_000, waitMs: 0, now: 0, client }, () => {})
+    leases.request(key, { lease: 1, ttlMs: 1_000, waitMs: 0, now: 0, client }, () => {})
   const elsewhere = place('a', 'other')
   grant(a, 1)
   grant(elsewhere, 2)
@@ -128,7 +128,7 @@ test('a client that fills the lease table loses its own leases, not those of oth
 
 test('a lease and a wait for it are shortened to their limits', async (t) => {
   const leases = new Leases()
-  leases.ask(a, { lease: 1, ttlMs: 3_600_000, waitMs: 0, now: 0 }, () => {})
+  leases.request(a, { lease: 1, ttlMs: 3_600_000, waitMs: 0, now: 0 }, () => {})
   const told = asker(leases)(2, { waitMs: 10_000 })
   leases.tick(499)
   t.strictSame(told, [])
@@ -140,7 +140,7 @@ test('a lease and a wait for it are shortened to their limits', async (t) => {
 test('a load outlasts thousands of invalidations of other tags', async (t) => {
   const leases = new Leases()
   asker(leases)(1)
-  for (let tag = 0; tag < 30_000; tag++) leases.cut('default', tag)
+  for (let tag = 0; tag < 30_000; tag++) leases.invalidated('default', tag)
   t.ok(leases.isHeld(a, 1, 0, packTags(['shop'])))
 })
 
@@ -150,11 +150,11 @@ test('when invalidations are forgotten, only older loads of tagged values in tha
   const tags = packTags(['shop'])
   const [untagged, elsewhere, recent] = [place('untagged'), place('a', 'other'), place('recent')]
   for (const key of [a, untagged, elsewhere]) ask(1, { key })
-  leases.cut('other', 1)
-  leases.cut('default', tagHash(encodeTag('shop')))
-  for (let tag = 0; tag < 100; tag++) leases.cut('default', tag)
+  leases.invalidated('other', 1)
+  leases.invalidated('default', tagHash(encodeTag('shop')))
+  for (let tag = 0; tag < 100; tag++) leases.invalidated('default', tag)
   ask(1, { key: recent })
-  leases.cut('default', 100)
+  leases.invalidated('default', 100)
   t.notOk(leases.isHeld(a, 1, 0, tags), 'its invalidation was forgotten, and still counts')
   t.ok(leases.isHeld(untagged, 1, 0))
   t.ok(leases.isHeld(elsewhere, 1, 0, tags))

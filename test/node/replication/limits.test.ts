@@ -3,14 +3,14 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { EvictionNotices } from '#node/replication/rebalance/evictions.js'
 import { FetchedKeys } from '#node/replication/rebalance/pull-filter.js'
-import type { CopiesSettings } from '#node/replication/settings.js'
+import type { ReplicationSettings } from '#node/replication/settings.js'
 import { Peers } from './peers.ts'
 import { SmallNet } from './small-net.ts'
 
 const overloaded = { code: 'RINGHOLD_OVERLOADED', executed: 'no', retryable: true }
 
 /** Returns node `a` of a two-node fleet, and a function that finds its nth key with the given owners. */
-function pair(settings: Partial<CopiesSettings>, owners: readonly string[]) {
+function pair(settings: Partial<ReplicationSettings>, owners: readonly string[]) {
   const net = new SmallNet(['a', 'b'], { settings })
   net.tell(net.all)
   net.run(100)

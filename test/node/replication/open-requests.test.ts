@@ -1,11 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { OpenRequests, ringSize } from '#node/replication/open-requests.js'
+import { OpenRequests, ringBufferSize } from '#node/replication/open-requests.js'
 import { holds } from '../../property.ts'
 
 test('open requests are what a Map of them would be, however long one stays open', async (t) => {
-  const step = fc.record({ added: fc.nat(ringSize), takenBack: fc.array(fc.nat(3 * ringSize), { maxLength: 40 }) })
+  const step = fc.record({
+    added: fc.nat(ringBufferSize),
+    takenBack: fc.array(fc.nat(3 * ringBufferSize), { maxLength: 40 }),
+  })
   const isAsMap = fc.property(fc.constantFrom(0, 2 ** 31 - 50, 2 ** 40), fc.array(step), (first, steps) => {
     const [open, map] = [new OpenRequests<string>(), new Map<number, string>()]
     let last: number = first

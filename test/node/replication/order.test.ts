@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
-import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
+import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { type ByteCommand, CommandView, packTags, RingholdError } from '#sdk/protocol/index.js'
 import { holds } from '../../property.ts'
 import { type Answer, SmallNet, type SmallNode } from './small-net.ts'

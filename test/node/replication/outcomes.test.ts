@@ -2,10 +2,10 @@ import assert from 'node:assert'
 import { allCapabilities, capabilities } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { halved, type Noted, Outcomes, readableBy } from '#node/replication/dedup/dedup-table.js'
+import { type DedupEntry, DedupTable, halved, readableBy } from '#node/replication/dedup/dedup-table.js'
 import { overheadBytes } from '#node/replication/dedup/saved-replies.js'
 import { floorClientsMax, floorKeptMs, SequenceFloors } from '#node/replication/dedup/sequence-floors.js'
-import { dedupWritesFor, defaultCopiesSettings } from '#node/replication/settings.js'
+import { dedupWritesFor, defaultReplicationSettings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { versionsPerMs } from '#node/store/hybrid-clock.js'
 import { holds } from '../../property.ts'
@@ -15,7 +15,7 @@ const {
   dedupWindowMs: keptMs,
   dedupValueBytesMax: answerBytesMax,
   dedupHandoverMax: handedOverMax,
-} = defaultCopiesSettings
+} = defaultReplicationSettings
 
 const someClients = fc.constantFrom(1, 2, Number.MAX_SAFE_INTEGER)
 const anyIdentity = fc.record({ client: someClients, sequence: fc.integer({ min: 1, max: 2_000 }) })
@@ -25,11 +25,11 @@ test('what was noted is found with its outcome, as long as it is young', async (
     t,
     'all is found',
     fc.property(fc.array(anyIdentity, { minLength: 300, maxLength: 1_500 }), (identities) => {
-      const outcomes = new Outcomes()
+      const outcomes = new DedupTable()
       const versions = new Map<string, number>()
       for (const [version, identity] of identities.entries()) {
         versions.set(`${identity.client}/${identity.sequence}`, version + 1)
-        outcomes.settle(outcomes.note(identity, 7, version + 1, 'under way'), 'replaced')
+        outcomes.complete(outcomes.add(identity, 7, version + 1, 'under way'), 'replaced')
       }
       for (const identity of identities) {
         const number = outcomes.find(identity)
@@ -43,40 +43,42 @@ test('what was noted is found with its outcome, as long as it is young', async (
 })
 
 test('what is old makes room, and of what is young there is a most', async (t) => {
-  const slow = new Outcomes()
+  const slow = new DedupTable()
   for (let sequence = 1; sequence <= 1_000; sequence++) {
-    slow.note({ client: 1, sequence }, 0, sequence, 'created')
+    slow.add({ client: 1, sequence }, 0, sequence, 'created')
     slow.tick(sequence * keptMs)
   }
   t.equal(slow.find({ client: 1, sequence: 1 }), 0)
   t.not(slow.find({ client: 1, sequence: 1_000 }), 0)
-  const quick = new Outcomes()
-  for (let sequence = 1; sequence <= outcomesMax + 1; sequence++) quick.note({ client: 1, sequence }, 0, 1, 'created')
+  const quick = new DedupTable()
+  for (let sequence = 1; sequence <= outcomesMax + 1; sequence++) quick.add({ client: 1, sequence }, 0, 1, 'created')
   t.equal(quick.find({ client: 1, sequence: 1 }), 0)
   t.not(quick.find({ client: 1, sequence: 2 }), 0)
 })
 
 test('a write that came to nothing is not known, and what another node knows is learnt once', async (t) => {
-  const [first, second] = [new Outcomes(), new Outcomes()]
-  first.settle(first.note({ client: 1, sequence: 1 }, 7, 10, 'under way'), undefined)
-  first.note({ client: 1, sequence: 2 }, 7, 20, 'under way')
-  first.note({ client: 1, sequence: 3 }, 7, 30, 'deleted')
-  first.note({ client: 1, sequence: 4 }, 8, 40, 'created')
-  const known = first.of(TokenSet.of([7]))
+  const [first, second] = [new DedupTable(), new DedupTable()]
+  first.complete(first.add({ client: 1, sequence: 1 }, 7, 10, 'under way'), undefined)
+  first.add({ client: 1, sequence: 2 }, 7, 20, 'under way')
+  first.add({ client: 1, sequence: 3 }, 7, 30, 'deleted')
+  first.add({ client: 1, sequence: 4 }, 8, 40, 'created')
+  const known = first.exportFor(TokenSet.of([7]))
   t.strictSame(known, [{ client: 1, sequence: 3, token: 7, version: 30, type: 'deleted', answer: undefined }])
-  for (const _ of [1, 2]) second.learn(known)
-  t.strictSame(second.of(TokenSet.of([7])), known)
+  for (const _ of [1, 2]) second.importEntries(known)
+  t.strictSame(second.exportFor(TokenSet.of([7])), known)
 })
 
 test('an outcome gets old with time, however far versions leap', async (t) => {
-  const outcomes = new Outcomes()
+  const outcomes = new DedupTable()
   const hour = 3_600_000 * versionsPerMs
   for (let sequence = 1; sequence <= 1_000; sequence++)
-    outcomes.note({ client: 1, sequence }, 7, sequence * hour, 'created')
+    outcomes.add({ client: 1, sequence }, 7, sequence * hour, 'created')
   for (const now of [0, keptMs - 1]) outcomes.tick(now)
-  t.equal(outcomes.of(TokenSet.of([7])).length, 1_000)
+  t.equal(outcomes.exportFor(TokenSet.of([7])).length, 1_000)
   outcomes.tick(keptMs)
-  t.strictSame(outcomes.of(TokenSet.of([7])), [{ client: 1, sequence: 1_000, token: 0, version: 0, type: 'floor' }])
+  t.strictSame(outcomes.exportFor(TokenSet.of([7])), [
+    { client: 1, sequence: 1_000, token: 0, version: 0, type: 'floor' },
+  ])
 })
 
 test('a count is told again as it was', async (t) => {
@@ -86,42 +88,47 @@ test('a count is told again as it was', async (t) => {
     version: fc.maxSafeNat(),
     ttlMs: fc.option(fc.nat(), { nil: undefined }),
   })
-  const outcomes = new Outcomes()
+  const outcomes = new DedupTable()
   const isKept = fc.property(anyIdentity, anyCount, (identity, count) => {
     const answer = { type: 'counted', copies: 1, ...count } as const
-    outcomes.note({ ...identity, answer }, 7, count.version, 'replaced')
-    assert.deepStrictEqual(outcomes.answerOf(outcomes.find(identity)), answer)
+    outcomes.add({ ...identity, savedReply: answer }, 7, count.version, 'replaced')
+    assert.deepStrictEqual(outcomes.savedReplyOf(outcomes.find(identity)), answer)
   })
   holds(t, 'counts are kept', isKept)
-  for (let sequence = 1; sequence <= outcomesMax; sequence++) outcomes.note({ client: 9, sequence }, 7, 1, 'created')
+  for (let sequence = 1; sequence <= outcomesMax; sequence++) outcomes.add({ client: 9, sequence }, 7, 1, 'created')
   const last = outcomes.find({ client: 9, sequence: outcomesMax })
-  t.equal(outcomes.answerOf(last), undefined, 'the write that has its place now is no count')
+  t.equal(outcomes.savedReplyOf(last), undefined, 'the write that has its place now is no count')
 })
 
 test('a touch is told again as one, also by a replica to which the entry was new', async (t) => {
-  const outcomes = new Outcomes()
+  const outcomes = new DedupTable()
   const answer = { type: 'replaced', version: 5, copies: 1 } as const
-  t.strictSame(outcomes.answerOf(outcomes.note({ client: 1, sequence: 1, answer }, 7, 5, 'created')), answer)
+  t.strictSame(
+    outcomes.savedReplyOf(outcomes.add({ client: 1, sequence: 1, savedReply: answer }, 7, 5, 'created')),
+    answer,
+  )
 })
 
 test('values that were taken make room for newer ones, and go with their outcomes', async (t) => {
-  const outcomes = new Outcomes()
+  const outcomes = new DedupTable()
   const value = new Uint8Array(answerBytesMax / 2 - overheadBytes)
   const answer = { type: 'hit', value, contentType: 'text/plain', version: 1 } as const
-  const numbers = [1, 2, 3].map((sequence) => outcomes.note({ client: 1, sequence, answer }, 7, 1, 'deleted'))
-  const areKept = () => numbers.map((number) => outcomes.answerOf(number) === answer)
+  const numbers = [1, 2, 3].map((sequence) =>
+    outcomes.add({ client: 1, sequence, savedReply: answer }, 7, 1, 'deleted'),
+  )
+  const areKept = () => numbers.map((number) => outcomes.savedReplyOf(number) === answer)
   t.strictSame(areKept(), [false, true, true])
-  for (let sequence = 1; sequence < outcomesMax; sequence++) outcomes.note({ client: 2, sequence }, 7, 1, 'created')
+  for (let sequence = 1; sequence < outcomesMax; sequence++) outcomes.add({ client: 2, sequence }, 7, 1, 'created')
   outcomes.tick(0)
   t.strictSame(areKept(), [false, false, true])
 })
 
 test('of a token in heavy use the newest outcomes are handed over, and those of other tokens all the same', async (t) => {
-  const outcomes = new Outcomes()
-  outcomes.note({ client: 2, sequence: 1 }, 8, 1, 'created')
+  const outcomes = new DedupTable()
+  outcomes.add({ client: 2, sequence: 1 }, 8, 1, 'created')
   for (let sequence = 1; sequence <= handedOverMax + 5; sequence++)
-    outcomes.note({ client: 1, sequence }, 7, 1, 'created')
-  const handed = outcomes.of(TokenSet.of([7, 8]))
+    outcomes.add({ client: 1, sequence }, 7, 1, 'created')
+  const handed = outcomes.exportFor(TokenSet.of([7, 8]))
   t.equal(handed.length, handedOverMax + 2)
   t.match(handed.at(-1), { type: 'floor', client: 1, sequence: 5 }, 'a floor stands for the older ones')
   t.match(handed.slice(0, 2), [{ token: 8 }, { token: 7, sequence: 6 }])
@@ -131,20 +138,20 @@ test('a noted write is either found or covered by a floor, also after a shortene
   const anyLimits = fc.record({ dedupWritesMax: fc.integer({ min: 1, max: 600 }), dedupHandoverMax: fc.nat(50) })
   const anyWrites = fc.array(fc.tuple(someClients, fc.nat(3), fc.nat(400)), { maxLength: 700, size: 'max' })
   const isNeverNew = fc.property(anyLimits, anyWrites, (limits, writes) => {
-    const settings = { ...defaultCopiesSettings, ...limits }
-    const [first, next] = [new Outcomes(settings), new Outcomes(settings)]
+    const settings = { ...defaultReplicationSettings, ...limits }
+    const [first, next] = [new DedupTable(settings), new DedupTable(settings)]
     let now = 0
     // The sequence numbers wrap around on the way.
     const sequenceAt = (at: number) => ((0xffff_ff00 + at) % 0xffff_ffff) + 1
     const identities = writes.map(([client, token, pauseMs], at) => {
       const identity = { client, sequence: sequenceAt(at) }
       assert.ok(!first.mayBeForgotten(identity), 'a new write is not refused')
-      first.note(identity, token, at + 1, 'created')
+      first.add(identity, token, at + 1, 'created')
       now += pauseMs / 4
       first.tick(now)
       return identity
     })
-    next.learn(halved(first.of(TokenSet.of([0, 1, 2, 3])).concat(spare)))
+    next.importEntries(halved(first.exportFor(TokenSet.of([0, 1, 2, 3])).concat(spare)))
     for (const table of [first, next]) {
       for (const identity of identities) assert.ok(table.find(identity) !== 0 || table.mayBeForgotten(identity))
     }
@@ -153,10 +160,10 @@ test('a noted write is either found or covered by a floor, also after a shortene
 })
 
 /** An outcome that makes sure a handover has something else to drop than floors. */
-const spare: Noted = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
+const spare: DedupEntry = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
 
 test('floors are handed only to peers that can read them', async (t) => {
-  const floor: Noted = { ...spare, type: 'floor' }
+  const floor: DedupEntry = { ...spare, type: 'floor' }
   t.strictSame(readableBy(allCapabilities, [spare, floor]), [spare, floor])
   t.strictSame(readableBy(allCapabilities & ~capabilities.exactReplies, [spare, floor]), [spare])
 })

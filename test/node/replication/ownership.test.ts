@@ -1,7 +1,7 @@
 import { CommandView } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { test } from 'tap'
-import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
+import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { SmallNet, type SmallNode } from './small-net.ts'
 
@@ -239,7 +239,7 @@ test('what a holder said before it released a token does not have it claimed onc
 test('what another goes on to coordinate is claimed anew a moment later', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.tell(net.all)
-  net.run(settings.recallIntervalMs + 100)
+  net.run(settings.failbackIntervalMs + 100)
   const a = net.node('a')
   const token = a.copies.ring.token(net.keyOf('a', ['a', 'b']))
   const reclaim = { type: 'reclaim', tokens: TokenSet.of([token]) } as const
@@ -250,7 +250,7 @@ test('what another goes on to coordinate is claimed anew a moment later', async 
   t.equal(a.copies.ownershipOf(token), 'held')
   a.perform(a.copies.receive(9_002, envelope, reclaim, a.moment))
   t.equal(a.copies.ownershipOf(token), 'held', 'that may have crossed with the answer to the claim')
-  net.run(settings.recallIntervalMs)
+  net.run(settings.failbackIntervalMs)
   a.perform(a.copies.receive(9_003, envelope, reclaim, a.moment))
   t.equal(a.copies.ownershipOf(token), 'claiming')
 })

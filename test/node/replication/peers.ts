@@ -6,10 +6,10 @@
 import type { Member, Status, View } from '@ringhold/sdk/membership'
 import { Ring } from '@ringhold/sdk/ring'
 import type { DataRequest } from '#node/replication/anti-entropy/peer-request-handler.js'
-import { Core } from '#node/replication/context.js'
+import { ReplicationContext } from '#node/replication/context.js'
 import { type DataParts, dataParts } from '#node/replication/engine.js'
 import { Ownership, type TokenState } from '#node/replication/ownership/ownership.js'
-import { type CopiesSettings, defaultCopiesSettings } from '#node/replication/settings.js'
+import { defaultReplicationSettings, type ReplicationSettings } from '#node/replication/settings.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, TokenDigest } from '#node/replication/wire/messages.js'
 import { ByteStore } from '#node/store/byte-store.js'
@@ -34,7 +34,7 @@ export class Holder extends Ownership {
 
 export interface Node {
   readonly name: string
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly holder: Holder
   readonly store: ByteStore
   readonly parts: DataParts
@@ -45,7 +45,7 @@ export interface Node {
 export interface PeersOptions {
   readonly names: readonly string[]
   readonly copies?: number
-  readonly settings?: Partial<CopiesSettings>
+  readonly settings?: Partial<ReplicationSettings>
   readonly bytesMax?: number
 }
 
@@ -78,13 +78,27 @@ export class Peers {
 
   /** start begins a node with an empty store; one of the same name is forgotten. */
   start(name: string): Node {
-    const settings = { ...defaultCopiesSettings, ...this.#options.settings }
+    const settings = { ...defaultReplicationSettings, ...this.#options.settings }
     const bytesMax = this.#options.bytesMax ?? 16 * 1_048_576
     const store = new ByteStore({ bytesMax, secret: [this.nodes.size + 1, this.now], now: this.now })
-    const core = new Core({ self: name, seed, store, clock: new HybridClock(name), settings, random: () => 0.5 })
+    const core = new ReplicationContext({
+      self: name,
+      seed,
+      store,
+      clock: new HybridClock(name),
+      settings,
+      random: () => 0.5,
+    })
     core.now = this.now
     const holder = new Holder(core)
-    const node: Node = { name, core, holder, store, parts: dataParts({ core, ownership: holder }), isCutOff: false }
+    const node: Node = {
+      name,
+      core,
+      holder,
+      store,
+      parts: dataParts({ context: core, ownership: holder }),
+      isCutOff: false,
+    }
     this.nodes.set(name, node)
     const incarnation = (this.#members.get(name)?.incarnation ?? 0) + 1
     const urls = { client: `http://${name}`, peer: `http://${name}` }
@@ -219,7 +233,7 @@ export class Peers {
   #tick(): void {
     for (const node of this.nodes.values()) {
       this.#enter(node)
-      node.core.asks.tick()
+      node.core.rpc.tick()
       for (const part of [node.parts.sync, node.parts.repair, node.parts.strays, node.parts.evictions]) part.tick()
     }
     this.#at(this.now + tickMs, () => this.#tick())
@@ -274,7 +288,7 @@ export class Peers {
       this.#at(this.now + latencyMs, () => {
         if (to.isCutOff || from.isCutOff || this.nodes.get(from.name) !== from) return
         this.#enter(from)
-        lent(reply, (read) => from.core.asks.settle(id, { type: 'reply', reply: read }))
+        lent(reply, (read) => from.core.rpc.complete(id, { type: 'reply', reply: read }))
       })
     })
   }

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
-import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
+import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { SmallNet } from './small-net.ts'
 
 function fleet(names: readonly string[]): SmallNet {
@@ -13,18 +13,18 @@ function fleet(names: readonly string[]): SmallNet {
 test('nodes that have claimed their tokens and compared what they hold are at rest', async (t) => {
   const net = new SmallNet(['a', 'b'], { parts: dataParts })
   net.tell(net.all)
-  t.notOk(net.node('a').copies.isAtRest, 'it claims')
+  t.notOk(net.node('a').copies.isIdle, 'it claims')
   net.run(5_000)
-  for (const { copies } of net.nodes.values()) t.ok(copies.isAtRest)
+  for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
 })
 
 test('a write ends the rest until all owners have it', async (t) => {
   const net = fleet(['a', 'b'])
   const { copies } = net.node('a')
   net.node('a').set(net.keyOf('a', ['a', 'b']), 'x')
-  t.notOk(copies.isAtRest)
+  t.notOk(copies.isIdle)
   net.run(3)
-  t.ok(copies.isAtRest)
+  t.ok(copies.isIdle)
 })
 
 test('a read does not end the rest', async (t) => {
@@ -33,7 +33,7 @@ test('a read does not end the rest', async (t) => {
   net.node('a').set(key, 'x')
   net.run(3)
   net.node('a').get(key)
-  t.ok(net.node('a').copies.isAtRest)
+  t.ok(net.node('a').copies.isIdle)
 })
 
 test('who keeps a hint for an owner that is away is not at rest', async (t) => {
@@ -42,17 +42,17 @@ test('who keeps a hint for an owner that is away is not at rest', async (t) => {
   net.node('a').set(net.keyOf('a', ['a', 'b']), 'x')
   net.run(settings.replicaTimeoutMs + 3 * settings.tickIntervalMs)
   t.equal(net.node('a').copies.status.hints, 1)
-  t.notOk(net.node('a').copies.isAtRest)
+  t.notOk(net.node('a').copies.isIdle)
   net.fate = () => 1
   net.run(1_000)
-  t.ok(net.node('a').copies.isAtRest)
+  t.ok(net.node('a').copies.isIdle)
 })
 
 test('another ring ends the rest', async (t) => {
   const net = fleet(['a', 'b'])
   net.add('c')
   net.tell(net.all)
-  for (const { copies } of net.nodes.values()) t.notOk(copies.isAtRest)
+  for (const { copies } of net.nodes.values()) t.notOk(copies.isIdle)
   net.run(5_000)
-  for (const { copies } of net.nodes.values()) t.ok(copies.isAtRest)
+  for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
 })

@@ -2,12 +2,12 @@
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
-import { defaultCopiesSettings } from '#node/replication/settings.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 
 type Fields<T = ByteCommand> = T extends ByteCommand ? Omit<T, 'cache' | 'key'> : never
 
-const { replicaTimeoutMs } = defaultCopiesSettings
+const { replicaTimeoutMs } = defaultReplicationSettings
 const increment: Fields = { type: 'increment', by: 1n }
 const set: Fields = { type: 'set', value: Buffer.from('1'), contentType: 'text/plain' }
 const refused = { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' }

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
+import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { CommandView } from '#sdk/protocol/index.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 

@@ -2,7 +2,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import type { ScanPage } from '#node/replication/commands/scan.js'
 import { dataParts } from '#node/replication/engine.js'
-import type { KeyPlace } from '#node/replication/wire/messages.js'
+import type { ScanPosition } from '#node/replication/wire/messages.js'
 import { SmallNet, type SmallNetOptions } from './small-net.ts'
 
 const keyCount = 150
@@ -19,7 +19,7 @@ function fleetWithKeys(names: readonly string[], options: SmallNetOptions = { pa
 }
 
 /** pageAt asks a node for the keys after a place, and lets time pass until they are there. */
-function pageAt(net: SmallNet, node: string, from: KeyPlace): ScanPage | RingholdError {
+function pageAt(net: SmallNet, node: string, from: ScanPosition): ScanPage | RingholdError {
   let page: ScanPage | RingholdError | undefined
   const { copies, moment } = net.node(node)
   const request = { cache: 'default', prefix: Buffer.from('key-'), from, keysMax: 20 }
@@ -35,7 +35,7 @@ function pageAt(net: SmallNet, node: string, from: KeyPlace): ScanPage | Ringhol
 /** scan goes through all pages, each at the next node; `between` is called after each. */
 function scan(net: SmallNet, at: readonly string[], between: (page: number) => void = () => {}): string[] {
   const keys: string[] = []
-  let next: KeyPlace | undefined = { token: 0, after: undefined }
+  let next: ScanPosition | undefined = { token: 0, after: undefined }
   for (let number = 0; next !== undefined && number < 2_000; number++) {
     const page = pageAt(net, at[number % at.length] as string, next)
     if (page instanceof RingholdError) throw page
@@ -81,7 +81,8 @@ test('a node that does not know scans ends one with a clear error', async (t) =>
   )
   const error = new RingholdError('RINGHOLD_UNSUPPORTED')
   for (const effect of copies.takeEffects()) {
-    if (effect.type === 'ask') copies.settled(effect.id, { type: 'reply', reply: { type: 'refused', error } }, moment)
+    if (effect.type === 'ask')
+      copies.requestCompleted(effect.id, { type: 'reply', reply: { type: 'refused', error } }, moment)
   }
   t.match(page, { code: 'RINGHOLD_UNSUPPORTED' })
 })

@@ -6,14 +6,14 @@ import type { Member, Status, View } from '@ringhold/sdk/membership'
 import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { newCounters } from '#node/replication/commands/counters.js'
-import { type Executed, HIT_IN_SINK } from '#node/replication/commands/executed.js'
+import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/executed.js'
 import type { ValueMemory } from '#node/replication/commands/value-memory.js'
-import type { Effect } from '#node/replication/effect.js'
+import type { ReplicationEffect } from '#node/replication/effect.js'
 import type { PartsFactory } from '#node/replication/engine.js'
-import { Copies } from '#node/replication/engine.js'
+import { ReplicationEngine } from '#node/replication/engine.js'
 import type { Origin, Readiness } from '#node/replication/ownership/decide.js'
-import type { CopiesSettings } from '#node/replication/settings.js'
-import type { AskSettled, Envelope, PeerRequest } from '#node/replication/wire/messages.js'
+import type { ReplicationSettings } from '#node/replication/settings.js'
+import type { PeerEnvelope, PeerRequest, RpcResult } from '#node/replication/wire/messages.js'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
@@ -34,7 +34,7 @@ export type Answer = { readonly by: string; readonly outcome: Outcome } | Ringho
 
 export interface SmallNetOptions {
   readonly copies?: number
-  readonly settings?: Partial<CopiesSettings>
+  readonly settings?: Partial<ReplicationSettings>
   readonly parts?: PartsFactory
   readonly memory?: ValueMemory
   readonly budgets?: Partial<DeletionBudgets>
@@ -111,7 +111,7 @@ export class SmallNet {
 export class SmallNode {
   readonly name: string
   readonly store: ByteStore
-  readonly copies: Copies
+  readonly copies: ReplicationEngine
   readonly counters = newCounters()
   answers: Readiness = 'yes'
   incarnation = 1
@@ -121,7 +121,7 @@ export class SmallNode {
   isDown = false
   readonly #net: SmallNet
   readonly #rings: RingOfView
-  readonly #replies = new Map<number, (effect: Effect & { type: 'answer' }) => void>()
+  readonly #replies = new Map<number, (effect: ReplicationEffect & { type: 'answer' }) => void>()
   #requests = 0
 
   constructor(net: SmallNet, name: string) {
@@ -141,7 +141,7 @@ export class SmallNode {
       answers: () => this.answers,
       ...(memory && { memory }),
     }
-    this.copies = new Copies(settings === undefined ? options : { ...options, settings }, parts)
+    this.copies = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)
   }
 
   get moment() {
@@ -166,7 +166,7 @@ export class SmallNode {
       if (box.answer !== undefined) throw new Error('a command was answered twice')
       box.answer = answer
     }
-    const done = { succeed: (executed: Executed) => set(executed), fail: (error: RingholdError) => set(error) }
+    const done = { succeed: (executed: CommandResult) => set(executed), fail: (error: RingholdError) => set(error) }
     try {
       const executed = this.copies.execute(command, origin, this.moment, done)
       if (executed !== undefined && executed !== HIT_IN_SINK) set(executed)
@@ -198,17 +198,17 @@ export class SmallNode {
     return entry && Buffer.from(entry.value).toString()
   }
 
-  perform(effects: readonly Effect[]): void {
+  perform(effects: readonly ReplicationEffect[]): void {
     for (const effect of effects) {
       if (effect.type === 'answer') this.#replies.get(effect.requestId)?.(effect)
       else if (effect.type === 'ask') this.#ask(effect)
     }
   }
 
-  #ask({ id, to, envelope, request }: Effect & { type: 'ask' }): void {
+  #ask({ id, to, envelope, request }: ReplicationEffect & { type: 'ask' }): void {
     const net = this.#net
-    const settle = (outcome: AskSettled & { envelope?: Envelope }) => {
-      if (!this.isDown) this.perform(this.copies.settled(id, outcome, this.moment))
+    const settle = (outcome: RpcResult & { envelope?: PeerEnvelope }) => {
+      if (!this.isDown) this.perform(this.copies.requestCompleted(id, outcome, this.moment))
     }
     const sent = { from: this.name, to, request, isReply: false }
     net.sent.push(sent)
@@ -229,9 +229,9 @@ export class SmallNode {
   }
 
   #serve(
-    envelope: Envelope,
+    envelope: PeerEnvelope,
     request: PeerRequest,
-    answered: (reply: Pick<Effect & { type: 'answer' }, 'envelope' | 'reply'>) => void,
+    answered: (reply: Pick<ReplicationEffect & { type: 'answer' }, 'envelope' | 'reply'>) => void,
   ): void {
     const requestId = ++this.#requests
     this.#replies.set(requestId, (reply) => {

@@ -130,7 +130,7 @@ test('tombstones move like values, with what is left of their grace', async (t) 
 test('of peers that hold the same one is pulled, and the other takes its place when it dies', async (t) => {
   const peers = new Peers({
     names: ['a', 'b'],
-    settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000, askTimeoutMs: 200 },
+    settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000, requestTimeoutMs: 200 },
   })
   for (const key of keys) for (const name of ['a', 'b']) peers.put(name, key, { version: 3, value: 'x'.repeat(200) })
   peers.start('c')

@@ -31,7 +31,7 @@ function overflow(net: SmallNet): void {
     net.run(5)
   }
   for (const tag of [...invalidated, ...named('unused')]) {
-    node.copies.cut({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, node.moment, () => {})
+    node.copies.invalidate({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, node.moment, () => {})
     node.perform(node.copies.takeEffects())
     net.run(8)
   }

@@ -1,7 +1,7 @@
 import { type ByteCommand, CommandView, type Condition } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
-import { defaultCopiesSettings as settings } from '#node/replication/settings.js'
+import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
@@ -425,14 +425,14 @@ test('copies that gather are not sent by what peers say meanwhile, but by the ne
   const [a, b] = [net.node('a'), net.node('b')]
   const key = net.keyOf('a', ['a', 'b'])
   begin(a, { ...setOf(key, 'x'), ack: 'one' })
-  t.ok(a.copies.isGathering)
+  t.ok(a.copies.canDeferFlush)
   b.set(net.keyOf('b', ['b', 'a']), 'y')
   net.run(5)
   t.equal(b.holding(key), undefined)
   net.run(settings.tickIntervalMs)
   t.equal(b.holding(key), 'x')
   for (let count = 0; count < 100; count++) begin(a, { ...setOf(key, 'x'), ack: 'one' })
-  t.notOk(a.copies.isGathering, 'many do not wait for more')
+  t.notOk(a.copies.canDeferFlush, 'many do not wait for more')
 })
 
 test('a process that stands still before it has sent a write sends what was written', async (t) => {

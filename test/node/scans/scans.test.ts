@@ -1,8 +1,8 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
-import type { Copies } from '#node/replication/engine.js'
-import { defaultCopiesSettings } from '#node/replication/settings.js'
+import type { ReplicationEngine } from '#node/replication/engine.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { activePagesMax, PageQueue } from '#node/scans/page-queue.js'
 import { Scans } from '#node/scans/scans.js'
 import { until } from '#support/until.js'
@@ -53,10 +53,10 @@ test('a long scan on a single node lets the event loop run between its pages', a
 
 test('many concurrent clears by prefix never have more deletes in flight than the node admits', async (t) => {
   const deletes = { inFlight: 0, peak: 0, done: 0 }
-  const scan: Copies['scan'] = ({ keysMax }, _moment, done) =>
+  const scan: ReplicationEngine['scan'] = ({ keysMax }, _moment, done) =>
     done({ keys: new Array(keysMax).fill(Buffer.from('key')), next: undefined })
   const scans = new Scans({
-    copies: { scan } as Copies,
+    copies: { scan } as ReplicationEngine,
     moment: () => ({ now: 0, wallMs: 0 }),
     onEffects: () => {},
     execute: async () => {
@@ -68,5 +68,5 @@ test('many concurrent clears by prefix never have more deletes in flight than th
   })
   await Promise.all(Array.from({ length: 20 }, () => scans.clear({ cache: 'shop', prefix: 'key' })))
   t.equal(deletes.done, 20_000)
-  t.ok(deletes.peak <= defaultCopiesSettings.extraDeletesMax, `${deletes.peak} deletes`)
+  t.ok(deletes.peak <= defaultReplicationSettings.extraDeletesMax, `${deletes.peak} deletes`)
 })

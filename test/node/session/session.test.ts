@@ -1,8 +1,8 @@
 import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { sliceMs, TurnClock } from '#node/net/slice.js'
-import type { Executed } from '#node/replication/commands/executor.js'
-import { Later } from '#node/replication/commands/later.js'
+import type { CommandResult } from '#node/replication/commands/executor.js'
+import { DeferredResult } from '#node/replication/commands/later.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { portionLooks, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import { defaultLimits, FrameWriter, RingholdError, writeRing, writeSignal } from '#sdk/protocol/index.js'
@@ -10,18 +10,18 @@ import { bytesOf, commands, helloBytes, Listener } from './frames.ts'
 import { loneHandler } from './lone-handler.ts'
 
 type Execute = SessionHandler['execute']
-const miss: Executed = { outcome: { type: 'miss' }, by: 'n1' }
+const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 /** An outcome that comes when the test calls what is added to `waiting`. */
-function later(waiting: ((executed: Executed) => void)[]): Later {
-  const outcome = new Later()
+function later(waiting: ((executed: CommandResult) => void)[]): DeferredResult {
+  const outcome = new DeferredResult()
   waiting.push((executed) => outcome.succeed(executed))
   return outcome
 }
 
-function failing(error: RingholdError): Later {
-  const outcome = new Later()
+function failing(error: RingholdError): DeferredResult {
+  const outcome = new DeferredResult()
   queueMicrotask(() => outcome.fail(error))
   return outcome
 }
@@ -100,7 +100,7 @@ test('who has not taken the answers before is not sent portions', async (t) => {
 })
 
 test('a command that waits holds up none behind it, and answers that come one by one leave together', async (t) => {
-  const waiting: ((executed: Executed) => void)[] = []
+  const waiting: ((executed: CommandResult) => void)[] = []
   const { session, listener, log } = talk(({ key }) => {
     return key[0] === 0x77 ? later(waiting) : miss
   })
@@ -220,7 +220,7 @@ test('who does not read gets nothing more, and what it sends is not read', async
 })
 
 test('not too many commands wait at a time', async (t) => {
-  const waiting: ((executed: Executed) => void)[] = []
+  const waiting: ((executed: CommandResult) => void)[] = []
   const { session, listener } = talk(() => later(waiting))
   session.receive(helloBytes())
   session.receive(bytesOf(Array.from({ length: waitingMax + 10 }, () => commands.get('k'))))
@@ -285,7 +285,10 @@ test('what cannot be read ends the session with an error frame, and nothing afte
 })
 
 test('a value that the client does not read is refused, not sent', async (t) => {
-  const hit: Executed = { outcome: { type: 'hit', value: new Uint8Array(101), contentType: 'a/b', version: 1 }, by: '' }
+  const hit: CommandResult = {
+    outcome: { type: 'hit', value: new Uint8Array(101), contentType: 'a/b', version: 1 },
+    by: '',
+  }
   const { session, listener } = talk(() => hit)
   session.receive(helloBytes(100))
   session.receive(bytesOf([commands.get('k')]))
@@ -296,7 +299,7 @@ test('a value that the client does not read is refused, not sent', async (t) => 
 })
 
 test('a session that is finished ends when all is answered, and with an error within a frame', async (t) => {
-  const waiting: ((executed: Executed) => void)[] = []
+  const waiting: ((executed: CommandResult) => void)[] = []
   const whole = talk(() => later(waiting))
   whole.session.receive(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
   whole.session.finish()

@@ -6,7 +6,7 @@
 import { CommandView } from '@ringhold/sdk/protocol'
 import type { ValueMemory } from '#node/replication/commands/value-memory.js'
 import { TokenSet } from '#node/replication/token-set.js'
-import type { Copy, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
+import type { PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 
 const spoilt = 0x21
 
@@ -88,7 +88,7 @@ function read(command: CommandView): CommandView {
   return copy
 }
 
-function copyOfCopy(copy: Copy): Copy {
+function copyOfCopy(copy: ReplicatedRecord): ReplicatedRecord {
   const key = new Uint8Array(copy.key)
   return copy.type === 'entry' ? { ...copy, key, value: new Uint8Array(copy.value) } : { ...copy, key }
 }

@@ -3,7 +3,7 @@
  * printed, shrunk and run again. Each seed draws first which faults it has and how strong they are ("swarm testing",
  * Groce et al. 2012): runs with few kinds of faults go deeper than runs with a little of everything.
  */
-import type { CopiesSettings } from '#node/replication/settings.js'
+import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { between, oneOf, type Random, type Range, streamOf, wholeBetween } from './streams.ts'
 
@@ -38,7 +38,7 @@ export interface TinyLimits {
   /** The memory of each store, in segments of 4 KiB. */
   readonly bytesMax: number
   readonly budgets: Omit<DeletionBudgets, 'graceMs'>
-  readonly settings: Partial<CopiesSettings>
+  readonly settings: Partial<ReplicationSettings>
 }
 
 export interface Plan {
@@ -160,7 +160,7 @@ export function planOf(seed: number): Plan {
 }
 
 function tinyLimitsOf(random: Random): TinyLimits {
-  const sometimes = (settings: Partial<CopiesSettings>) => (random() < 0.3 ? settings : {})
+  const sometimes = (settings: Partial<ReplicationSettings>) => (random() < 0.3 ? settings : {})
   return {
     bytesMax: oneOf(random, [256, 384, 512]) * 1_024,
     budgets: {

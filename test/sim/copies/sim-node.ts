@@ -13,15 +13,15 @@ import { Membership } from '#node/membership/membership.js'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { defaultSettings } from '#node/membership/settings.js'
 import { newCounters } from '#node/replication/commands/counters.js'
-import { type Executed, HIT_IN_SINK } from '#node/replication/commands/executed.js'
+import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/executed.js'
 import type { ScanPage, ScanRequest } from '#node/replication/commands/scan.js'
-import type { Effect as CopiesEffect } from '#node/replication/effect.js'
-import { Copies } from '#node/replication/engine.js'
+import type { ReplicationEffect as CopiesEffect } from '#node/replication/effect.js'
+import { ReplicationEngine } from '#node/replication/engine.js'
 import { isHandedOver } from '#node/replication/handover.js'
-import type { Cutting } from '#node/replication/invalidation/invalidations.js'
+import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
-import { defaultCopiesSettings } from '#node/replication/settings.js'
-import type { Copy, Envelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
+import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
@@ -50,7 +50,7 @@ export interface SentCommand {
 }
 
 const gossipTickMs = 100
-const { tickIntervalMs: copiesTickMs, restIntervalMs: restTickMs } = defaultCopiesSettings
+const { tickIntervalMs: copiesTickMs, idleTickIntervalMs: restTickMs } = defaultReplicationSettings
 const sweepMs = 100
 /** How long a leaving node waits for its peers to take over its tokens. The value is the same as in production. */
 const leaveTimeoutMs = 10_000
@@ -61,7 +61,7 @@ export class SimNode implements Server {
   readonly instance: string
   readonly membership: Membership
   readonly store: WatchedStore
-  readonly copies: Copies
+  readonly copies: ReplicationEngine
   readonly versions: HybridClock
   readonly broken = new Set<() => void>()
   condition: Condition = 'up'
@@ -128,7 +128,7 @@ export class SimNode implements Server {
         ...(plan.limits && { bytesMax: plan.limits.bytesMax, segmentBytes: 4_096 }),
       },
     )
-    this.copies = new Copies({
+    this.copies = new ReplicationEngine({
       self: name,
       fleet: { seed: seedOfFleet(fleetName), copies: plan.copies },
       store: this.store,
@@ -271,7 +271,7 @@ export class SimNode implements Server {
         view.caller = caller
         view.dueAt = this.localNow + until - this.#world.now
       }
-      const succeed = ({ outcome, by }: Executed) => {
+      const succeed = ({ outcome, by }: CommandResult) => {
         if (by === this.name) this.#world.oracle.executed(this, command, outcome)
         reply({ type: 'outcome', outcome, by, ring: this.ring.checksum })
       }
@@ -289,9 +289,9 @@ export class SimNode implements Server {
   }
 
   /** Handles a request to clear a cache or to invalidate tags. */
-  cut(what: Cutting, reply: (isDone: boolean) => void): void {
+  cut(what: InvalidationRequest, reply: (isDone: boolean) => void): void {
     this.#input(() => {
-      this.copies.cut(what, this.#moment, (error) => reply(error === undefined))
+      this.copies.invalidate(what, this.#moment, (error) => reply(error === undefined))
       this.#perform(this.copies.takeEffects())
     })
   }
@@ -317,7 +317,7 @@ export class SimNode implements Server {
     })
   }
 
-  request(envelope: Envelope, request: PeerRequest, reply: (answered: Replied) => void): void {
+  request(envelope: PeerEnvelope, request: PeerRequest, reply: (answered: Replied) => void): void {
     this.#input(() => {
       const id = ++this.#requests
       this.#answers.set(id, { command: request.type === 'command' ? request.command : undefined, reply })
@@ -362,7 +362,7 @@ export class SimNode implements Server {
    */
   #tickLater(): void {
     const tick = ++this.#ticks
-    this.#isResting = this.copies.isAtRest
+    this.#isResting = this.copies.isIdle
     this.#later(this.#isResting ? restTickMs : copiesTickMs, () => {
       if (tick !== this.#ticks) return
       this.#perform(this.copies.tick(this.#moment))
@@ -439,7 +439,7 @@ export class SimNode implements Server {
       }
     }
     this.#isPerforming = false
-    if (this.#isResting && !this.copies.isAtRest) this.#tickLater()
+    if (this.#isResting && !this.copies.isIdle) this.#tickLater()
   }
 
   #ask({ id, to, envelope, request }: Extract<CopiesEffect, { type: 'ask' }>): void {
@@ -456,10 +456,10 @@ export class SimNode implements Server {
       serve: (reply) => target?.request(envelope, sent, reply),
       settled: (settled) =>
         this.#input(() => {
-          if (settled.type !== 'reply') return this.#perform(this.copies.settled(id, settled, this.#moment))
+          if (settled.type !== 'reply') return this.#perform(this.copies.requestCompleted(id, settled, this.#moment))
           const { envelope, reply } = settled.reply
           lent(reply, (read) =>
-            this.#perform(this.copies.settled(id, { type: 'reply', envelope, reply: read }, this.#moment)),
+            this.#perform(this.copies.requestCompleted(id, { type: 'reply', envelope, reply: read }, this.#moment)),
           )
         }),
       mayRepeat: request.type !== 'command',
@@ -470,7 +470,7 @@ export class SimNode implements Server {
    * Reports synthetic tombstones to the oracle. These are outgoing tombstones for keys that this node's store does not
    * hold.
    */
-  #noteStandIns(copies: readonly Copy[]): void {
+  #noteStandIns(copies: readonly ReplicatedRecord[]): void {
     for (const { type, cache, key, version } of copies) {
       if (type !== 'tombstone' || cache !== cacheName) continue
       const stored = this.store.version({ token: this.ring.tokenOfBytes(key), cache, key }, this.localNow)
@@ -492,7 +492,7 @@ export class SimNode implements Server {
 
 /** A peer's reply together with its envelope. */
 export interface Replied {
-  readonly envelope: Envelope
+  readonly envelope: PeerEnvelope
   readonly reply: PeerReply
 }
 

@@ -3,14 +3,14 @@
  */
 
 import type { MembershipSettings } from '#node/membership/settings.js'
-import type { CopiesSettings } from '#node/replication/settings.js'
+import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { Plan } from './plan.ts'
 
 export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<MembershipSettings> {
   return { revisitMs: 3_000, apartMsMax: tombstoneGraceMs / 2 }
 }
 
-export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partial<CopiesSettings> {
+export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partial<ReplicationSettings> {
   return {
     compareIntervalMs: 2_000,
     tombstoneGraceMs,

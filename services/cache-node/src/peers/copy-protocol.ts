@@ -10,18 +10,18 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { allCapabilities, capabilities, capabilityOf, type Limits, RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
-import type { Envelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
+import type { PeerEnvelope, PeerReply, PeerRequest } from '../replication/wire/messages.ts'
 import { PeerReader } from '../replication/wire/peer-reader.ts'
 import { PeerWriter } from '../replication/wire/peer-writer.ts'
 import type { Protocol } from './protocol.ts'
 
 export interface CopyRequest {
-  readonly envelope: Envelope
+  readonly envelope: PeerEnvelope
   readonly request: PeerRequest
 }
 
 export interface CopyReply {
-  readonly envelope: Envelope
+  readonly envelope: PeerEnvelope
   readonly reply: PeerReply
 }
 

@@ -11,9 +11,9 @@ import { isGone, type View } from '@ringhold/sdk/membership'
 import { capabilities, type Limits } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
-import type { Effect } from '../replication/effect.ts'
-import type { Copies, Moment, ViewChange } from '../replication/engine.ts'
-import type { CopiesSettings } from '../replication/settings.ts'
+import type { ReplicationEffect } from '../replication/effect.ts'
+import type { Moment, ReplicationEngine, ViewChange } from '../replication/engine.ts'
+import type { ReplicationSettings } from '../replication/settings.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import {
@@ -32,13 +32,13 @@ export interface ReplicatorOptions {
   readonly self: string
   readonly fleet: string
   readonly limits: Limits
-  readonly copies: Copies
+  readonly copies: ReplicationEngine
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
   readonly logger: FastifyBaseLogger
   readonly timer: Pick<SharedTimer, 'every'>
   readonly clock: Pick<NodeClock, 'now'>
-  readonly settings: Pick<CopiesSettings, 'tickIntervalMs' | 'restIntervalMs'>
+  readonly settings: Pick<ReplicationSettings, 'tickIntervalMs' | 'idleTickIntervalMs'>
   readonly view: () => View
   /** Called with the peer URL of a node that has another ring. */
   readonly onRingSuspect: (peerUrl: string) => void
@@ -61,7 +61,7 @@ export class Replicator {
   readonly #protocol: CopyProtocol
   readonly #links = new Map<string, Link>()
   /** Effects that are not performed yet, in their order. */
-  readonly #effects: Effect[] = []
+  readonly #effects: ReplicationEffect[] = []
   #isPerforming = false
   #isScheduled = false
   #gathering: NodeJS.Timeout | undefined
@@ -91,7 +91,7 @@ export class Replicator {
   start(): void {
     const { timer, settings } = this.#options
     this.#tickLater()
-    this.#stopTicks = timer.every(settings.restIntervalMs, () => {
+    this.#stopTicks = timer.every(settings.idleTickIntervalMs, () => {
       if (this.#isResting) this.#tick()
     })
     this.#stopLooks = timer.every(lookIntervalMs, () => {
@@ -159,7 +159,7 @@ export class Replicator {
     const { copies, settings } = this.#options
     if (this.#isClosed) return
     clearTimeout(this.#nextTick)
-    this.#isResting = copies.isAtRest
+    this.#isResting = copies.isIdle
     if (!this.#isResting) this.#nextTick = setTimeout(() => this.#tick(), settings.tickIntervalMs)
   }
 
@@ -169,20 +169,20 @@ export class Replicator {
   }
 
   /** Performs effects in the order in which they came, also when performing one leads to others. */
-  #perform(effects: readonly Effect[]): void {
+  #perform(effects: readonly ReplicationEffect[]): void {
     for (const effect of effects) this.#effects.push(effect)
     if (this.#isPerforming) return
     this.#isPerforming = true
     try {
-      for (let at = 0; at < this.#effects.length; at++) this.#performOne(this.#effects[at] as Effect)
+      for (let at = 0; at < this.#effects.length; at++) this.#performOne(this.#effects[at] as ReplicationEffect)
     } finally {
       this.#effects.length = 0
       this.#isPerforming = false
     }
-    if (this.#isResting && !this.#options.copies.isAtRest) this.#tickLater()
+    if (this.#isResting && !this.#options.copies.isIdle) this.#tickLater()
   }
 
-  #performOne(effect: Effect): void {
+  #performOne(effect: ReplicationEffect): void {
     const { logger, view, onRingSuspect, onCut } = this.#options
     switch (effect.type) {
       case 'ask':
@@ -204,7 +204,7 @@ export class Replicator {
     }
   }
 
-  #ask(effect: Extract<Effect, { type: 'ask' }>): void {
+  #ask(effect: Extract<ReplicationEffect, { type: 'ask' }>): void {
     const { id, to } = effect
     const link = this.#links.get(to) ?? this.#linkTo(to)
     if (link !== undefined) link.ask(id, effect)
@@ -241,6 +241,6 @@ export class Replicator {
       settled.type === 'reply'
         ? { type: settled.type, envelope: settled.message.envelope, reply: settled.message.reply }
         : settled
-    this.#perform(this.#options.copies.settled(id, outcome, this.#moment()))
+    this.#perform(this.#options.copies.requestCompleted(id, outcome, this.#moment()))
   }
 }

@@ -8,28 +8,28 @@ import { Ring } from '@ringhold/sdk/ring'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { KeyLocation, ReadTarget, ReplicatedStore } from '../store/store.ts'
 import { rangeOf } from '../store/store.ts'
-import { Absences } from './absences.ts'
+import { AbsentMembers } from './absences.ts'
 import { Leases } from './commands/leases.ts'
 import { Watches } from './commands/watches.ts'
-import { Outcomes } from './dedup/dedup-table.ts'
-import type { Effect } from './effect.ts'
+import { DedupTable } from './dedup/dedup-table.ts'
+import type { ReplicationEffect } from './effect.ts'
 import { FloorExchange } from './floor-exchange.ts'
-import { Asks } from './rpc.ts'
-import type { CopiesSettings } from './settings.ts'
-import type { AskSettled, Envelope, PeerReply, PeerRequest } from './wire/messages.ts'
+import { PeerRpc } from './rpc.ts'
+import type { ReplicationSettings } from './settings.ts'
+import type { PeerEnvelope, PeerReply, PeerRequest, RpcResult } from './wire/messages.ts'
 
-export interface CoreOptions {
+export interface ReplicationContextOptions {
   readonly self: string
   readonly seed: number
   readonly store: ReplicatedStore
   readonly clock: HybridClock
-  readonly settings: CopiesSettings
+  readonly settings: ReplicationSettings
   /** A number in [0, 1). */
   readonly random: () => number
 }
 
 /** A reading that takes no value: whether an entry is there, and its version. */
-const presence: ReadTarget = {
+const versionOnly: ReadTarget = {
   target: new Uint8Array(0),
   at: 0,
   length: 0,
@@ -39,42 +39,42 @@ const presence: ReadTarget = {
   isWhole: false,
 }
 
-export class Core {
+export class ReplicationContext {
   readonly self: string
   readonly store: ReplicatedStore
   readonly clock: HybridClock
-  readonly settings: CopiesSettings
+  readonly settings: ReplicationSettings
   readonly random: () => number
-  readonly effects: Effect[] = []
-  readonly asks: Asks
-  readonly absences = new Absences(this)
+  readonly effects: ReplicationEffect[] = []
+  readonly rpc: PeerRpc
+  readonly absences = new AbsentMembers(this)
   readonly floors = new FloorExchange(this)
   readonly leases = new Leases()
   readonly watches: Watches
-  readonly outcomes: Outcomes
+  readonly dedup: DedupTable
   /** How often the ring has changed. One may come back, and what was asked under it before is worth nothing then. */
   ringChanges = 0
   #ring: Ring
   /** The one before; without members: this node was on none. */
-  ringBefore: Ring
+  previousRing: Ring
   view: View = new Map()
   /** Present incarnation of this node. */
   incarnation = 0
   /** Of the input at hand: the monotonic clock, and the wall clock in milliseconds since 1970. */
   now = 0
   wallMs = 0
-  #identity: { readonly client: number; sequence: number } | undefined
+  #forwarder: { readonly client: number; sequence: number } | undefined
 
-  constructor({ self, seed, store, clock, settings, random }: CoreOptions) {
+  constructor({ self, seed, store, clock, settings, random }: ReplicationContextOptions) {
     this.self = self
     this.store = store
     this.clock = clock
     this.settings = settings
     this.random = random
     this.#ring = new Ring({ members: [], seed })
-    this.ringBefore = this.#ring
-    this.asks = new Asks(this)
-    this.outcomes = new Outcomes(settings)
+    this.previousRing = this.#ring
+    this.rpc = new PeerRpc(this)
+    this.dedup = new DedupTable(settings)
     this.watches = new Watches(seed)
   }
 
@@ -86,17 +86,17 @@ export class Core {
   set ring(ring: Ring) {
     if (ring === this.#ring) return
     this.ringChanges++
-    this.ringBefore = this.#ring
+    this.previousRing = this.#ring
     this.#ring = ring
   }
 
   /** takeEffects hands over what the parts have asked for: from here on it counts as sent. */
-  takeEffects(): Effect[] {
-    this.asks.sent()
+  takeEffects(): ReplicationEffect[] {
+    this.rpc.markSent()
     return this.effects.splice(0)
   }
 
-  get envelope(): Envelope {
+  get envelope(): PeerEnvelope {
     return { from: this.self, incarnation: this.incarnation, clock: this.clock.last }
   }
 
@@ -119,27 +119,27 @@ export class Core {
   }
 
   /** hear takes note of a version, or of a clock, that came from elsewhere. */
-  hear(version: Version): void {
+  observeVersion(version: Version): void {
     this.clock.accept(version)
   }
 
   /** identity is what this node gives to writes of its own clients that another node is to execute. No other has its number. */
-  get identity(): { readonly client: number; sequence: number } {
-    this.#identity ??= { client: this.clock.next(this.wallMs), sequence: 0 }
-    return this.#identity
+  get forwarder(): { readonly client: number; sequence: number } {
+    this.#forwarder ??= { client: this.clock.next(this.wallMs), sequence: 0 }
+    return this.#forwarder
   }
 
   /** changed says that a key that this node coordinates was written to or deleted. */
-  changed(place: KeyLocation): void {
+  keyChanged(place: KeyLocation): void {
     this.leases.changed(place)
     this.watches.changed(place)
   }
 
   /** present is the version of the entry that a place has; undefined: none, or a tombstone. 'kept': also where only getOrSet sees it. */
-  present(place: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
-    presence.isWhole = which === 'kept'
-    const found = this.store.readInto(place.token, rangeOf(place), this.now, presence)
-    return found === 'hit' ? presence.version : undefined
+  currentVersion(place: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
+    versionOnly.isWhole = which === 'kept'
+    const found = this.store.readInto(place.token, rangeOf(place), this.now, versionOnly)
+    return found === 'hit' ? versionOnly.version : undefined
   }
 
   /** lastVersion is the highest that the place had here, as far as that is remembered. */
@@ -155,11 +155,11 @@ export class Core {
   }
 
   /** ask sends a request; `settled` is called exactly once, at the deadline ('failed') at the latest. */
-  ask(to: string, request: PeerRequest, settled: (outcome: AskSettled) => void, timeoutMs?: number): void {
-    this.asks.send({ to, request, settled, timeoutMs: timeoutMs ?? this.settings.askTimeoutMs })
+  sendRequest(to: string, request: PeerRequest, onResult: (outcome: RpcResult) => void, timeoutMs?: number): void {
+    this.rpc.send({ to, request, onResult, timeoutMs: timeoutMs ?? this.settings.requestTimeoutMs })
   }
 
-  answer(requestId: number, reply: PeerReply): void {
+  sendReply(requestId: number, reply: PeerReply): void {
     this.effects.push({ type: 'answer', requestId, envelope: this.envelope, reply })
   }
 

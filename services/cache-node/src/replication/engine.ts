@@ -21,23 +21,23 @@ import { Repair } from './anti-entropy/repair.ts'
 import { Strays } from './anti-entropy/strays.ts'
 import { CommandCheck } from './commands/command-check.ts'
 import type { Counters } from './commands/counters.ts'
-import { type Done, type Executed, HIT_IN_SINK } from './commands/executed.ts'
-import { Execution } from './commands/execution.ts'
-import { Hints } from './commands/hinted-handoff.ts'
+import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/executed.ts'
+import { LocalExecution } from './commands/execution.ts'
+import { HintedHandoff } from './commands/hinted-handoff.ts'
 import type { PendingCommand } from './commands/pending-command.ts'
 import { Replicas } from './commands/replicas.ts'
 import { Retries } from './commands/retries.ts'
 import { Routing } from './commands/routing.ts'
 import { Scan, type ScanPage, type ScanRequest } from './commands/scan.ts'
-import { plainMemory, type ValueMemory } from './commands/value-memory.ts'
-import { Waiting } from './commands/waiting.ts'
+import { heapMemory, type ValueMemory } from './commands/value-memory.ts'
+import { WaitingCommands } from './commands/waiting.ts'
 import type { Watches } from './commands/watches.ts'
 import { Writes } from './commands/writes.ts'
-import { Core } from './context.ts'
+import { ReplicationContext } from './context.ts'
 import type { OutcomeType } from './dedup/dedup-table.ts'
-import type { Effect } from './effect.ts'
+import type { ReplicationEffect } from './effect.ts'
 import type { HitSink } from './hit-sink.ts'
-import { Cuts, type Cutting } from './invalidation/invalidations.ts'
+import { type InvalidationRequest, Invalidator } from './invalidation/invalidations.ts'
 import { Claims } from './ownership/claims.ts'
 import type { Origin, Readiness } from './ownership/decide.ts'
 import { Failover } from './ownership/failover.ts'
@@ -49,10 +49,10 @@ import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
 import { Pulls } from './rebalance/pulls.ts'
 import { TokenSync } from './rebalance/sync.ts'
 import { changeOf } from './record.ts'
-import { type CopiesSettings, defaultCopiesSettings } from './settings.ts'
-import type { CopiesStatus } from './status.ts'
+import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
+import type { ReplicationStatus } from './status.ts'
 import { TokenSet } from './token-set.ts'
-import type { AskSettled, Copy, Envelope, PeerReply, PeerRequest, TokenDigest } from './wire/messages.ts'
+import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord, RpcResult, TokenDigest } from './wire/messages.ts'
 
 /** Moment is when an input happens: on the monotonic clock, and in milliseconds since 1970 on the wall clock. */
 export interface Moment {
@@ -60,14 +60,14 @@ export interface Moment {
   readonly wallMs: number
 }
 
-export interface CopiesOptions {
+export interface ReplicationEngineOptions {
   readonly self: string
   readonly fleet: { readonly seed: number; readonly copies: number }
   readonly store: ReplicatedStore
   readonly clock: HybridClock
   readonly limits: Limits
   readonly counters: Counters
-  readonly settings?: Partial<CopiesSettings>
+  readonly settings?: Partial<ReplicationSettings>
   /** A number in [0, 1). */
   readonly random: () => number
   readonly answers: (now: number) => Readiness
@@ -86,66 +86,72 @@ export interface ViewChange {
 }
 
 /** So many copies are worth their messages. */
-const gatheredMax = 64
+const bufferedRecordsMax = 64
 
-export class Copies {
-  readonly #core: Core
+export class ReplicationEngine {
+  readonly #context: ReplicationContext
   readonly #answers: (now: number) => Readiness
   readonly #check: CommandCheck
   readonly #ownership: Ownership
   readonly #data: DataParts
   readonly #claims: Claims
-  readonly #cuts: Cuts
-  readonly #hints: Hints
+  readonly #invalidator: Invalidator
+  readonly #hints: HintedHandoff
   readonly #replicas: Replicas
-  readonly #waiting: Waiting
-  readonly #execution: Execution
+  readonly #waiting: WaitingCommands
+  readonly #execution: LocalExecution
   readonly #failovers: Failover
   readonly #routing: Routing
   readonly #scan: Scan
-  #rolesAreOld = false
+  #areRolesStale = false
   /** Whether the view changed in this input. */
-  #isOtherView = false
+  #hasViewChanged = false
   /** Copies that commands had left for takeEffects when this input began. */
-  #gatheredBefore = 0
+  #bufferedBefore = 0
 
   /** `parts` makes what moves and compares entries; only tests give another. */
-  constructor(options: CopiesOptions, parts: typeof dataParts = dataParts) {
-    const { self, fleet, store, clock, counters, random, answers, limits, memory = plainMemory } = options
-    const settings = { ...defaultCopiesSettings, ...options.settings }
-    const core = new Core({ self, seed: fleet.seed, store, clock, settings, random })
-    const ownership = new Ownership(core)
-    const data = parts({ core, ownership })
+  constructor(options: ReplicationEngineOptions, parts: typeof dataParts = dataParts) {
+    const { self, fleet, store, clock, counters, random, answers, limits, memory = heapMemory } = options
+    const settings = { ...defaultReplicationSettings, ...options.settings }
+    const context = new ReplicationContext({ self, seed: fleet.seed, store, clock, settings, random })
+    const ownership = new Ownership(context)
+    const data = parts({ context, ownership })
     const { sync, repair, evictions } = data
-    const waiting = new Waiting(core)
-    const cuts = new Cuts(core)
-    const claims = new Claims({ core, ownership, sync, cuts, answers })
-    const hints = new Hints({ core, repair })
-    const replicas = new Replicas({ core, hints })
+    const waiting = new WaitingCommands(context)
+    const invalidator = new Invalidator(context)
+    const claims = new Claims({ core: context, ownership, sync, cuts: invalidator, answers })
+    const hints = new HintedHandoff({ context, repair })
+    const replicas = new Replicas({ context, hints })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const writes = new Writes({ core, ownership, replicas, evictions, counters, answers, memory, resume })
-    const execution = new Execution({ core, writes, retries: new Retries({ core, replicas }), waiting, counters })
-    this.#core = core
+    const writes = new Writes({ context, ownership, replicas, evictions, counters, answers, memory, resume })
+    const execution = new LocalExecution({
+      context,
+      writes,
+      retries: new Retries({ context, replicas }),
+      waiting,
+      counters,
+    })
+    this.#context = context
     this.#answers = answers
     this.#check = new CommandCheck(limits)
     this.#ownership = ownership
     this.#data = data
     this.#claims = claims
-    this.#cuts = cuts
+    this.#invalidator = invalidator
     this.#hints = hints
     this.#replicas = replicas
     this.#waiting = waiting
     this.#execution = execution
-    this.#failovers = new Failover(core)
-    this.#scan = new Scan({ core, isAtHand: (token) => this.#isAtHand(token) })
+    this.#failovers = new Failover(context)
+    this.#scan = new Scan({ context, isReady: (token) => this.#isReady(token) })
     this.#routing = new Routing({
-      core,
+      context,
       ownership,
       claims,
       sync,
       waiting,
       execution,
-      cuts,
+      invalidator,
       failovers: this.#failovers,
       counters,
       answers,
@@ -154,12 +160,12 @@ export class Copies {
 
   /** watches are those who want to hear when keys change that this node coordinates. */
   get watches(): Watches {
-    return this.#core.watches
+    return this.#context.watches
   }
 
   /** ring is the one that commands are routed by. */
   get ring(): Ring {
-    return this.#core.ring
+    return this.#context.ring
   }
 
   /**
@@ -168,26 +174,26 @@ export class Copies {
    * afterwards, of one command or of all of a turn. With a sink, the bytes of the command are good until this returns.
    */
   execute(
-    asked: ByteCommand,
+    input: ByteCommand,
     origin: Origin,
     moment: Moment,
-    done: Done,
+    done: CommandCallback,
     sink?: HitSink,
-  ): Executed | typeof HIT_IN_SINK | undefined {
+  ): CommandResult | typeof HIT_IN_SINK | undefined {
     this.#begin(moment)
-    const command = CommandView.of(asked)
+    const command = CommandView.of(input)
     this.#check.check(command)
-    if (command.dueAt <= moment.now || command.caller?.destroyed) throw overdue(this.#core.self)
-    if (command.token < 0) command.token = this.#core.ring.tokenOfRange(command)
+    if (command.dueAt <= moment.now || command.caller?.destroyed) throw expiredError(this.#context.self)
+    if (command.token < 0) command.token = this.#context.ring.tokenOfRange(command)
     const { token } = command
-    const isNext = this.#waiting.order.ahead(command, origin) === undefined
-    if (isNext && this.#isAtHand(token) && this.#cuts.isKept(command)) {
-      const executed = this.#execution.begin(command, done, sink)
+    const isNext = this.#waiting.order.blockingQueue(command, origin) === undefined
+    if (isNext && this.#isReady(token) && this.#invalidator.isSupportedByAll(command)) {
+      const executed = this.#execution.tryExecute(command, done, sink)
       if (executed !== 'must-wait') return executed
     }
     const kept = sink === undefined ? command : command.kept()
     const { dueAt } = command
-    return this.#routing.start(newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#core))
+    return this.#routing.start(newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context))
   }
 
   /** scan finds the next keys of a cache in the whole fleet; `done` is called once, perhaps at once. Take the effects afterwards. */
@@ -197,88 +203,88 @@ export class Copies {
   }
 
   /** cut deletes everything in a cache, or all entries with a tag, on all nodes; `done` is called once. Take the effects afterwards. */
-  cut(what: Cutting, moment: Moment, done: (error?: RingholdError) => void): void {
+  invalidate(request: InvalidationRequest, moment: Moment, done: (error?: RingholdError) => void): void {
     this.#begin(moment)
-    if (this.#answers(moment.now) === 'yes') this.#cuts.cut(what, done)
-    else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#core.self, retryAfterMs: 1_000 }))
+    if (this.#answers(moment.now) === 'yes') this.#invalidator.cut(request, done)
+    else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#context.self, retryAfterMs: 1_000 }))
   }
 
   /** receive takes a request of a peer; the answer is among the effects, of this input or of a later one. */
-  receive(requestId: number, envelope: Envelope, request: PeerRequest, moment: Moment): Effect[] {
+  receive(requestId: number, envelope: PeerEnvelope, request: PeerRequest, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#core.hear(envelope.clock)
+    this.#context.observeVersion(envelope.clock)
     // Who claims a token must not be stood in for because it was out of reach a moment ago.
-    this.#routing.heard(envelope.from)
+    this.#routing.noteContact(envelope.from)
     this.#serve(requestId, envelope, request)
     return this.#end()
   }
 
   /** settled says how a request ended that was an effect. Ids that are not known, or no more, change nothing. */
-  settled(id: number, outcome: AskSettled & { envelope?: Envelope }, moment: Moment): Effect[] {
+  requestCompleted(id: number, outcome: RpcResult & { envelope?: PeerEnvelope }, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     if (outcome.envelope !== undefined) {
-      this.#core.hear(outcome.envelope.clock)
-      this.#routing.heard(outcome.envelope.from)
-      this.#replicas.heard(outcome.envelope.from)
+      this.#context.observeVersion(outcome.envelope.clock)
+      this.#routing.noteContact(outcome.envelope.from)
+      this.#replicas.noteReply(outcome.envelope.from)
     }
-    this.#core.asks.settle(id, outcome, outcome.envelope?.incarnation)
+    this.#context.rpc.complete(id, outcome, outcome.envelope?.incarnation)
     return this.#end()
   }
 
   /** isAtRest tells whether nothing is under way: until that changes, restIntervalMs is soon enough for the next tick. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     const { sync, evictions } = this.#data
-    const isNothingAsked = this.#core.asks.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
-    const isNothingLeased = this.#core.leases.size === 0
-    const isSettled = !this.#rolesAreOld && !this.#ownership.isClaiming && sync.syncingTokens === 0
-    return isNothingAsked && isNothingLeased && isSettled && evictions.isQuiet && this.#cuts.isQuiet
+    const hasNoRequests = this.#context.rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
+    const hasNoLeases = this.#context.leases.size === 0
+    const isSettled = !this.#areRolesStale && !this.#ownership.isClaiming && sync.syncingTokens === 0
+    return hasNoRequests && hasNoLeases && isSettled && evictions.isQuiet && this.#invalidator.isQuiet
   }
 
   /** tick is to be called every tickIntervalMs, at rest every restIntervalMs. */
-  tick(moment: Moment): Effect[] {
+  tick(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#core.clock.advance(moment.now, moment.wallMs)
+    this.#context.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions } = this.#data
-    for (const part of [this.#core.asks, this.#claims, this.#hints, this.#cuts]) part.tick()
+    for (const part of [this.#context.rpc, this.#claims, this.#hints, this.#invalidator]) part.tick()
     this.#replicas.flush()
-    this.#core.leases.tick(moment.now)
-    this.#core.outcomes.tick(moment.now)
-    if (this.#rolesAreOld) this.#tellRoles()
+    this.#context.leases.tick(moment.now)
+    this.#context.dedup.tick(moment.now)
+    if (this.#areRolesStale) this.#updateStoreRoles()
     for (const part of [sync, repair, strays, evictions]) part.tick()
     return this.#end()
   }
 
   /** viewChanged takes what membership told; the ring is computed by the caller. */
-  viewChanged({ view, ring, incarnation, mayHaveBeenDead = true }: ViewChange, moment: Moment): Effect[] {
+  viewChanged({ view, ring, incarnation, mayHaveBeenDead = true }: ViewChange, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    const core = this.#core
-    const before = core.ring
-    const isOtherRing = ring.checksum !== before.checksum
-    const isRefuted = core.incarnation > 0 && incarnation > core.incarnation
-    const viewBefore = core.view
-    core.view = view
-    core.ring = ring
-    core.incarnation = incarnation
-    this.#isOtherView = true
-    core.floors.viewChanged({ view: viewBefore, ring: before }, core.absences.viewChanged())
-    this.#cuts.viewChanged()
+    const context = this.#context
+    const before = context.ring
+    const hasRingChanged = ring.checksum !== before.checksum
+    const isRefuted = context.incarnation > 0 && incarnation > context.incarnation
+    const viewBefore = context.view
+    context.view = view
+    context.ring = ring
+    context.incarnation = incarnation
+    this.#hasViewChanged = true
+    context.floors.viewChanged({ view: viewBefore, ring: before }, context.absences.viewChanged())
+    this.#invalidator.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
-    if (isRefuted && mayHaveBeenDead) this.#loseAll()
-    if (isOtherRing) this.#standDown(before)
-    if (isOtherRing || (isRefuted && mayHaveBeenDead)) this.#claims.restart()
+    if (isRefuted && mayHaveBeenDead) this.#releaseAll()
+    if (hasRingChanged) this.#releaseProvisional(before)
+    if (hasRingChanged || (isRefuted && mayHaveBeenDead)) this.#claims.restart()
     else this.#claims.peersChanged()
     if (isRefuted && !mayHaveBeenDead) this.#claims.claimAgain(this.#held(), 'owners')
     this.#data.sync.ringChanged()
-    if (isOtherRing) {
+    if (hasRingChanged) {
       this.#data.repair.ringChanged()
-      this.#tellRoles()
+      this.#updateStoreRoles()
     }
     return this.#end()
   }
 
   /** woke says that the node stood still: all that it coordinates is claimed anew, and nothing in flight is acknowledged. */
-  woke(moment: Moment): Effect[] {
+  woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#ownership.epoch++
     this.#claims.restart()
@@ -287,37 +293,37 @@ export class Copies {
   }
 
   /** dropEverything empties the store: the node was away for so long that it may have missed deletes. */
-  dropEverything(moment: Moment): Effect[] {
+  dropEverything(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#ownership.epoch++
     this.#hints.clear()
     this.#data.sync.dropped()
     this.#data.repair.dropped()
-    this.#loseAll()
-    this.#core.store.clear()
+    this.#releaseAll()
+    this.#context.store.clear()
     this.#claims.restart()
     return this.#end()
   }
 
   /** Says whether a member runs a version without version floors. The store keeps more tombstones while one does. */
   setHasPeersWithoutFloors(hasAny: boolean): void {
-    this.#core.store.keepMoreTombstones(hasAny)
+    this.#context.store.keepMoreTombstones(hasAny)
   }
 
   /** Whether there are effects to take. */
   get hasEffects(): boolean {
-    return this.#core.effects.length > 0 || this.#replicas.gathered > 0
+    return this.#context.effects.length > 0 || this.#replicas.buffered > 0
   }
 
   /** Whether these are only a few copies, which may as well wait for more if their writes are answered. */
-  get isGathering(): boolean {
-    return this.#core.effects.length === 0 && this.#replicas.gathered < gatheredMax
+  get canDeferFlush(): boolean {
+    return this.#context.effects.length === 0 && this.#replicas.buffered < bufferedRecordsMax
   }
 
   /** takeEffects hands over what execute caused. Once a turn is enough: the writes of a turn leave together. */
-  takeEffects(): Effect[] {
+  takeEffects(): ReplicationEffect[] {
     this.#replicas.flush()
-    return this.#core.takeEffects()
+    return this.#context.takeEffects()
   }
 
   /** ownershipOf tells what this node is to a token. */
@@ -326,7 +332,7 @@ export class Copies {
   }
 
   /** status is to be read at once. What takes a look at all tokens is counted only if it is read. */
-  get status(): CopiesStatus {
+  get status(): ReplicationStatus {
     const { sync, repair, strays } = this.#data
     const entries = () => this.#entries()
     const hints = this.#hints
@@ -357,46 +363,48 @@ export class Copies {
   }
 
   /** Whether this node may execute commands on the token now, and has what there is of it. */
-  #isAtHand(token: number): boolean {
-    return this.#ownership.holds(token) && this.#data.sync.isSettled(token) && this.#answers(this.#core.now) === 'yes'
+  #isReady(token: number): boolean {
+    return (
+      this.#ownership.holds(token) && this.#data.sync.isSettled(token) && this.#answers(this.#context.now) === 'yes'
+    )
   }
 
   #begin({ now, wallMs }: Moment): void {
-    this.#core.now = now
-    this.#core.wallMs = wallMs
-    this.#gatheredBefore = this.#replicas.gathered
+    this.#context.now = now
+    this.#context.wallMs = wallMs
+    this.#bufferedBefore = this.#replicas.buffered
   }
 
   /** Goes on with what can go on now, and hands over the effects of the input. */
-  #end(): Effect[] {
+  #end(): ReplicationEffect[] {
     const ownership = this.#ownership
     for (;;) {
-      const hasChanged = this.#isOtherView || ownership.changed.size > 0
+      const hasChanged = this.#hasViewChanged || ownership.changed.size > 0
       if (hasChanged) {
-        this.#rolesAreOld = true
-        this.#core.leases.keep((token) => ownership.holds(token))
+        this.#areRolesStale = true
+        this.#context.leases.retainTokens((token) => ownership.holds(token))
         for (const token of ownership.changed) {
           if (ownership.holds(token)) continue
-          this.#core.watches.lost()
+          this.#context.watches.lost()
           break
         }
       }
-      const resumable = this.#waiting.take(this.#isOtherView ? 'everything' : ownership.changed)
-      this.#isOtherView = false
+      const resumable = this.#waiting.take(this.#hasViewChanged ? 'everything' : ownership.changed)
+      this.#hasViewChanged = false
       if (hasChanged) ownership.changed.clear()
       if (resumable.length === 0) break
       for (const pending of resumable) this.#routing.resume(pending)
     }
-    return this.#replicas.gathered > this.#gatheredBefore ? this.takeEffects() : this.#core.takeEffects()
+    return this.#replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#context.takeEffects()
   }
 
-  #serve(requestId: number, { from, clock }: Envelope, request: PeerRequest): void {
-    const reply = (what: PeerReply) => this.#core.answer(requestId, what)
-    if (request.type === 'command') this.#command(request, clock, reply)
+  #serve(requestId: number, { from, clock }: PeerEnvelope, request: PeerRequest): void {
+    const reply = (message: PeerReply) => this.#context.sendReply(requestId, message)
+    if (request.type === 'command') this.#serveCommand(request, clock, reply)
     else if (request.type === 'claim') this.#claims.handleClaim(request, from, reply)
-    else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#cuts.serve(request))
+    else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#invalidator.serve(request))
     else if (request.type === 'scan') reply(this.#scan.serve(request))
-    else if (request.type === 'apply') reply({ type: 'applied', results: this.#apply(request.copies, from) })
+    else if (request.type === 'apply') reply({ type: 'applied', results: this.#applyRecords(request.copies, from) })
     else if (request.type === 'reclaim') {
       this.#failovers.announced(request.tokens, from)
       this.#claims.handleReclaim(request.tokens, from)
@@ -407,19 +415,19 @@ export class Copies {
     }
   }
 
-  #command(
+  #serveCommand(
     { command, failover }: PeerRequest & { type: 'command' },
     sentAt: Version,
     reply: (reply: PeerReply) => void,
   ): void {
-    const done: Done = {
+    const done: CommandCallback = {
       succeed: ({ outcome }) => reply({ type: 'outcome', outcome }),
       fail: (error) => reply({ type: 'refused', error }),
     }
-    const { now, wallMs } = this.#core
+    const { now, wallMs } = this.#context
     try {
       const view = CommandView.of(command)
-      if (view.sequence !== 0) view.dueAt = now + view.leftMs - this.#core.clock.agoMs(sentAt, wallMs)
+      if (view.sequence !== 0) view.dueAt = now + view.leftMs - this.#context.clock.agoMs(sentAt, wallMs)
       const executed = this.execute(view, failover ? 'failover' : 'forwarded', { now, wallMs }, done)
       if (executed !== undefined && executed !== HIT_IN_SINK) done.succeed(executed)
     } catch (error) {
@@ -428,34 +436,34 @@ export class Copies {
     }
   }
 
-  #apply(copies: readonly Copy[], from: string): ('held' | 'too-large' | 'full')[] {
-    const core = this.#core
+  #applyRecords(records: readonly ReplicatedRecord[], from: string): ('held' | 'too-large' | 'full')[] {
+    const context = this.#context
     let contested: TokenSet | undefined
-    const results = copies.map((copy) => {
-      const { cache, key, version, identity } = copy
-      const place = { token: core.ring.tokenOfBytes(key), cache, key }
+    const results = records.map((record) => {
+      const { cache, key, version, identity: idempotencyKey } = record
+      const place = { token: context.ring.tokenOfBytes(key), cache, key }
       const { token } = place
-      core.hear(version)
+      context.observeVersion(version)
       // Repair brings it later if it still exists.
-      if (core.floors.isTooLate(place, copy)) return 'full'
-      const change = changeOf(copy, core.now)
+      if (context.floors.isTooLate(place, record)) return 'full'
+      const change = changeOf(record, context.now)
       let type: OutcomeType = 'replaced'
       let applied: ApplyResult | WriteResult
       if (change.type === 'entry') {
-        applied = core.store.writeIfNewer(token, rangeOf(place), change, core.now)
+        applied = context.store.writeIfNewer(token, rangeOf(place), change, context.now)
         if (applied === 'created') type = applied
       } else {
-        type = core.present(place) === undefined ? 'absent' : 'deleted'
-        applied = core.store.apply(place, change, core.now)
+        type = context.currentVersion(place) === undefined ? 'absent' : 'deleted'
+        applied = context.store.apply(place, change, context.now)
       }
       if (applied === 'too-large' || applied === 'full') return applied
       // Whoever coordinates the key has found room for the name.
       if (applied === 'caches') return 'full'
       // A hint or a retry may bring a write a second time. Its first outcome stands.
-      const isNew = identity !== undefined && (applied !== 'stale' || core.outcomes.find(identity) === 0)
-      if (isNew) core.outcomes.note(identity, token, version, type)
+      const isNew = idempotencyKey !== undefined && (applied !== 'stale' || context.dedup.find(idempotencyKey) === 0)
+      if (isNew) context.dedup.add(idempotencyKey, token, version, type)
       if (applied !== 'stale' && this.#ownership.state(token) === 'held') {
-        core.changed(place)
+        context.keyChanged(place)
         contested ??= new TokenSet()
         contested.add(token)
       }
@@ -471,8 +479,8 @@ export class Copies {
   }
 
   /** Who stands in for another and is an owner no more leaves it to the next, who would do so beside it. Who is new does not. */
-  #standDown(before: Ring): void {
-    const { ring, self } = this.#core
+  #releaseProvisional(before: Ring): void {
+    const { ring, self } = this.#context
     for (const token of this.#ownership.tokensInState('provisional')) {
       const [, ...others] = ring.owners(token)
       const ownersBefore = before.owners(token)
@@ -482,22 +490,22 @@ export class Copies {
     }
   }
 
-  #loseAll(): void {
+  #releaseAll(): void {
     for (const token of this.#held()) this.#ownership.set(token, 'none')
   }
 
   /** Eviction is the coordinator's: the store must know what that is. */
-  #tellRoles(): void {
-    this.#rolesAreOld = false
-    const { ring, self, store } = this.#core
+  #updateStoreRoles(): void {
+    this.#areRolesStale = false
+    const { ring, self, store } = this.#context
     const index = ring.members.findIndex(({ name }) => name === self)
     store.setCoordinatedTokens(
       (token) => this.#ownership.holds(token) || (index >= 0 && ring.coordinatorIndex(token) === index),
     )
   }
 
-  #entries(): CopiesStatus['entries'] {
-    const { ring, self, store } = this.#core
+  #entries(): ReplicationStatus['entries'] {
+    const { ring, self, store } = this.#context
     const count = { coordinated: 0, replicas: 0, strays: 0 }
     for (let token = 0; token < tokenCount; token++) {
       const entries = store.digest(token).entries - store.tombstones(token)
@@ -511,7 +519,7 @@ export class Copies {
 }
 
 /** Its caller has given it up by now, and perhaps written something else since. */
-function overdue(node: string): RingholdError {
+function expiredError(node: string): RingholdError {
   return new RingholdError('RINGHOLD_TIMEOUT', { detail: `it came to ${node} too late`, node, executed: 'no' })
 }
 
@@ -522,7 +530,7 @@ function tokensIn(digests: readonly TokenDigest[]): number[] {
 /** Field by field: what follows a spread is defined by the engine's runtime at each call, which took longer than forwarding. */
 function newPendingCommand(
   { command, token, origin, done, dueAt }: Pick<PendingCommand, 'command' | 'token' | 'origin' | 'done' | 'dueAt'>,
-  { now, settings }: Pick<Core, 'now' | 'settings'>,
+  { now, settings }: Pick<ReplicationContext, 'now' | 'settings'>,
 ): PendingCommand {
   return {
     command,
@@ -531,17 +539,17 @@ function newPendingCommand(
     done,
     dueAt: Math.min(dueAt, now + (origin === 'plain' ? settings.plainTimeoutMs : settings.commandTimeoutMs)),
     isAdmitted: false,
-    line: undefined,
+    queue: undefined,
     rank: 0,
-    rankedBy: '',
+    rankedUnder: '',
     firstTriedAt: now,
-    isSentBack: false,
-    pauseMs: settings.claimRetryMs,
+    isSentToPreviousHolder: false,
+    backoffMs: settings.claimRetryMs,
     isFetched: false,
-    mayBeDone: false,
+    mayBeExecuted: false,
     reserved: 0,
-    code: 'RINGHOLD_RING_UNSETTLED',
-    why: '',
+    timeoutCode: 'RINGHOLD_RING_UNSETTLED',
+    waitReason: '',
   }
 }
 
@@ -557,30 +565,30 @@ export interface DataParts {
   readonly peerRequests: PeerRequestHandler
 }
 
-export type PartsFactory = (dependencies: { core: Core; ownership: Ownership }) => DataParts
+export type PartsFactory = (dependencies: { context: ReplicationContext; ownership: Ownership }) => DataParts
 
 /** Creates the rebalancing and anti-entropy components of one node. */
-export const dataParts: PartsFactory = ({ core, ownership }) => {
-  const applier = new CopyApplier(core)
-  const differences = new Differences(core)
-  const evictions = new EvictionNotices(core, ownership)
-  const fetched = new FetchedKeys({ ...core.settings, storeBytes: core.store.stats(core.now).bytesMax })
-  const pullFilter = new PullFilter({ core, ownership, differences, evictions, fetched })
+export const dataParts: PartsFactory = ({ context, ownership }) => {
+  const applier = new CopyApplier(context)
+  const differences = new Differences(context)
+  const evictions = new EvictionNotices(context, ownership)
+  const fetched = new FetchedKeys({ ...context.settings, storeBytes: context.store.stats(context.now).bytesMax })
+  const pullFilter = new PullFilter({ core: context, ownership, differences, evictions, fetched })
   const pulls = new Pulls({
-    core,
+    core: context,
     ownership,
     applier,
     lacks: (place, keyVersion, pull) => pullFilter.lacks(place, keyVersion, pull),
-    accepts: (place, copy, pull) => pullFilter.accepts(place, copy, pull),
+    accepts: (place, record, pull) => pullFilter.accepts(place, record, pull),
   })
-  const acceptsFetched: Acceptance = (place, copy) => pullFilter.acceptsFetched(place, copy)
-  const sync = new TokenSync({ core, ownership, pulls, applier, fetched, acceptsFetched })
-  const repair = new Repair({ core, ownership, sync, pulls, differences })
+  const acceptsFetched: Acceptance = (place, record) => pullFilter.acceptsFetched(place, record)
+  const sync = new TokenSync({ core: context, ownership, pulls, applier, fetched, acceptsFetched })
+  const repair = new Repair({ core: context, ownership, sync, pulls, differences })
   sync.onClaimed = (tokens) => repair.claimed(tokens)
   applier.onHigher = (token) => repair.outgrew(token)
-  const strays = new Strays({ core, ownership, applier })
+  const strays = new Strays({ core: context, ownership, applier })
   const peerRequests = new PeerRequestHandler({
-    core,
+    core: context,
     ownership,
     sync,
     pulls,

@@ -13,25 +13,25 @@ import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { Digest, KeyLocation } from '../store/store.ts'
-import type { Core } from './context.ts'
+import type { ReplicationContext } from './context.ts'
 import { TokenSet } from './token-set.ts'
-import type { Copy, TokenDigest, TokenFloor } from './wire/messages.ts'
+import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
 
 /** A floor below every entry. It deletes nothing, and only leaves the tombstones out of a token's digest. */
 const lowestFloor = 1
 
 export class FloorExchange {
-  readonly #core: Core
+  readonly #context: ReplicationContext
   /** Tokens whose coordinator crashed before the copy here was complete, and which this node has yet to claim. */
   readonly #orphans = new TokenSet()
 
-  constructor(core: Core) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
   /** Returns whether deletion records of a token are missing here, so that its digest has no tombstones. */
   isInUse(token: number): boolean {
-    return this.#core.store.floors.dropped(token) > 0
+    return this.#context.store.floors.dropped(token) > 0
   }
 
   /**
@@ -39,7 +39,7 @@ export class FloorExchange {
    * the tombstones that are still here. That is for a peer that may lack them, since the digest does not show it.
    */
   digest(token: number, coversTombstones = false): TokenDigest {
-    const { store } = this.#core
+    const { store } = this.#context
     const floor = this.#floorOf(token, coversTombstones ? store.floors.lastDelete(token) : 0)
     return floor === undefined ? { token, ...store.digest(token) } : { token, ...store.entriesDigest(token), floor }
   }
@@ -48,11 +48,11 @@ export class FloorExchange {
    * Returns whether pages leave out the tombstones of a token. Under heavy deletes they outnumber the entries, and the
    * peer would drop them within seconds. After a partition they are sent, since a floor would hide more than they do.
    */
-  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#core.absences.isMerging
+  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#context.absences.isMerging
 
   /** Returns the floors of these tokens for the last page of a pull. They cover the tombstones that were left out. */
   floorsOf(tokens: TokenSet): TokenFloor[] {
-    const { floors } = this.#core.store
+    const { floors } = this.#context.store
     if (!floors.isActive) return []
     return [...tokens].flatMap(
       (token) => this.#floorOf(token, this.omitsTombstones(token) ? floors.lastDelete(token) : 0) ?? [],
@@ -61,7 +61,7 @@ export class FloorExchange {
 
   /** Returns the local digest that a peer's digest can be compared with. */
   counterpart({ token, floor }: TokenDigest): Digest {
-    const { store } = this.#core
+    const { store } = this.#context
     return floor === undefined ? store.digest(token) : store.entriesDigest(token)
   }
 
@@ -78,35 +78,35 @@ export class FloorExchange {
 
   /** Takes over that deletion records are missing. This node must hold every entry that the peer holds. */
   adopt({ token, dropped, ttlMs }: TokenFloor): void {
-    if (ttlMs > 0) this.#core.store.floors.adopt(token, dropped, this.#core.now + ttlMs)
+    if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs)
   }
 
   /** The same for a coordinator that has also deleted what the peer's floor covers, so it is complete up to that. */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
-    this.#core.store.floors.raiseCeiling(floor.token, floor.version)
+    this.#context.store.floors.raiseCeiling(floor.token, floor.version)
   }
 
   /** Returns whether an entry that a peer holds has been deleted, although no tombstone is left of it here. */
   isBelowFloor(place: KeyLocation, version: Version): boolean {
-    const { store, now } = this.#core
+    const { store, now } = this.#context
     return version < store.floors.floor(place.token, place.cache) && store.version(place, now) === undefined
   }
 
   /** Returns whether a replicated write has been delayed for so long that a deletion of it may have been dropped. */
-  isTooLate(place: KeyLocation, copy: Copy): boolean {
-    const { store, now } = this.#core
-    if (!store.floors.isActive || copy.type === 'tombstone') return false
-    if (copy.tags !== undefined && store.floors.mayBeInvalidated(place.cache, copy.version)) return true
-    return copy.version < store.floors.dropped(place.token, place.cache) && store.version(place, now) === undefined
+  isTooLate(place: KeyLocation, record: ReplicatedRecord): boolean {
+    const { store, now } = this.#context
+    if (!store.floors.isActive || record.type === 'tombstone') return false
+    if (record.tags !== undefined && store.floors.mayBeInvalidated(place.cache, record.version)) return true
+    return record.version < store.floors.dropped(place.token, place.cache) && store.version(place, now) === undefined
   }
 
   /**
    * Returns a tombstone for a key that this node does not hold, if older versions of it are known to be obsolete: they
    * are below the floor, or were overwritten by a value that has since expired or been evicted.
    */
-  tombstoneFor(place: KeyLocation): Copy | undefined {
-    const { store, settings } = this.#core
+  tombstoneFor(place: KeyLocation): ReplicatedRecord | undefined {
+    const { store, settings } = this.#context
     const { token, cache, key } = place
     const lastGone = Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 0) - 1)
     const version = Math.max(store.floors.floor(token, cache), lastGone - 1)
@@ -119,22 +119,22 @@ export class FloorExchange {
    * A replica normally leaves it to its coordinator to enforce recent deletions, because it may have missed a write. It
    * has to enforce them itself if the coordinator has crashed, or if another one may come from a healed partition.
    */
-  viewChanged(before: { readonly view: View; readonly ring: Ring }, isReunion: boolean): void {
-    const { view, ring, self, store } = this.#core
+  viewChanged(before: { readonly view: View; readonly ring: Ring }, hasMemberReturned: boolean): void {
+    const { view, ring, self, store } = this.#context
     const { members, table, ownersPerToken } = before.ring
     const own = members.findIndex(({ name }) => name === self)
     const isLost = members.map(({ name }) => {
       const member = view.get(name)
       return member?.status === 'dead' || member?.instance !== before.view.get(name)?.instance
     })
-    if (own < 0 || (!isReunion && !isLost.includes(true))) return
+    if (own < 0 || (!hasMemberReturned && !isLost.includes(true))) return
     for (let token = 0, at = 0; token < tokenCount; token++, at += ownersPerToken) {
       let isReplica = false
       for (let rank = 1; rank < ownersPerToken; rank++) isReplica ||= table[at + rank] === own
       if (!isReplica || store.floors.isOpen(token)) continue
       const isOrphaned = isLost[table[at] as number] === true
       if (store.floors.wasComplete(token)) {
-        if (isOrphaned || isReunion) store.floors.fixCeiling(token)
+        if (isOrphaned || hasMemberReturned) store.floors.fixCeiling(token)
       } else if (isOrphaned && ring.coordinator(token) === self) {
         store.floors.startEmpty(token)
         store.floors.fixCeiling(token)
@@ -154,7 +154,7 @@ export class FloorExchange {
   }
 
   #floorOf(token: number, atLeast: Version): TokenFloor | undefined {
-    const { store, now } = this.#core
+    const { store, now } = this.#context
     const dropped = store.floors.dropped(token)
     if (dropped === 0) return undefined
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))

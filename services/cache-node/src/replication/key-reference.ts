@@ -1,5 +1,5 @@
 /** What a key is called in a Map, and about how many bytes it and what hangs on it take in a message. */
-import type { Copy, KeyReference } from './wire/messages.ts'
+import type { KeyReference, ReplicatedRecord } from './wire/messages.ts'
 
 /** What version, times and lengths take. */
 const overheadBytes = 32
@@ -8,8 +8,8 @@ export function keyReferenceBytes({ cache, key }: KeyReference): number {
   return overheadBytes + cache.length + key.length
 }
 
-export function copyBytes(copy: Copy): number {
-  return keyReferenceBytes(copy) + (copy.type === 'entry' ? copy.value.length + copy.contentType.length : 0)
+export function recordBytes(record: ReplicatedRecord): number {
+  return keyReferenceBytes(record) + (record.type === 'entry' ? record.value.length + record.contentType.length : 0)
 }
 
 export function isSameKey({ cache, key }: KeyReference, other: KeyReference): boolean {

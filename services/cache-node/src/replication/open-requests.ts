@@ -7,17 +7,17 @@
  */
 
 /** ringSize is how many places the ring has. */
-export const ringSize = 64
+export const ringBufferSize = 64
 
 export class OpenRequests<Request> {
   size = 0
-  readonly #numbers = new Float64Array(ringSize)
-  readonly #newest = new Array<Request | undefined>(ringSize).fill(undefined)
+  readonly #numbers = new Float64Array(ringBufferSize)
+  readonly #newest = new Array<Request | undefined>(ringBufferSize).fill(undefined)
   readonly #older = new Map<number, Request>()
 
   /** add takes a request under a number that is not open. */
   add(number: number, request: Request): void {
-    const at = number & (ringSize - 1)
+    const at = number & (ringBufferSize - 1)
     const before = this.#newest[at]
     if (before !== undefined) this.#older.set(this.#numbers[at] as number, before)
     this.#numbers[at] = number
@@ -27,7 +27,7 @@ export class OpenRequests<Request> {
 
   /** take closes a request and returns it; undefined: it is not open. */
   take(number: number): Request | undefined {
-    const at = number & (ringSize - 1)
+    const at = number & (ringBufferSize - 1)
     const isNew = this.#numbers[at] === number
     const request = isNew ? this.#newest[at] : this.#older.get(number)
     if (request === undefined) return undefined

@@ -1,9 +1,9 @@
 /** The knobs of copies, in milliseconds and bytes. Each says which way to turn it and what that costs. */
-export interface CopiesSettings {
+export interface ReplicationSettings {
   /** How often the shell calls tick() while anything is under way: deadlines are late by that at most. Default: 20. */
   readonly tickIntervalMs: number
   /** The same at rest: what comes round by the clock is late by that at most. Lower: an idle node wakes up for nothing. Default: 100. */
-  readonly restIntervalMs: number
+  readonly idleTickIntervalMs: number
   /** How long a write waits for a replica before it is acknowledged with fewer copies. Lower: a frozen replica costs its first write less. Higher: a process that is just starting counts. Default: 500. */
   readonly replicaTimeoutMs: number
   /** How long a command waits for a coordinator that is suspect, before the next owner is asked. Default: 250. */
@@ -13,13 +13,13 @@ export interface CopiesSettings {
   /** The same for a command of a plain client, which does not ask again by itself. Default: 3,000. */
   readonly plainTimeoutMs: number
   /** Deadline of one claim, comparison or page. Default: 1,000. */
-  readonly askTimeoutMs: number
+  readonly requestTimeoutMs: number
   /** Tokens of one claim: its commands wait for the answers to all of them, which take a millisecond or two at either end. Lower: more messages. Default: 256. */
   readonly claimTokensMax: number
   /** First pause before a claim that was not answered, or under another ring, is sent again; doubles up to askTimeoutMs. Default: 20. */
   readonly claimRetryMs: number
   /** How often a node that coordinates in the stead of another calls it back. Default: 500. */
-  readonly recallIntervalMs: number
+  readonly failbackIntervalMs: number
   /** Writes that wait for replicas at most. Default: 65,536. */
   readonly writesMax: number
   /** How often a coordinator compares digests with its replicas, ± 10 %. Default: 10,000. */
@@ -53,17 +53,17 @@ export interface CopiesSettings {
   readonly dedupHandoverMax: number
 }
 
-export const defaultCopiesSettings: CopiesSettings = {
+export const defaultReplicationSettings: ReplicationSettings = {
   tickIntervalMs: 20,
-  restIntervalMs: 100,
+  idleTickIntervalMs: 100,
   replicaTimeoutMs: 500,
   suspectTimeoutMs: 250,
   commandTimeoutMs: 1_000,
   plainTimeoutMs: 3_000,
-  askTimeoutMs: 1_000,
+  requestTimeoutMs: 1_000,
   claimTokensMax: 256,
   claimRetryMs: 20,
-  recallIntervalMs: 500,
+  failbackIntervalMs: 500,
   writesMax: 65_536,
   compareIntervalMs: 10_000,
   tombstoneGraceMs: 600_000,
@@ -89,5 +89,5 @@ export const pulledPageFactor = 4
  * Returns `dedupWritesMax` for a node: one write per 2 KiB of its memory (about 3 %), from the default to 1,048,576.
  */
 export function dedupWritesFor(memoryBytesMax: number): number {
-  return Math.min(1_048_576, Math.max(defaultCopiesSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))
+  return Math.min(1_048_576, Math.max(defaultReplicationSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))
 }

@@ -1,5 +1,5 @@
 /** What a node tells of its copies, for /v1/stats and for whoever waits until it may leave. */
-export interface CopiesStatus {
+export interface ReplicationStatus {
   readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
   readonly underReplicatedTokens: number
   readonly syncingTokens: number

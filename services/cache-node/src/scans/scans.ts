@@ -14,15 +14,15 @@ import {
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ScanPage, ScanRequest } from '../replication/commands/scan.ts'
-import type { Copies, Moment } from '../replication/engine.ts'
-import type { Cutting } from '../replication/invalidation/invalidations.ts'
+import type { Moment, ReplicationEngine } from '../replication/engine.ts'
+import type { InvalidationRequest } from '../replication/invalidation/invalidations.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
-import type { KeyPlace } from '../replication/wire/messages.ts'
+import type { ScanPosition } from '../replication/wire/messages.ts'
 import { tagHash } from '../store/tag-log.ts'
 import { PageQueue } from './page-queue.ts'
 
 export interface ScansOptions {
-  readonly copies: Copies
+  readonly copies: ReplicationEngine
   readonly execute: (command: ByteCommand, origin: Origin) => unknown
   readonly moment: () => Moment
   /** Called when there are effects to take from the copies. */
@@ -110,12 +110,12 @@ export class Scans {
     return this.#cut({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) }, caller)
   }
 
-  #cut(what: Cutting, caller: Requester): Promise<void> {
+  #cut(what: InvalidationRequest, caller: Requester): Promise<void> {
     const { copies, moment, onEffects } = this.#options
     checkCacheName(what.cache)
     checkWaiting(caller)
     return new Promise((resolve, reject) => {
-      copies.cut({ ...what, caller }, moment(), (error) => (error === undefined ? resolve() : reject(error)))
+      copies.invalidate({ ...what, caller }, moment(), (error) => (error === undefined ? resolve() : reject(error)))
       onEffects()
     })
   }
@@ -124,7 +124,7 @@ export class Scans {
   async #eachPage({ cache, prefix = '' }: Selection, options: PageOptions & { keysMax: number }): Promise<void> {
     checkCacheName(cache)
     const what = { cache, prefix: Buffer.from(prefix), keysMax: options.keysMax }
-    let from: KeyPlace | undefined = { token: 0, after: undefined }
+    let from: ScanPosition | undefined = { token: 0, after: undefined }
     while (from !== undefined) from = (await this.#page({ ...what, from }, options)).next
   }
 
@@ -160,11 +160,11 @@ function textOf(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString()
 }
 
-function cursorOf({ token, after }: KeyPlace): string {
+function cursorOf({ token, after }: ScanPosition): string {
   return after === undefined ? String(token) : `${token}.${Buffer.from(after).toString('base64url')}`
 }
 
-function placeOf(cursor: string): KeyPlace {
+function placeOf(cursor: string): ScanPosition {
   const [, token, after] = /^(\d{1,5})(?:\.([\w-]+))?$/.exec(cursor) ?? []
   const place = {
     token: Number(token ?? tokenCount),

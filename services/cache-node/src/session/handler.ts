@@ -1,7 +1,7 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { BufferPools } from '../net/buffer-pools.ts'
-import type { Ahead, Executed } from '../replication/commands/executor.ts'
-import type { Later } from '../replication/commands/later.ts'
+import type { CommandResult, Prefetcher } from '../replication/commands/executor.ts'
+import type { DeferredResult } from '../replication/commands/later.ts'
 import type { Watches } from '../replication/commands/watches.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
@@ -21,9 +21,9 @@ export interface SessionHandler {
     origin: Origin,
     sink: HitSink,
     heardAt: number,
-  ) => Executed | Later | undefined
+  ) => CommandResult | DeferredResult | undefined
   /** ahead finds and prepares for the keys of commands that follow each other closely, before they are executed. */
-  readonly ahead: Ahead
+  readonly ahead: Prefetcher
   /** Who wants to hear when keys change. */
   readonly watches: Watches
   /**

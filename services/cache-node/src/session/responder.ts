@@ -20,7 +20,7 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import { tooLarge } from '../replication/commands/derive.ts'
-import { Later } from '../replication/commands/later.ts'
+import { DeferredResult } from '../replication/commands/later.ts'
 import type { Watch } from '../replication/commands/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'
@@ -104,7 +104,7 @@ export class Responder {
         executed = handler.execute(command, ...rest)
         return executed
       } finally {
-        if (executed instanceof Later) executed.onEnd(ended)
+        if (executed instanceof DeferredResult) executed.onEnd(ended)
         else ended()
       }
     }
@@ -144,18 +144,18 @@ export class Responder {
       const executed = this.#handler.execute(command, isDirect ? 'direct' : 'plain', this.#hit, heardAt)
       if (executed === undefined) {
         if (this.#hit.isPutOff) this.putOff = command.kept()
-      } else if (executed instanceof Later) this.#wait(id, executed, command.type)
+      } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
       else this.#answer(id, executed.outcome, command.type)
     } catch (error) {
       this.#refuse(id, error)
     }
   }
 
-  #wait(id: number, later: Later, type: CommandView['type']): void {
+  #wait(id: number, later: DeferredResult, type: CommandView['type']): void {
     const counts = type === 'lease' ? 0 : 1
     this.waiting++
     this.underWay += counts
-    later.tell({
+    later.deliverTo({
       succeed: ({ outcome }) => {
         this.#answer(id, outcome, type)
         this.#waited(counts)

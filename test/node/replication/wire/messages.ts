@@ -1,13 +1,13 @@
 /** Any request and reply that nodes can say to each other. */
 import fc from 'fast-check'
-import { type Noted, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
+import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type {
-  Copy,
-  Envelope,
   KeyVersion,
+  PeerEnvelope,
   PeerReply,
   PeerRequest,
+  ReplicatedRecord,
   TokenDigest,
 } from '#node/replication/wire/messages.js'
 import { anyCommand, anyError, anyOutcome, anyTags } from '../../../sdk/protocol/frames/arbitraries.ts'
@@ -23,12 +23,12 @@ const type = <T extends string>(name: T) => fc.constant(name)
 
 const named = { client: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), sequence: u32 }
 const anyIdentity = fc.oneof(fc.record(named), fc.record({ ...named, answer: anyOutcome }))
-const anyNoted: fc.Arbitrary<Noted> = fc.record({
+const anyNoted: fc.Arbitrary<DedupEntry> = fc.record({
   ...named,
   ...{ token, version: whole, type: fc.constantFrom(...outcomeTypes), answer: maybe(anyOutcome) },
 })
 
-const anyCopy: fc.Arbitrary<Copy> = fc.oneof(
+const anyCopy: fc.Arbitrary<ReplicatedRecord> = fc.oneof(
   fc.record({
     type: type('entry'),
     cache,
@@ -50,7 +50,7 @@ const anyCut = fc.oneof(fc.record(cutFields), fc.record({ ...cutFields, isComing
 const anyTokens = fc.array(token, { maxLength: 20 }).map((tokens) => TokenSet.of(tokens))
 const ring = fc.stringMatching(/^[0-9a-f]{0,16}$/)
 
-export const anyEnvelope: fc.Arbitrary<Envelope> = fc.record({
+export const anyEnvelope: fc.Arbitrary<PeerEnvelope> = fc.record({
   from: fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
   incarnation: whole,
   clock: whole,

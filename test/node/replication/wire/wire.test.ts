@@ -363,11 +363,11 @@ test('of more outcomes than an answer to a claim holds, the newest come', async 
   const noted = { client: 1, token: 7, version: 1, type: 'replaced', answer } as const
   const outcomes = Array.from({ length: 40_000 }, (_, at) => ({ ...noted, sequence: at + 1 }))
   const writer = newWriter()
-  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], outcomes } })
+  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], dedupEntries: outcomes } })
   const reader = newReader()
   reader.feed(writer.take())
   reader.next()
   const { reply } = reader.reply()
-  const last = reply.type === 'released' && reply.outcomes?.slice(-2)
+  const last = reply.type === 'released' && reply.dedupEntries?.slice(-2)
   t.match(last, [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }], 'and a floor for the others')
 })

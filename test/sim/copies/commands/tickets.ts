@@ -9,7 +9,7 @@
  */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
 import type { ScanPage } from '#node/replication/commands/scan.js'
-import type { KeyPlace } from '#node/replication/wire/messages.js'
+import type { ScanPosition } from '#node/replication/wire/messages.js'
 import type { Ending, SimClient } from '../sim-client.ts'
 import type { SimNode } from '../sim-node.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'
@@ -25,7 +25,7 @@ const ttlMs = 3_600_000
 interface Listing {
   readonly wanted: readonly string[]
   readonly found: string[]
-  from: KeyPlace
+  from: ScanPosition
 }
 
 export class Tickets {

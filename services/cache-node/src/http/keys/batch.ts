@@ -24,7 +24,7 @@ import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
 import { checkCoding } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'
-import type { Executed } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import { ackOf, strict, WriteQuery } from '../schema.ts'
 import { readBody } from './body.ts'
@@ -35,7 +35,11 @@ import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
 export interface BatchRouteOptions {
   /** The name of this node. */
   readonly self: string
-  readonly execute: (request: IncomingMessage, command: ByteCommand, origin: Origin) => Executed | Promise<Executed>
+  readonly execute: (
+    request: IncomingMessage,
+    command: ByteCommand,
+    origin: Origin,
+  ) => CommandResult | Promise<CommandResult>
   /** Where bodies are collected. */
   readonly pool: BufferPool
 }
@@ -141,7 +145,7 @@ interface BatchOptions {
   readonly cache: string
   readonly ack: 'one' | 'none' | undefined
   readonly minCopies: number | undefined
-  readonly execute: (command: CommandView) => Executed | Promise<Executed>
+  readonly execute: (command: CommandView) => CommandResult | Promise<CommandResult>
   readonly problemOf: (error: unknown) => BatchOutcome
 }
 

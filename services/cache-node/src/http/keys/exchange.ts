@@ -21,7 +21,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
 import { quoted } from '../../net/validation-errors.ts'
-import type { Executed } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 
@@ -78,7 +78,7 @@ export type RestExecute = (
   command: ByteCommand,
   origin: Origin,
   sink: HitSink,
-) => Executed | Promise<Executed> | undefined
+) => CommandResult | Promise<CommandResult> | undefined
 
 /** originOf tells whether a caller routes itself: a wrong node is then to say so, not to forward. */
 export function originOf(headers: IncomingHttpHeaders): Origin {

@@ -8,7 +8,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
-import type { Executed } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/commands/executor.ts'
 import { conditionOf } from './preconditions.ts'
 
 /** Longest lease, and how long a request waits for that of another. */
@@ -23,7 +23,7 @@ export interface LeaseAsk {
   readonly cache: string
   readonly key: Uint8Array
   readonly leaseMs: number
-  readonly execute: (command: ByteCommand) => Executed | Promise<Executed>
+  readonly execute: (command: ByteCommand) => CommandResult | Promise<CommandResult>
   /** Whether nobody waits for the answer any more. */
   readonly isOver: () => boolean
 }

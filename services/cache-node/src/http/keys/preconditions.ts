@@ -9,8 +9,8 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
-import { holds } from '../../replication/commands/condition.ts'
-import type { Executed } from '../../replication/commands/executor.ts'
+import { conditionHolds } from '../../replication/commands/condition.ts'
+import type { CommandResult } from '../../replication/commands/executor.ts'
 
 /** How often a write with a very long list of entity tags is attempted while other writes keep changing its key. */
 export const longConditionAttemptsMax = 16
@@ -51,7 +51,7 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
  */
 export async function executeWithAnyCondition(
   command: CommandView,
-  execute: (command: CommandView) => Executed | Promise<Executed>,
+  execute: (command: CommandView) => CommandResult | Promise<CommandResult>,
 ): Promise<Outcome> {
   const { condition } = command
   if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) {
@@ -63,7 +63,7 @@ export async function executeWithAnyCondition(
     const narrowed = command.kept()
     narrowed.condition = expected
     const { outcome } = await execute(narrowed)
-    if (outcome.type !== 'condition-failed' || !holds(condition, outcome.version)) return outcome
+    if (outcome.type !== 'condition-failed' || !conditionHolds(condition, outcome.version)) return outcome
     expected = outcome.version === undefined ? { type: 'absent' } : { type: 'version', versions: [outcome.version] }
   }
   const detail = `the key kept changing while a condition with over ${conditionVersionsMax} entity tags was evaluated`

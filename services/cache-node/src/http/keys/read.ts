@@ -22,7 +22,7 @@ import type { AcceptBacklog } from '../../net/load-shedding.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'
-import type { Executed } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import {
   type Answerer,
@@ -179,7 +179,7 @@ export class KeyReads implements Shortcut {
     return undefined
   }
 
-  #reply(read: Read, { outcome, by }: Executed): Promise<void> | undefined {
+  #reply(read: Read, { outcome, by }: CommandResult): Promise<void> | undefined {
     if (outcome.type === 'hit')
       this.#sendHit(read, { ...outcome, length: outcome.value.length }, describe(this.#options, by, 'hit'))
     else if (outcome.type === 'miss') {
@@ -200,7 +200,7 @@ export class KeyReads implements Shortcut {
     const { command, origin, response, sink } = read
     const { cache, key } = command
     const execute = (ask: ByteCommand) =>
-      this.#options.execute(response.req, ask, origin, sink) as Executed | Promise<Executed>
+      this.#options.execute(response.req, ask, origin, sink) as CommandResult | Promise<CommandResult>
     const lease = await askLease({ cache, key, leaseMs, execute, isOver: () => isCut(response) })
     if (lease === 'changed') return this.#execute(read)
     if (lease !== undefined) headers[headerNames.lease] = String(lease)

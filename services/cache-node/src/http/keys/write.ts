@@ -8,7 +8,7 @@ import type { Static } from 'typebox'
 import { whenOver } from '../../net/connection-end.ts'
 import { sendProblem } from '../../net/problems.ts'
 import { checkCoding } from '../../net/strictness.ts'
-import type { Executed } from '../../replication/commands/executor.ts'
+import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { WriteQuery } from '../schema.ts'
 import {
@@ -73,7 +73,11 @@ export class KeyWrites {
   }
 
   /** run executes a write when it is its turn. `sent` is called when execute has what it needs of the body. */
-  async run(request: FastifyRequest, commandOf: (target: Target) => ByteCommand, sent = () => {}): Promise<Executed> {
+  async run(
+    request: FastifyRequest,
+    commandOf: (target: Target) => ByteCommand,
+    sent = () => {},
+  ): Promise<CommandResult> {
     const turn = this.#turns.get(request) as Turn
     if (turn.before !== undefined) await turn.before
     try {
@@ -81,14 +85,14 @@ export class KeyWrites {
       command.caller = request.raw.socket
       const executed = this.#options.execute(request.raw, command, originOf(request.headers), noSink)
       sent()
-      return (await executed) as Executed
+      return (await executed) as CommandResult
     } finally {
       turn.over()
     }
   }
 
   /** answer sends what a write came to: of a hit the value, else `body`. */
-  answer(reply: FastifyReply, { outcome, by }: Executed, body?: unknown): FastifyReply {
+  answer(reply: FastifyReply, { outcome, by }: CommandResult, body?: unknown): FastifyReply {
     const { etag, copies, ttlMs } = factsOf(outcome)
     reply.headers(describe(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))
     if (etag !== undefined) reply.header('etag', etag)

@@ -4,19 +4,27 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
-import { copyBytes, keyReferenceBytes } from '../key-reference.ts'
+import { keyReferenceBytes, recordBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { expiryMarginMs } from '../rebalance/copy-applier.ts'
 import type { Differences } from '../rebalance/differences.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
-import { copyOf } from '../record.ts'
+import { recordOf } from '../record.ts'
 import { pulledPageFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
-import type { Copy, KeyReference, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenDigest } from '../wire/messages.ts'
+import type {
+  KeyReference,
+  KeyVersion,
+  PageEnd,
+  PeerReply,
+  PeerRequest,
+  ReplicatedRecord,
+  TokenDigest,
+} from '../wire/messages.ts'
 import { DigestBuckets } from './digest-buckets.ts'
 import type { Repair } from './repair.ts'
 
@@ -30,7 +38,7 @@ const digestBytes = 14
 const bucketBytes = 2
 
 export interface PeerRequestHandlerOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Ownership
   readonly sync: Pick<TokenSync, 'isSettled'>
   readonly pulls: Pulls
@@ -50,7 +58,7 @@ type PageOf = Extract<DataRequest, { type: 'list' | 'pull' }>
 
 export class PeerRequestHandler {
   readonly #options: PeerRequestHandlerOptions
-  readonly #core: Core
+  readonly #core: ReplicationContext
 
   constructor(options: PeerRequestHandlerOptions) {
     this.#options = options
@@ -171,8 +179,8 @@ export class PeerRequestHandler {
       { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
       now,
     )
-    const copies: Copy[] = []
-    for (const { place, change } of page.changes) this.#add(copies, copyOf(place, change, now))
+    const copies: ReplicatedRecord[] = []
+    for (const { place, change } of page.changes) this.#add(copies, recordOf(place, change, now))
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
     return { type: 'copies', copies, ...this.#pageEnd(tokens, page.cursor) }
   }
@@ -180,7 +188,7 @@ export class PeerRequestHandler {
   /** Returns the records of the given keys. If the page fills up, its cursor is the number of keys processed. */
   #fetch(references: readonly KeyReference[]): PeerReply {
     const { store, now, settings } = this.#core
-    const copies: Copy[] = []
+    const copies: ReplicatedRecord[] = []
     let bytes = 0
     for (const [at, reference] of references.entries()) {
       if (bytes >= pulledPageFactor * settings.pageBytesMax || copies.length >= changesMax)
@@ -189,7 +197,7 @@ export class PeerRequestHandler {
       const change = store.change(place, now)
       bytes += this.#add(
         copies,
-        change === undefined ? this.#core.floors.tombstoneFor(place) : copyOf(place, change, now),
+        change === undefined ? this.#core.floors.tombstoneFor(place) : recordOf(place, change, now),
       )
     }
     return { type: 'copies', copies, cursor: undefined }
@@ -203,7 +211,7 @@ export class PeerRequestHandler {
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
     const { store, now } = this.#core
     const { ownership } = this.#options
-    const tombstones: Copy[] = []
+    const tombstones: ReplicatedRecord[] = []
     for (const keyVersion of keyVersions) {
       const place = this.#placeOf(keyVersion)
       if (ownership.holds(place.token)) continue
@@ -212,16 +220,16 @@ export class PeerRequestHandler {
         if (here !== undefined && here <= keyVersion.version) store.discard(place, here, now)
       } else if (!store.evict(place, keyVersion.version, now)) {
         const change = store.change(place, now)
-        if (change?.type === 'tombstone') this.#add(tombstones, copyOf(place, change, now))
+        if (change?.type === 'tombstone') this.#add(tombstones, recordOf(place, change, now))
       }
     }
     return tombstones.length === 0 ? { type: 'noted' } : { type: 'copies', copies: tombstones, cursor: undefined }
   }
 
-  #add(copies: Copy[], copy: Copy | undefined): number {
+  #add(copies: ReplicatedRecord[], copy: ReplicatedRecord | undefined): number {
     if (copy === undefined) return 0
     copies.push(copy)
-    const bytes = copyBytes(copy)
+    const bytes = recordBytes(copy)
     this.#options.repair.bytesSent += bytes
     return bytes
   }

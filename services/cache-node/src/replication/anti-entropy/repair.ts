@@ -14,7 +14,7 @@
  */
 import type { View } from '@ringhold/sdk/membership'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { Differences } from '../rebalance/differences.ts'
@@ -22,7 +22,7 @@ import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, TokenDigest } from '../wire/messages.ts'
+import type { RpcResult, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
 import { Confirmations } from './confirmations.ts'
 import { DigestBuckets } from './digest-buckets.ts'
@@ -42,7 +42,7 @@ const settleMs = 100
 const jitter = 0.1
 
 export interface RepairOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Ownership
   readonly sync: Pick<TokenSync, 'isSettled'>
   readonly pulls: Pulls
@@ -62,7 +62,7 @@ interface RepairRound {
 export class Repair implements PullListener {
   bytesSent = 0
   readonly #options: RepairOptions
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #confirmations: Confirmations
   readonly #comparisons = new Map<string, Comparison>()
   readonly #incarnations = new Map<string, number>()
@@ -257,7 +257,7 @@ export class Repair implements PullListener {
     const { sums, digests } = buckets.held(this.#core.store)
     comparison.isInFlight = true
     this.bytesSent += requestBytes + bucketSumBytes * sums.length
-    this.#core.ask(peer, { type: 'compare-buckets', ring, width, sums }, (outcome) => {
+    this.#core.sendRequest(peer, { type: 'compare-buckets', ring, width, sums }, (outcome) => {
       comparison.isInFlight = false
       const reply = outcome.type === 'reply' && outcome.reply.type === 'compared-buckets' ? outcome.reply : undefined
       if (reply === undefined || ring !== this.#core.ring.checksum) {
@@ -298,18 +298,18 @@ export class Repair implements PullListener {
     }
     const digests = batch.map((token) => this.#core.floors.digest(token, this.#confirmations.isDue(token, peer)))
     this.bytesSent += requestBytes + digestBytes * digests.length
-    this.#core.ask(peer, { type: 'compare', digests }, (outcome) => {
+    this.#core.sendRequest(peer, { type: 'compare', digests }, (outcome) => {
       comparison.isInFlight = false
       const isAnswer = outcome.type === 'reply' && outcome.reply.type === 'compared'
       if (isAnswer && ring === this.#core.ring.checksum) {
-        const isQuick = this.#core.asks.roundTrips.isQuick(this.#core.now - askedAt)
+        const isQuick = this.#core.rpc.roundTrips.isQuick(this.#core.now - askedAt)
         this.#learn(round, digests, outcome)
         this.#compare(round, at + batch.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
       } else this.#retry(comparison)
     })
   }
 
-  #learn({ peer, comparison }: RepairRound, sent: readonly TokenDigest[], outcome: AskSettled): void {
+  #learn({ peer, comparison }: RepairRound, sent: readonly TokenDigest[], outcome: RpcResult): void {
     if (outcome.type !== 'reply' || outcome.reply.type !== 'compared') return
     const differing = new Map(outcome.reply.differing.map((digest) => [digest.token, digest]))
     const known = new Map(outcome.reply.known.map((digest) => [digest.token, digest]))

@@ -7,12 +7,12 @@
  * it started dropping has stopped, and one that was an owner earlier lists only the entries it still has.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { CopyApplier } from '../rebalance/copy-applier.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, KeyVersion, PeerReply, TokenDigest } from '../wire/messages.ts'
+import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/messages.ts'
 
 /**
  * The initial delay before strays are checked. It doubles after each pass that drops nothing, up to the comparison
@@ -34,13 +34,13 @@ interface StrayBatch {
 }
 
 export interface StraysOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Ownership
   readonly applier: CopyApplier
 }
 
 export class Strays {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ownership: Ownership
   readonly #applier: CopyApplier
   /** The ring change count at which the current pass started. */
@@ -171,7 +171,7 @@ interface Candidate {
 }
 
 export interface StrayRoundOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly applier: CopyApplier
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
@@ -192,7 +192,7 @@ export interface StrayRoundOptions {
  */
 export class StrayRound {
   readonly #options: StrayRoundOptions
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #digests: TokenDigest[]
   readonly #differing = new TokenSet()
   /** Tokens of which an owner still holds an entry that is deleted here. Nothing of these is dropped. */
@@ -221,7 +221,7 @@ export class StrayRound {
       else this.#dropEqual()
       return
     }
-    this.#core.ask(owner, { type: 'compare', digests: this.#digests }, (outcome) => {
+    this.#core.sendRequest(owner, { type: 'compare', digests: this.#digests }, (outcome) => {
       if (this.#core.ringChanges !== this.#ringChanges) {
         this.#options.ended(0)
         return
@@ -279,7 +279,7 @@ export class StrayRound {
       return
     }
     const bytesMax = this.#core.settings.pageBytesMax * listShare
-    this.#core.ask(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (outcome) => {
+    this.#core.sendRequest(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (outcome) => {
       const reply = this.#replyOf(outcome, 'keyVersions')
       if (reply === undefined) return
       for (const keyVersion of reply.keyVersions) {
@@ -322,7 +322,7 @@ export class StrayRound {
       return
     }
     const references = unlisted.map(({ keyVersion }) => keyVersion)
-    this.#core.ask(this.#options.owners[rank] as string, { type: 'fetch', references }, (outcome) => {
+    this.#core.sendRequest(this.#options.owners[rank] as string, { type: 'fetch', references }, (outcome) => {
       const reply = this.#replyOf(outcome, 'copies')
       if (reply === undefined) return
       for (const copy of reply.copies) {
@@ -348,7 +348,7 @@ export class StrayRound {
     const { store, floors } = this.#core
     const owner = this.#options.owners[rank]
     if (owner !== undefined && digests.length > 0) {
-      this.#core.ask(owner, { type: 'compare', digests }, (outcome) => {
+      this.#core.sendRequest(owner, { type: 'compare', digests }, (outcome) => {
         if (this.#replyOf(outcome, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
       })
       return
@@ -359,7 +359,7 @@ export class StrayRound {
   }
 
   /** Returns the reply if it has the given type and the ring is unchanged. Otherwise ends the round. */
-  #replyOf<T extends PeerReply['type']>(outcome: AskSettled, type: T): Extract<PeerReply, { type: T }> | undefined {
+  #replyOf<T extends PeerReply['type']>(outcome: RpcResult, type: T): Extract<PeerReply, { type: T }> | undefined {
     const isSaid = outcome.type === 'reply' && outcome.reply.type === type
     if (isSaid && this.#core.ringChanges === this.#ringChanges) return outcome.reply as Extract<PeerReply, { type: T }>
     this.#options.ended(0)

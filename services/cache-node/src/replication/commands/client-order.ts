@@ -9,51 +9,53 @@
 import type { CommandView } from '@ringhold/sdk/protocol'
 import { isSameKey } from '../key-reference.ts'
 import type { Origin } from '../ownership/decide.ts'
-import type { Line, PendingCommand } from './pending-command.ts'
+import type { ClientQueue, PendingCommand } from './pending-command.ts'
 
 export class ClientOrder {
   /** By token. Each has a command that waits, and those are bounded. */
-  readonly #lines = new Map<number, Line[]>()
+  readonly #queues = new Map<number, ClientQueue[]>()
 
   /** ahead is the line that a command has to stand in; undefined: it may go on. */
-  ahead(command: CommandView, origin: Origin): Line | undefined {
-    const line = this.#lines.size > 0 && isOrdered(command, origin) ? this.#lineOf(command) : undefined
-    return line !== undefined && (command.isWrite || line.isWriting || line.behind.length > 0) ? line : undefined
+  blockingQueue(command: CommandView, origin: Origin): ClientQueue | undefined {
+    const queue = this.#queues.size > 0 && isOrdered(command, origin) ? this.#queueOf(command) : undefined
+    return queue !== undefined && (command.isWrite || queue.isWriting || queue.behind.length > 0) ? queue : undefined
   }
 
   /** enter takes a command that cannot be done at once. */
   enter(pending: PendingCommand): void {
     const { command, origin, token } = pending
     if (!isOrdered(command, origin)) return
-    pending.line = this.#lineOf(command)
-    if (pending.line === undefined) {
+    pending.queue = this.#queueOf(command)
+    if (pending.queue === undefined) {
       const { client, cache, key, isWrite } = command
-      pending.line = { client, cache, key, underWay: 1, isWriting: isWrite, behind: [] }
-      const others = this.#lines.get(token)
-      if (others === undefined) this.#lines.set(token, [pending.line])
-      else others.push(pending.line)
-    } else if (this.ahead(command, origin) === undefined) pending.line.underWay++
-    else pending.line.behind.push(pending)
+      pending.queue = { client, cache, key, inFlight: 1, isWriting: isWrite, behind: [] }
+      const others = this.#queues.get(token)
+      if (others === undefined) this.#queues.set(token, [pending.queue])
+      else others.push(pending.queue)
+    } else if (this.blockingQueue(command, origin) === undefined) pending.queue.inFlight++
+    else pending.queue.behind.push(pending)
   }
 
   /** leave takes note that nothing can overtake a command any more, and returns those whose turn it is. */
   leave(pending: PendingCommand): PendingCommand[] {
-    const { line, token } = pending
-    pending.line = undefined
-    if (line === undefined || --line.underWay > 0) return []
-    const firstWrite = line.behind.findIndex(({ command }) => command.isWrite)
-    line.isWriting = firstWrite === 0
-    line.underWay = firstWrite < 0 ? line.behind.length : Math.max(1, firstWrite)
-    if (line.underWay === 0) {
-      const lines = this.#lines.get(token) as Line[]
-      lines.splice(lines.indexOf(line), 1)
-      if (lines.length === 0) this.#lines.delete(token)
+    const { queue, token } = pending
+    pending.queue = undefined
+    if (queue === undefined || --queue.inFlight > 0) return []
+    const firstWrite = queue.behind.findIndex(({ command }) => command.isWrite)
+    queue.isWriting = firstWrite === 0
+    queue.inFlight = firstWrite < 0 ? queue.behind.length : Math.max(1, firstWrite)
+    if (queue.inFlight === 0) {
+      const queues = this.#queues.get(token) as ClientQueue[]
+      queues.splice(queues.indexOf(queue), 1)
+      if (queues.length === 0) this.#queues.delete(token)
     }
-    return line.behind.splice(0, line.underWay)
+    return queue.behind.splice(0, queue.inFlight)
   }
 
-  #lineOf(command: CommandView): Line | undefined {
-    return this.#lines.get(command.token)?.find((line) => line.client === command.client && isSameKey(line, command))
+  #queueOf(command: CommandView): ClientQueue | undefined {
+    return this.#queues
+      .get(command.token)
+      ?.find((queue) => queue.client === command.client && isSameKey(queue, command))
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Condition, Version } from '@ringhold/sdk/protocol'
 
 /** holds tells whether a condition holds for a key with this version (undefined: absent). */
-export function holds(condition: Condition, version: Version | undefined): boolean {
+export function conditionHolds(condition: Condition, version: Version | undefined): boolean {
   switch (condition.type) {
     case 'absent':
       return version === undefined

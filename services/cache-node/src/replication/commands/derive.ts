@@ -5,11 +5,11 @@ import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 
 /** Derived is a write with its outcome, once its version and the number of copies are known. */
-export interface Derived {
+export interface DerivedWrite {
   /** undefined: the entry is deleted. */
   readonly entry: Omit<Entry, 'version'> | undefined
   /** Whether the next increment may go on from it before it is applied. */
-  readonly isCount?: boolean
+  readonly isIncrement?: boolean
   readonly outcome: (version: Version, copies: number) => Outcome
 }
 
@@ -17,7 +17,7 @@ const miss: Outcome = { type: 'miss' }
 /** As decimal text, which every reader of the value understands. */
 const contentType = 'application/json'
 const numberPattern = /^-?\d{1,19}$/
-const [least, most] = [-(2n ** 63n), 2n ** 63n - 1n]
+const [int64Min, int64Max] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /** isDerived tells whether a command is one of these. */
 export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
@@ -25,14 +25,14 @@ export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
 }
 
 /** Returns whether a write is deduplicated. A get-and-touch without a condition is not, because it can be repeated. */
-export function isKnownAgain({ type, sequence, condition }: CommandView): boolean {
+export function isDeduplicated({ type, sequence, condition }: CommandView): boolean {
   return sequence !== 0 && (type !== 'get-and-touch' || condition !== undefined)
 }
 
 /** Returns the reply that the deduplication table keeps. The value of a get-and-touch stays in the store instead. */
-export function keptAnswerOf(derived: Derived | undefined, version: Version): Outcome | undefined {
-  const answer = derived?.outcome(version, 1)
-  return answer?.type === 'hit' && derived?.entry !== undefined ? undefined : answer
+export function savedReplyOf(derived: DerivedWrite | undefined, version: Version): Outcome | undefined {
+  const reply = derived?.outcome(version, 1)
+  return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply
 }
 
 /** Returns the error for a value that is larger than its caller accepts. */
@@ -42,7 +42,7 @@ export function tooLarge(valueBytes: number, valueBytesMax: number): RingholdErr
 }
 
 /** derive turns a command into a write; an outcome where there is nothing to write. Throws what refuses it: nothing is changed then. */
-export function derive(command: CommandView, stored: Entry | undefined, now: number): Derived | Outcome {
+export function derive(command: CommandView, stored: Entry | undefined, now: number): DerivedWrite | Outcome {
   const present = stored && freshOf(stored, now)
   if (command.type === 'increment') return increment(command, present, now)
   if (present === undefined) return miss
@@ -60,16 +60,16 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   return { entry, outcome: (version) => ({ type: 'hit', value, contentType, version, ttlMs }) }
 }
 
-function increment(command: CommandView, present: Entry | undefined, now: number): Derived {
-  const { by, initial = 0n, min = least, max = most, ttlMs } = command
-  const value = (present === undefined ? initial : numberIn(present.value)) + by
-  if (value < min || value > max || value < least || value > most) {
+function increment(command: CommandView, present: Entry | undefined, now: number): DerivedWrite {
+  const { by, initial = 0n, min = int64Min, max = int64Max, ttlMs } = command
+  const value = (present === undefined ? initial : parseInteger(present.value)) + by
+  if (value < min || value > max || value < int64Min || value > int64Max) {
     throw new RingholdError('RINGHOLD_OUT_OF_RANGE', { detail: `the number would become ${value}` })
   }
   const created = present === undefined
   const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
   return {
-    isCount: true,
+    isIncrement: true,
     entry: {
       value: new TextEncoder().encode(String(value)),
       contentType: present?.contentType ?? contentType,
@@ -82,7 +82,7 @@ function increment(command: CommandView, present: Entry | undefined, now: number
   }
 }
 
-function numberIn(value: Uint8Array): bigint {
+function parseInteger(value: Uint8Array): bigint {
   const text = String.fromCharCode(...value.subarray(0, 21)).trim()
   if (numberPattern.test(text) && value.length <= 21) return BigInt(text)
   throw new RingholdError('RINGHOLD_NOT_A_NUMBER', { detail: 'the value is no whole number in decimal digits' })

@@ -1,7 +1,7 @@
 import type { Outcome, RingholdError } from '@ringhold/sdk/protocol'
 
 /** Executed is an outcome and the name of the node that it comes from. */
-export interface Executed {
+export interface CommandResult {
   readonly outcome: Outcome
   readonly by: string
 }
@@ -10,7 +10,7 @@ export interface Executed {
 export const HIT_IN_SINK = 'hit-in-sink'
 
 /** Done takes the outcome of a command that is not known at once: one of the two is called, once, later. */
-export interface Done {
-  succeed(executed: Executed): void
+export interface CommandCallback {
+  succeed(executed: CommandResult): void
   fail(error: RingholdError): void
 }

@@ -1,22 +1,22 @@
 /** Execution of a command by the node that coordinates its token: reads at once, writes through their replicas. */
 import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
 import type { AbsenceReason } from '../../store/store.ts'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import type { Counters } from './counters.ts'
-import { isKnownAgain } from './derive.ts'
-import { type Done, type Executed, HIT_IN_SINK } from './executed.ts'
-import type { Answer } from './leases.ts'
+import { isDeduplicated } from './derive.ts'
+import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './executed.ts'
+import type { LeaseResult } from './leases.ts'
 import type { PendingCommand } from './pending-command.ts'
 import type { Retries } from './retries.ts'
-import type { Waiting } from './waiting.ts'
+import type { WaitingCommands } from './waiting.ts'
 import type { Writes } from './writes.ts'
 
-export interface ExecutionOptions {
-  readonly core: Core
+export interface LocalExecutionOptions {
+  readonly context: ReplicationContext
   readonly writes: Writes
   readonly retries: Retries
-  readonly waiting: Waiting
+  readonly waiting: WaitingCommands
   readonly counters: Counters
 }
 
@@ -26,24 +26,24 @@ const misses: Record<AbsenceReason, Outcome> = {
   deleted: { type: 'miss', reason: 'deleted' },
   never: { type: 'miss' },
 }
-const leaseOutcomes: Record<Answer, Outcome> = {
+const leaseOutcomes: Record<LeaseResult, Outcome> = {
   given: { type: 'accepted' },
   held: { type: 'held' },
   changed: { type: 'condition-failed' },
   free: { type: 'miss' },
 }
-const nothing = new Uint8Array(0)
+const noBytes = new Uint8Array(0)
 
-export class Execution {
-  readonly #core: Core
+export class LocalExecution {
+  readonly #context: ReplicationContext
   readonly #writes: Writes
   readonly #retries: Retries
-  readonly #waiting: Waiting
+  readonly #waiting: WaitingCommands
   readonly #counters: Counters
-  readonly #value = new OwnValue()
+  readonly #copyingSink = new CopyingSink()
 
-  constructor({ core, writes, retries, waiting, counters }: ExecutionOptions) {
-    this.#core = core
+  constructor({ context: core, writes, retries, waiting, counters }: LocalExecutionOptions) {
+    this.#context = core
     this.#writes = writes
     this.#retries = retries
     this.#waiting = waiting
@@ -54,52 +54,56 @@ export class Execution {
    * begin executes a command whose token is at hand. Returns undefined when `done` is told later, and 'must-wait', and nothing has
    * happened, where a write of its key in flight goes first.
    */
-  begin(command: CommandView, done: Done, sink?: HitSink): Executed | typeof HIT_IN_SINK | 'must-wait' | undefined {
+  tryExecute(
+    command: CommandView,
+    done: CommandCallback,
+    sink?: HitSink,
+  ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
     if (command.type === 'get') {
-      const mayWait = command.client !== 0 && this.#writes.isAhead(command)
+      const mayWait = command.client !== 0 && this.#writes.hasUnappliedWrite(command)
       return mayWait ? 'must-wait' : this.#read(command, sink)
     }
-    const isDeduplicated = isKnownAgain(command)
-    const number = isDeduplicated ? this.#core.outcomes.find(command) : 0
+    const hasKey = isDeduplicated(command)
+    const number = hasKey ? this.#context.dedup.find(command) : 0
     if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
-    const known = number === 0 ? undefined : this.#retries.known(number, command)
+    const known = number === 0 ? undefined : this.#retries.firstOutcome(number, command)
     if (known !== undefined) {
       const outcome = this.#retries.confirm(command, known, done)
-      return outcome && { outcome, by: this.#core.self }
+      return outcome && { outcome, by: this.#context.self }
     }
-    if (isDeduplicated && number === 0) this.#retries.checkIsNew(command)
+    if (hasKey && number === 0) this.#retries.checkIsNew(command)
     if (command.type === 'lease') return this.#lease(command, done)
     return this.#writes.begin(command, done, sink !== undefined)
   }
 
   /** run executes a pending command, perhaps behind others. Returns undefined when its caller is told later. */
-  run(pending: PendingCommand): Executed | undefined {
-    const executed = this.begin(pending.command, pending.done)
-    if (executed === 'must-wait') {
+  run(pending: PendingCommand): CommandResult | undefined {
+    const result = this.tryExecute(pending.command, pending.done)
+    if (result === 'must-wait') {
       this.#waiting.admit(pending)
       this.#writes.queue(pending)
       return undefined
     }
     this.#waiting.dismiss(pending)
-    return executed as Executed | undefined
+    return result as CommandResult | undefined
   }
 
-  #lease(command: CommandView, done: Done): Executed | undefined {
-    const { leases, now, self: by } = this.#core
+  #lease(command: CommandView, done: CommandCallback): CommandResult | undefined {
+    const { leases, now, self: by } = this.#context
     const { lease, ttlMs, waitMs, client } = command
-    const failed = this.#writes.judge(command)
+    const failed = this.#writes.checkCondition(command)
     if (failed !== undefined) return { outcome: failed, by }
     if (ttlMs === undefined) {
-      leases.end(command, lease)
+      leases.release(command, lease)
       return { outcome: leaseOutcomes.given, by }
     }
-    const tell = (answer: Answer) => done.succeed({ outcome: leaseOutcomes[answer], by })
-    const answer = leases.ask(command, { lease, ttlMs, waitMs, now, client }, tell)
+    const onResult = (answer: LeaseResult) => done.succeed({ outcome: leaseOutcomes[answer], by })
+    const answer = leases.request(command, { lease, ttlMs, waitMs, now, client }, onResult)
     return answer === undefined ? undefined : { outcome: leaseOutcomes[answer], by }
   }
 
-  #read(command: CommandView, sink: HitSink = this.#value): Executed | typeof HIT_IN_SINK {
-    const { store, now, self } = this.#core
+  #read(command: CommandView, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
+    const { store, now, self } = this.#context
     sink.now = now
     sink.isWhole = command.isWhole
     const found = store.readInto(command.token, command, now, sink)
@@ -108,15 +112,15 @@ export class Execution {
       return { outcome: misses[found], by: self }
     }
     if (!sink.isPutOff) this.#counters.hits++
-    return sink === this.#value ? { outcome: this.#value.take(), by: self } : HIT_IN_SINK
+    return sink === this.#copyingSink ? { outcome: this.#copyingSink.take(), by: self } : HIT_IN_SINK
   }
 }
 
 /** OwnValue is the sink of whoever has none: each value gets memory of its own. */
-class OwnValue implements HitSink {
+class CopyingSink implements HitSink {
   readonly isPutOff = false
   readonly at = 0
-  target: Uint8Array = nothing
+  target: Uint8Array = noBytes
   length = 0
   contentType = ''
   version = 0
@@ -124,17 +128,17 @@ class OwnValue implements HitSink {
   now = 0
   isWhole = false
   tags: Uint8Array | undefined = undefined
-  #kept: Uint8Array | undefined = undefined
+  #foundTags: Uint8Array | undefined = undefined
 
   onFound(): void {
     this.target = new Uint8Array(this.length)
-    this.#kept = this.tags
+    this.#foundTags = this.tags
   }
 
   take(): Outcome {
     const { target: value, contentType, version, expiresAt, now } = this
-    const tags = this.#kept
-    this.target = nothing
+    const tags = this.#foundTags
+    this.target = noBytes
     const hit = { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, now) } as const
     return tags === undefined ? hit : { ...hit, tags }
   }

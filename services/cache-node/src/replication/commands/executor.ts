@@ -8,17 +8,17 @@ import { type ByteCommand, CommandView, KeysAhead } from '@ringhold/sdk/protocol
 import { type Caches, keepTo } from '../../config/caches.ts'
 import type { CommandSamples } from '../../observability/command-samples.ts'
 import type { Store } from '../../store/store.ts'
-import type { Copies, Moment } from '../engine.ts'
+import type { Moment, ReplicationEngine } from '../engine.ts'
 import type { HitSink } from '../hit-sink.ts'
 import type { Origin } from '../ownership/decide.ts'
-import { type Executed, HIT_IN_SINK } from './executed.ts'
-import { Later } from './later.ts'
+import { type CommandResult, HIT_IN_SINK } from './executed.ts'
+import { DeferredResult } from './later.ts'
 
-export type { Executed } from './executed.ts'
+export type { CommandResult } from './executed.ts'
 
 /** Dependencies is what the executor needs of the node around it. */
-export interface Dependencies {
-  readonly copies: Copies
+export interface ExecutorOptions {
+  readonly engine: ReplicationEngine
   readonly store: Store
   /** What is set for single caches. Default: nothing. */
   readonly caches?: Caches
@@ -33,7 +33,7 @@ export interface Dependencies {
 }
 
 /** Ahead is what prepares for commands that are about to come to execute. */
-export interface Ahead {
+export interface Prefetcher {
   /** Where whoever has several commands finds their keys first. */
   readonly keysAhead: KeysAhead
   /** prepare does for the keys that were found what can be done for all of them at a time: a hint, see Store.expect. */
@@ -44,24 +44,24 @@ const noCaches: Caches = new Map()
 /** The wall clock is read again after so long: versions count in milliseconds, and asking it takes longer than a look-up. */
 const wallReadEveryMs = 1
 
-export class Executor implements Ahead {
+export class Executor implements Prefetcher {
   readonly keysAhead = new KeysAhead()
-  readonly #dependencies: Dependencies
+  readonly #options: ExecutorOptions
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
   #wallReadAt = Number.NEGATIVE_INFINITY
   /** For the next command whose outcome is not known at once. */
-  #later = new Later()
+  #deferred = new DeferredResult()
 
-  constructor(dependencies: Dependencies) {
-    this.#dependencies = dependencies
+  constructor(options: ExecutorOptions) {
+    this.#options = options
   }
 
   /** execute is begin for those who await: what comes later is a promise. */
-  execute(command: ByteCommand, origin: Origin): Executed | Promise<Executed>
-  execute(command: ByteCommand, origin: Origin, sink: HitSink): Executed | Promise<Executed> | undefined
-  execute(command: ByteCommand, origin: Origin, sink?: HitSink): Executed | Promise<Executed> | undefined {
+  execute(command: ByteCommand, origin: Origin): CommandResult | Promise<CommandResult>
+  execute(command: ByteCommand, origin: Origin, sink: HitSink): CommandResult | Promise<CommandResult> | undefined
+  execute(command: ByteCommand, origin: Origin, sink?: HitSink): CommandResult | Promise<CommandResult> | undefined {
     const begun = this.begin(command, origin, sink)
-    return begun instanceof Later ? new Promise((succeed, fail) => begun.tell({ succeed, fail })) : begun
+    return begun instanceof DeferredResult ? new Promise((succeed, fail) => begun.deliverTo({ succeed, fail })) : begun
   }
 
   /**
@@ -69,44 +69,53 @@ export class Executor implements Ahead {
    * node goes there before it returns, and it returns undefined; everything else is returned as without one. `heardAt` is
    * when the command was in this process at the latest, in milliseconds on the monotonic clock. Default: now.
    */
-  begin(asked: ByteCommand, origin: Origin, sink?: HitSink, heardAt?: number): Executed | Later | undefined {
-    const { samples } = this.#dependencies
+  begin(
+    input: ByteCommand,
+    origin: Origin,
+    sink?: HitSink,
+    receivedAt?: number,
+  ): CommandResult | DeferredResult | undefined {
+    const { samples } = this.#options
     const weight = samples === undefined ? 0 : samples.hotKeys.next()
-    if (samples === undefined || weight === 0) return this.#execute(asked, origin, sink, heardAt)
-    const begunAt = heardAt ?? this.#dependencies.now()
-    const executed = this.#execute(asked, origin, sink, heardAt)
-    this.#time(executed, begunAt, samples.note(asked, weight))
-    return executed
+    if (samples === undefined || weight === 0) return this.#execute(input, origin, sink, receivedAt)
+    const startedAt = receivedAt ?? this.#options.now()
+    const result = this.#execute(input, origin, sink, receivedAt)
+    this.#recordLatency(result, startedAt, samples.note(input, weight))
+    return result
   }
 
   /** Apart from begin, which would otherwise make room for what this function keeps with each command. */
-  #time(executed: Executed | Later | undefined, begunAt: number, took: (ms: number) => void): void {
-    const end = () => took(this.#dependencies.now() - begunAt)
-    if (executed instanceof Later) executed.onEnd(end)
+  #recordLatency(
+    result: CommandResult | DeferredResult | undefined,
+    startedAt: number,
+    took: (ms: number) => void,
+  ): void {
+    const end = () => took(this.#options.now() - startedAt)
+    if (result instanceof DeferredResult) result.onEnd(end)
     else end()
   }
 
   #execute(
-    asked: ByteCommand,
+    input: ByteCommand,
     origin: Origin,
     sink: HitSink | undefined,
-    heardAt: number | undefined,
-  ): Executed | Later | undefined {
-    const { copies, caches, onEffects } = this.#dependencies
-    const command = asked.type === 'get' ? asked : keepTo(caches ?? noCaches, CommandView.of(asked))
-    this.#look(command.type === 'get' ? heardAt : undefined)
-    const executed = copies.execute(command, origin, this.#moment, this.#later, sink)
-    if (copies.hasEffects) onEffects(executed === undefined || !copies.isGathering ? 'awaited' : 'unawaited')
-    if (executed === HIT_IN_SINK) return undefined
-    if (executed !== undefined) return executed
-    const later = this.#later
-    this.#later = new Later()
-    return later
+    receivedAt: number | undefined,
+  ): CommandResult | DeferredResult | undefined {
+    const { engine, caches, onEffects } = this.#options
+    const command = input.type === 'get' ? input : keepTo(caches ?? noCaches, CommandView.of(input))
+    this.#readClocks(command.type === 'get' ? receivedAt : undefined)
+    const result = engine.execute(command, origin, this.#moment, this.#deferred, sink)
+    if (engine.hasEffects) onEffects(result === undefined || !engine.canDeferFlush ? 'awaited' : 'unawaited')
+    if (result === HIT_IN_SINK) return undefined
+    if (result !== undefined) return result
+    const deferred = this.#deferred
+    this.#deferred = new DeferredResult()
+    return deferred
   }
 
   prepare(): void {
-    const { copies, store } = this.#dependencies
-    const { ring } = copies
+    const { engine, store } = this.#options
+    const { ring } = engine
     const { keys, frames } = this.keysAhead
     for (let at = 0; at < frames; at++) {
       const key = keys[at] as CommandView
@@ -122,10 +131,10 @@ export class Executor implements Ahead {
    * clock is enough, and they take a tenth less. Whatever changes something is stamped and fenced as of now: the process may
    * have been stopped between two commands.
    */
-  #look(heardAt?: number): void {
-    const { now, wallMs } = this.#dependencies
+  #readClocks(receivedAt?: number): void {
+    const { now, wallMs } = this.#options
     const moment = this.#moment
-    moment.now = heardAt === undefined ? now() : Math.max(heardAt, moment.now)
+    moment.now = receivedAt === undefined ? now() : Math.max(receivedAt, moment.now)
     if (moment.now - this.#wallReadAt < wallReadEveryMs) return
     this.#wallReadAt = moment.now
     moment.wallMs = wallMs()

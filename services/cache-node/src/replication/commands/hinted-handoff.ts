@@ -8,15 +8,12 @@
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Repair } from '../anti-entropy/repair.ts'
-import type { Core } from '../context.ts'
-import type { Identity } from '../dedup/dedup-table.ts'
-import { copyOf } from '../record.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import { recordOf } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, Copy } from '../wire/messages.ts'
+import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
 import type { Write } from './write.ts'
-
-/** Missed is a write that an owner lacks. */
-type Missed = Pick<Write, 'place' | 'change' | 'identity'>
 
 /** What a hint takes beyond its key. */
 const overheadBytes = 64
@@ -28,40 +25,41 @@ const slowestBytesPerMs = 2_048
 interface Hint {
   readonly place: KeyLocation
   readonly version: Version
-  readonly identity: Identity | undefined
+  readonly idempotencyKey: IdempotencyKey | undefined
   readonly at: number
 }
 
-interface Backlog {
+interface HintBacklog {
   hints: Hint[]
   bytes: number
   /** How many of them are on their way. */
-  underWay: number
+  inFlight: number
 }
 
-export interface HintsOptions {
-  readonly core: Core
+export interface HintedHandoffOptions {
+  readonly context: ReplicationContext
   readonly repair: Pick<Repair, 'ownerMissed'>
 }
 
 /** Returns the idempotency key of a write if the key's present record is that write, or a counter that includes it. */
-export function identityIn(
+export function idempotencyKeyIn(
   change: Change,
-  { version, identity }: Pick<Hint, 'version' | 'identity'>,
-): Identity | undefined {
-  const isIncluded = change.version === version || (change.version > version && identity?.answer?.type === 'counted')
+  { version, idempotencyKey: identity }: Omit<Hint, 'place' | 'at'>,
+): IdempotencyKey | undefined {
+  const isIncluded =
+    change.version === version || (change.version > version && identity?.savedReply?.type === 'counted')
   return isIncluded ? identity : undefined
 }
 
-export class Hints {
-  readonly #core: Core
+export class HintedHandoff {
+  readonly #context: ReplicationContext
   readonly #repair: Pick<Repair, 'ownerMissed'>
-  readonly #backlogs = new Map<string, Backlog>()
+  readonly #backlogs = new Map<string, HintBacklog>()
   #size = 0
   #tryAt = 0
 
-  constructor({ core, repair }: HintsOptions) {
-    this.#core = core
+  constructor({ context: core, repair }: HintedHandoffOptions) {
+    this.#context = core
     this.#repair = repair
   }
 
@@ -74,58 +72,58 @@ export class Hints {
     const tokens = new TokenSet()
     for (const [owner, { hints }] of this.#backlogs) {
       for (const token of TokenSet.of(hints.map(({ place }) => place.token))) {
-        if (this.#core.ring.owners(token).includes(owner)) tokens.add(token)
+        if (this.#context.ring.owners(token).includes(owner)) tokens.add(token)
       }
     }
     return tokens
   }
 
   /** keep remembers that an owner missed a key, or gives up when there is no room for that. */
-  keep(owner: string, { place: { token, cache, key }, change: { version }, identity }: Missed): void {
+  add(owner: string, { place: { token, cache, key }, change: { version }, idempotencyKey }: Write): void {
     const backlog = this.#backlog(owner)
     const bytes = key.length + overheadBytes
-    if (backlog.bytes + bytes > this.#core.settings.hintBytesMax) {
-      this.giveUp(owner, { token })
+    if (backlog.bytes + bytes > this.#context.settings.hintBytesMax) {
+      this.leaveToRepair(owner, { token })
       return
     }
     // The key is part of what was received: a copy does not keep all of that.
     const place = { token, cache, key: new Uint8Array(key) }
     // A taken value would use the memory that hints save, so only the idempotency key of a take is kept.
-    const known = identity?.answer?.type === 'hit' ? { ...identity, answer: undefined } : identity
-    backlog.hints.push({ place, version, identity: known, at: this.#core.now })
+    const known = idempotencyKey?.savedReply?.type === 'hit' ? { ...idempotencyKey, answer: undefined } : idempotencyKey
+    backlog.hints.push({ place, version, idempotencyKey: known, at: this.#context.now })
     backlog.bytes += bytes
     this.#size++
   }
 
   /** giveUp leaves it to repair what an owner missed. */
-  giveUp(owner: string, { token }: Pick<KeyLocation, 'token'>): void {
+  leaveToRepair(owner: string, { token }: Pick<KeyLocation, 'token'>): void {
     this.#repair.ownerMissed(token, owner)
   }
 
   /** replay sends an owner what it missed, one request at a time. */
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
-    if (backlog === undefined || backlog.underWay > 0 || this.#core.isAway(owner)) return
-    const copies: Copy[] = []
+    if (backlog === undefined || backlog.inFlight > 0 || this.#context.isAway(owner)) return
+    const records: ReplicatedRecord[] = []
     const places: KeyLocation[] = []
     let bytes = 0
-    while (copies.length + 1 < batchMax && bytes < this.#core.settings.pageBytesMax) {
-      const hint = backlog.hints[backlog.underWay]
+    while (records.length + 1 < batchMax && bytes < this.#context.settings.pageBytesMax) {
+      const hint = backlog.hints[backlog.inFlight]
       if (hint === undefined) break
-      backlog.underWay++
-      const copy = this.#copy(hint)
-      if (copy === undefined) continue
-      copies.push(copy)
+      backlog.inFlight++
+      const record = this.#recordFor(hint)
+      if (record === undefined) continue
+      records.push(record)
       places.push(hint.place)
-      bytes += copy.type === 'entry' ? copy.value.length : 0
+      bytes += record.type === 'entry' ? record.value.length : 0
     }
-    if (copies.length === 0) {
+    if (records.length === 0) {
       this.#delivered(owner, backlog)
       return
     }
-    const timeoutMs = this.#core.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
-    const settled = (outcome: AskSettled) => this.#settled(owner, backlog, { places, outcome })
-    this.#core.ask(owner, { type: 'apply', copies }, settled, timeoutMs)
+    const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
+    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { places, outcome })
+    this.#context.sendRequest(owner, { type: 'apply', copies: records }, onResult, timeoutMs)
   }
 
   /** clear forgets all: what they stand for is not in the store any more. */
@@ -136,60 +134,64 @@ export class Hints {
 
   /** tick lets go of what is too old, and tries owners that have said nothing for a while. */
   tick(): void {
-    const { now, settings } = this.#core
+    const { now, settings } = this.#context
     if (now < this.#tryAt || this.#size === 0) return
     this.#tryAt = now + settings.replicaTimeoutMs
     for (const [owner, backlog] of this.#backlogs) {
-      if (backlog.underWay === 0) this.#expire(owner, backlog)
+      if (backlog.inFlight === 0) this.#expire(owner, backlog)
       this.replay(owner)
     }
   }
 
-  #expire(owner: string, backlog: Backlog): void {
-    const since = this.#core.now - this.#core.settings.hintMs
+  #expire(owner: string, backlog: HintBacklog): void {
+    const since = this.#context.now - this.#context.settings.hintMs
     let old = 0
     for (let hint = backlog.hints[0]; hint !== undefined && hint.at < since; hint = backlog.hints[++old]) {
-      this.giveUp(owner, hint.place)
+      this.leaveToRepair(owner, hint.place)
     }
     this.#drop(owner, backlog, old)
   }
 
-  #settled(owner: string, backlog: Backlog, { places, outcome }: { places: KeyLocation[]; outcome: AskSettled }): void {
+  #replayCompleted(
+    owner: string,
+    backlog: HintBacklog,
+    { places, outcome }: { places: KeyLocation[]; outcome: RpcResult },
+  ): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
-      backlog.underWay = 0
+      backlog.inFlight = 0
       return
     }
     const { results } = outcome.reply
-    for (const [at, place] of places.entries()) if (results[at] !== 'held') this.giveUp(owner, place)
+    for (const [at, place] of places.entries()) if (results[at] !== 'held') this.leaveToRepair(owner, place)
     this.#delivered(owner, backlog)
   }
 
-  #delivered(owner: string, backlog: Backlog): void {
-    const delivered = backlog.underWay
-    backlog.underWay = 0
+  #delivered(owner: string, backlog: HintBacklog): void {
+    const delivered = backlog.inFlight
+    backlog.inFlight = 0
     this.#drop(owner, backlog, delivered)
     if (delivered > 0) this.replay(owner)
   }
 
-  #drop(owner: string, backlog: Backlog, count: number): void {
+  #drop(owner: string, backlog: HintBacklog, count: number): void {
     for (const { place } of backlog.hints.splice(0, count)) backlog.bytes -= place.key.length + overheadBytes
     this.#size -= count
     if (backlog.hints.length === 0) this.#backlogs.delete(owner)
   }
 
-  #copy({ place, version, identity }: Hint): Copy | undefined {
-    const { store, now } = this.#core
+  #recordFor({ place, version, idempotencyKey: identity }: Hint): ReplicatedRecord | undefined {
+    const { store, now } = this.#context
     const change = store.change(place, now)
     // The owner may hold an older version of a key that has been deleted, expired or evicted here since.
-    if (change === undefined) return this.#core.floors.tombstoneFor(place)
-    return copyOf(place, change, now, identityIn(change, { version, identity }))
+    if (change === undefined) return this.#context.floors.tombstoneFor(place)
+    return recordOf(place, change, now, idempotencyKeyIn(change, { version, idempotencyKey: identity }))
   }
 
-  #backlog(owner: string): Backlog {
+  #backlog(owner: string): HintBacklog {
     let backlog = this.#backlogs.get(owner)
     if (backlog === undefined) {
-      backlog = { hints: [], bytes: 0, underWay: 0 }
+      backlog = { hints: [], bytes: 0, inFlight: 0 }
       this.#backlogs.set(owner, backlog)
     }
     return backlog

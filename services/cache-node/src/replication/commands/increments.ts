@@ -7,16 +7,16 @@ import type { Entry } from '../../store/store.ts'
 import { isSameKey } from '../key-reference.ts'
 import type { Write } from './write.ts'
 
-interface Run {
+interface IncrementRun {
   last: Write
   size: number
 }
 
-export class Increments {
+export class PipelinedIncrements {
   /** By the slot of their key. */
-  readonly #runs = new Map<number, Run>()
+  readonly #runs = new Map<number, IncrementRun>()
 
-  begun(write: Write): void {
+  started(write: Write): void {
     const run = this.#runs.get(write.keySlot)
     if (run === undefined) this.#runs.set(write.keySlot, { last: write, size: 1 })
     else {

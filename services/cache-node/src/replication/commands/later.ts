@@ -1,13 +1,13 @@
 /** Later stands for an outcome that comes with a later input. A stream has thousands under way, and a promise takes ten objects for each. */
 import type { RingholdError } from '@ringhold/sdk/protocol'
-import type { Done, Executed } from './executed.ts'
+import type { CommandCallback, CommandResult } from './executed.ts'
 
-export class Later implements Done {
-  #done: Done | undefined = undefined
+export class DeferredResult implements CommandCallback {
+  #done: CommandCallback | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
 
   /** tell names the one who takes the outcome. To be called at once. */
-  tell(done: Done): void {
+  deliverTo(done: CommandCallback): void {
     this.#done = done
   }
 
@@ -16,8 +16,8 @@ export class Later implements Done {
     this.#onEnd = [...(this.#onEnd ?? []), ended]
   }
 
-  succeed(executed: Executed): void {
-    this.#done?.succeed(executed)
+  succeed(result: CommandResult): void {
+    this.#done?.succeed(result)
     this.#end()
   }
 

@@ -16,19 +16,19 @@ import { tagHashes } from '../../store/tag-log.ts'
 import { InvalidatedTags } from './invalidated-tags.ts'
 
 /** KeyPlace is a key of a cache, and the token that it belongs to. */
-export interface KeyPlace {
+export interface LeasedKey {
   readonly token: number
   readonly cache: string
   readonly key: Uint8Array
 }
 
 /**
- * Answer is what becomes of an ask. 'held': another has the lease, still. 'changed': the key is not as it was any more. 'free': the
+ * Answer is what becomes of an request. 'held': another has the lease, still. 'changed': the key is not as it was any more. 'free': the
  * holder has nothing to share, so that all who wait had better load at once, not one behind the other.
  */
-export type Answer = 'given' | 'held' | 'changed' | 'free'
+export type LeaseResult = 'given' | 'held' | 'changed' | 'free'
 
-export interface Ask {
+export interface LeaseRequest {
   /** The number that its holder has chosen for it. Who asks again with the same one still has it. */
   readonly lease: number
   /** For how long it is given, in milliseconds. */
@@ -40,8 +40,8 @@ export interface Ask {
   readonly client?: number
 }
 
-interface Waiter extends Ask {
-  readonly tell: (answer: Answer) => void
+interface Waiter extends LeaseRequest {
+  readonly onResult: (result: LeaseResult) => void
   readonly dueAt: number
 }
 
@@ -50,14 +50,14 @@ interface Lease {
   readonly token: number
   readonly cache: string
   readonly waiters: Waiter[]
-  readonly holder: Holder
+  readonly holder: LeaseHolder
   /** The number of the latest tag invalidation before the lease was granted. */
   readonly since: number
   readonly until: number
 }
 
 /** The leases that one client holds in one cache. */
-interface Holder {
+interface LeaseHolder {
   readonly name: string
   /** The hashes of their keys, oldest first. */
   readonly hashes: Set<number>
@@ -82,9 +82,9 @@ const defaultLimits: LeasesLimits = { leasesMax: 65_536, waitersMax: 65_536, inv
 export class Leases {
   /** By the hash of their keys. */
   readonly #leases = new Map<number, Lease>()
-  readonly #holders = new Map<string, Holder>()
+  readonly #holders = new Map<string, LeaseHolder>()
   /** The holder with the most leases, as of the last grant to each. A client that floods the table is soon this one. */
-  #largest: Holder | undefined
+  #largest: LeaseHolder | undefined
   readonly #invalidated: InvalidatedTags
   readonly #limits: LeasesLimits
   #waiting = 0
@@ -101,41 +101,41 @@ export class Leases {
   }
 
   /** ask returns the answer where it is known at once; otherwise `tell` is called with it, once. */
-  ask(place: KeyPlace, ask: Ask, tell: (answer: Answer) => void): Answer | undefined {
+  request(place: LeasedKey, request: LeaseRequest, onResult: (result: LeaseResult) => void): LeaseResult | undefined {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
-    if (present === undefined || present.until <= ask.now || present.id === ask.lease) {
-      const since = present?.id === ask.lease ? present.since : this.#invalidated.latest
-      this.#give(hash, place, { ask, waiters: present?.waiters ?? [], since })
+    if (present === undefined || present.until <= request.now || present.id === request.lease) {
+      const since = present?.id === request.lease ? present.since : this.#invalidated.latest
+      this.#grant(hash, place, { request, waiters: present?.waiters ?? [], since })
       return 'given'
     }
-    if (ask.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'held'
-    const dueAt = ask.now + Math.min(ask.waitMs, waitMsMax)
+    if (request.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'held'
+    const dueAt = request.now + Math.min(request.waitMs, waitMsMax)
     this.#waiting++
-    present.waiters.push({ ...ask, tell, dueAt })
+    present.waiters.push({ ...request, onResult, dueAt })
     this.#dueAt = Math.min(this.#dueAt, dueAt)
     return undefined
   }
 
   /** isHeld tells whether a lease is still there, and nothing has happened to its key, nor to these tags. */
-  isHeld(place: KeyPlace, lease: number, now: number, tags?: Uint8Array): boolean {
+  isHeld(place: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
     if (present === undefined || present.id !== lease || present.until <= now) return false
-    const isCut = tags !== undefined && this.#invalidated.hasAny(present.cache, tagHashes(tags), present.since)
-    if (isCut) this.#drop(hash, present, 'changed')
-    return !isCut
+    const isInvalidated = tags !== undefined && this.#invalidated.hasAny(present.cache, tagHashes(tags), present.since)
+    if (isInvalidated) this.#drop(hash, present, 'changed')
+    return !isInvalidated
   }
 
   /** end gives a lease up. */
-  end(place: KeyPlace, lease: number): void {
+  release(place: LeasedKey, lease: number): void {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
     if (present?.id === lease) this.#drop(hash, present, 'free')
   }
 
   /** changed says that a key was written to or deleted. Cheap as long as there are no leases. */
-  changed(place: KeyPlace): void {
+  changed(place: LeasedKey): void {
     if (this.#leases.size === 0) return
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
@@ -143,13 +143,13 @@ export class Leases {
   }
 
   /** cut says that a whole cache was cleared, or a tag in it: which keys have that is known only when they are loaded. */
-  cut(cache: string, tag?: number): void {
+  invalidated(cache: string, tag?: number): void {
     if (tag !== undefined) this.#invalidated.add(cache, tag)
     else for (const [hash, lease] of this.#leases) if (lease.cache === cache) this.#drop(hash, lease, 'changed')
   }
 
   /** keep drops the leases of all tokens but those that this node still coordinates. */
-  keep(isOurs: (token: number) => boolean): void {
+  retainTokens(isOurs: (token: number) => boolean): void {
     for (const [hash, lease] of this.#leases) if (!isOurs(lease.token)) this.#drop(hash, lease, 'held')
   }
 
@@ -158,23 +158,23 @@ export class Leases {
     if (now < this.#dueAt) return
     this.#dueAt = Number.POSITIVE_INFINITY
     for (const [hash, lease] of this.#leases) {
-      if (lease.until <= now) this.#passOn(hash, lease, now)
-      else this.#tellOverdue(lease, now)
+      if (lease.until <= now) this.#grantToNext(hash, lease, now)
+      else this.#timeOutWaiters(lease, now)
     }
   }
 
-  #give(
+  #grant(
     hash: number,
-    { token, cache }: Omit<KeyPlace, 'key'>,
-    { ask, waiters, since }: { ask: Ask; waiters: Waiter[]; since: number },
+    { token, cache }: Omit<LeasedKey, 'key'>,
+    { request, waiters, since }: { request: LeaseRequest; waiters: Waiter[]; since: number },
   ): void {
-    const until = ask.now + Math.min(ask.ttlMs, ttlMsMax)
+    const until = request.now + Math.min(request.ttlMs, ttlMsMax)
     // This comes before the removal, so that renewing the only lease of a cache keeps its invalidations.
     this.#invalidated.retain(cache)
     this.#remove(hash)
-    const holder = this.#holderOf(cache, ask.client)
+    const holder = this.#holderOf(cache, request.client)
     holder.hashes.add(hash)
-    this.#leases.set(hash, { id: ask.lease, token, cache, waiters, holder, since, until })
+    this.#leases.set(hash, { id: request.lease, token, cache, waiters, holder, since, until })
     this.#dueAt = Math.min(this.#dueAt, until)
     if (this.#largest === undefined || holder.hashes.size > this.#largest.hashes.size) this.#largest = holder
     if (this.#leases.size <= this.#limits.leasesMax) return
@@ -182,7 +182,7 @@ export class Leases {
     this.#drop(oldest, this.#leases.get(oldest) as Lease, 'held')
   }
 
-  #holderOf(cache: string, client = 0): Holder {
+  #holderOf(cache: string, client = 0): LeaseHolder {
     const name = `${cache}/${client}`
     const holder = this.#holders.get(name) ?? { name, hashes: new Set<number>() }
     this.#holders.set(name, holder)
@@ -200,25 +200,25 @@ export class Leases {
   }
 
   /** The first who waits has the lease now. */
-  #passOn(hash: number, lease: Lease, now: number): void {
+  #grantToNext(hash: number, lease: Lease, now: number): void {
     const [next, ...waiters] = lease.waiters
     this.#remove(hash)
     if (next === undefined) return
     this.#waiting--
-    this.#give(hash, lease, { ask: { ...next, now }, waiters, since: this.#invalidated.latest })
-    next.tell('given')
+    this.#grant(hash, lease, { request: { ...next, now }, waiters, since: this.#invalidated.latest })
+    next.onResult('given')
   }
 
-  #drop(hash: number, { waiters }: Lease, answer: Answer): void {
+  #drop(hash: number, { waiters }: Lease, result: LeaseResult): void {
     this.#remove(hash)
     this.#waiting -= waiters.length
-    for (const { tell } of waiters) tell(answer)
+    for (const { onResult: tell } of waiters) tell(result)
   }
 
-  #tellOverdue(lease: Lease, now: number): void {
+  #timeOutWaiters(lease: Lease, now: number): void {
     const { waiters, until } = lease
     for (let at = waiters.length - 1; at >= 0; at--) {
-      const { dueAt, tell } = waiters[at] as Waiter
+      const { dueAt, onResult: tell } = waiters[at] as Waiter
       if (dueAt <= now) {
         waiters.splice(at, 1)
         this.#waiting--
@@ -229,6 +229,6 @@ export class Leases {
   }
 }
 
-function hashOf({ cache, key }: KeyPlace): number {
+function hashOf({ cache, key }: LeasedKey): number {
   return hash32Bytes(key, hash32(cache, 0))
 }

@@ -2,13 +2,13 @@
 import type { CommandView, ErrorCode, Version } from '@ringhold/sdk/protocol'
 import type { Origin } from '../ownership/decide.ts'
 import type { KeyReference } from '../wire/messages.ts'
-import type { Done } from './executed.ts'
+import type { CommandCallback } from './executed.ts'
 
 /** Line is what one client has sent to one key and is not done, see client-order.ts. */
-export interface Line extends KeyReference {
+export interface ClientQueue extends KeyReference {
   readonly client: number
   /** How many have their turn, and whether that is a write. */
-  underWay: number
+  inFlight: number
   isWriting: boolean
   readonly behind: PendingCommand[]
 }
@@ -17,29 +17,29 @@ export interface PendingCommand {
   readonly command: CommandView
   readonly token: number
   readonly origin: Origin
-  readonly done: Done
+  readonly done: CommandCallback
   /** When its caller gets an error instead. */
   dueAt: number
   /** Where later commands of its client wait for it, or it for earlier ones. */
-  line: Line | undefined
+  queue: ClientQueue | undefined
   /** Whether it counts among those that wait. */
   isAdmitted: boolean
   /** The owner to ask next: those before it cannot be reached. It counts for the ring with this checksum only. */
   rank: number
-  rankedBy: string
+  rankedUnder: string
   /** When it was tried with the first owner. */
   firstTriedAt: number
   /** Whether it went to whoever had the token until it is claimed here. */
-  isSentBack: boolean
+  isSentToPreviousHolder: boolean
   /** How long it pauses before it is decided anew. */
-  pauseMs: number
+  backoffMs: number
   /** Whether its key was brought in from where its token comes from. */
   isFetched: boolean
   /** Whether somebody may have executed it without saying so. */
-  mayBeDone: boolean
+  mayBeExecuted: boolean
   /** Of a write: a version below the one that whoever is asked now would give it. */
   reserved: Version
   /** What its caller is told when its time is up, and what it waited for last. */
-  code: ErrorCode
-  why: string
+  timeoutCode: ErrorCode
+  waitReason: string
 }

@@ -6,68 +6,71 @@
  * as it does for a new write. A record that has expired or been evicted since counts as one copy.
  */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
-import { copyOf } from '../record.ts'
-import type { Done } from './executed.ts'
-import { identityIn } from './hinted-handoff.ts'
+import { recordOf } from '../record.ts'
+import type { CommandCallback } from './executed.ts'
+import { idempotencyKeyIn } from './hinted-handoff.ts'
 import type { Replicas } from './replicas.ts'
 import { Write } from './write.ts'
 
 export class Retries {
-  readonly #core: Core
+  readonly #context: ReplicationContext
   readonly #replicas: Replicas
 
-  constructor({ core, replicas }: { core: Core; replicas: Replicas }) {
-    this.#core = core
+  constructor({ context, replicas }: { context: ReplicationContext; replicas: Replicas }) {
+    this.#context = context
     this.#replicas = replicas
   }
 
   /** Throws if a write that is not in the table may have been dropped from it. A lease request is never in it. */
   checkIsNew(command: CommandView): void {
-    if (command.type === 'lease' || !this.#core.outcomes.mayBeForgotten(command)) return
+    if (command.type === 'lease' || !this.#context.dedup.mayBeForgotten(command)) return
     throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
   }
 
   /** Returns the first outcome of the write with this number in the table, or undefined if it has none. */
-  known(number: number, command: CommandView): Outcome | undefined {
-    const { outcomes } = this.#core
-    const type = outcomes.typeOf(number)
+  firstOutcome(number: number, command: CommandView): Outcome | undefined {
+    const { dedup } = this.#context
+    const type = dedup.typeOf(number)
     if (type === 'under way' || type === 'floor') return undefined
     if (command.ack === 'none') return { type: 'accepted' }
-    const version = outcomes.versionOf(number)
-    const answer = command.type === 'get-and-touch' ? this.#touched(command, version) : outcomes.answerOf(number)
-    if (answer !== undefined) return answer
+    const version = dedup.versionOf(number)
+    const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : dedup.savedReplyOf(number)
+    if (reply !== undefined) return reply
     if (command.type !== 'take' && command.type !== 'get-and-touch') return { type, version, copies: 1 }
     throw this.#unknown(`an earlier attempt has executed the ${command.type}, and its value is no longer available`)
   }
 
   /** Returns a known outcome with its present number of copies, or undefined if `done` gets it later. */
-  confirm(command: CommandView, known: Outcome, done: Done): Outcome | undefined {
-    const { store, now, self } = this.#core
+  confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
+    const { store, now, self } = this.#context
     const others = this.#replicas.of(command.token)
-    if (others.length === 0 || command.ack !== undefined || !('copies' in known)) return known
+    if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
     const { token, cache, client, sequence } = command
-    const { version = 0 } = known
+    const { version = 0 } = firstOutcome
     const place = { token, cache, key: new Uint8Array(command.key) }
     const change = store.change(place, now)
-    if (change === undefined || change.version < version) return known
-    const settled = (write: Write, isHeld: boolean): void => {
+    if (change === undefined || change.version < version) return firstOutcome
+    const onReplicaResult = (write: Write, isHeld: boolean): void => {
       if (isHeld) write.copies++
-      if (--write.waits === 0) done.succeed({ outcome: { ...known, copies: write.copies }, by: self })
+      if (--write.pendingReplicas === 0) done.succeed({ outcome: { ...firstOutcome, copies: write.copies }, by: self })
     }
-    const write = new Write({ place, change, settled, keySlot: 0, epoch: 0, lent: undefined })
-    const answer = command.type === 'set' || command.type === 'delete' ? undefined : known
-    write.identity = identityIn(change, { version, identity: { client, sequence, answer } })
-    const copy = copyOf(place, change, now, write.identity)
-    if (copy === undefined) return known
-    for (const other of others) if (this.#replicas.send(other, copy, write)) write.waits++
-    return write.waits === 0 ? known : undefined
+    const write = new Write({ place, change, onReplicaResult, keySlot: 0, epoch: 0, borrowedValue: undefined })
+    const reply = command.type === 'set' || command.type === 'delete' ? undefined : firstOutcome
+    write.idempotencyKey = idempotencyKeyIn(change, {
+      version,
+      idempotencyKey: { client, sequence, savedReply: reply },
+    })
+    const record = recordOf(place, change, now, write.idempotencyKey)
+    if (record === undefined) return firstOutcome
+    for (const other of others) if (this.#replicas.send(other, record, write)) write.pendingReplicas++
+    return write.pendingReplicas === 0 ? firstOutcome : undefined
   }
 
   /** Returns the reply to a get-and-touch, as long as the entry still has the version that it wrote. */
   #touched(command: CommandView, version: Version): Outcome | undefined {
-    const { store, now } = this.#core
+    const { store, now } = this.#context
     const entry = store.read(command, now)
     if (entry?.version !== version) return undefined
     const { value, contentType, expiresAt } = entry
@@ -76,6 +79,6 @@ export class Retries {
 
   /** Clients of every version know this code, and its `executed` is 'unknown'. */
   #unknown(detail: string): RingholdError {
-    return new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#core.self })
+    return new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
   }
 }

@@ -10,20 +10,20 @@
  * it went (failovers.ts). So two coordinators at once take a broken link, or one that is so slow that its node is suspect.
  */
 import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
-import type { Core } from '../context.ts'
-import type { Cuts } from '../invalidation/invalidations.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { Invalidator } from '../invalidation/invalidations.ts'
 import type { Claims } from '../ownership/claims.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
-import type { AskSettled } from '../wire/messages.ts'
+import type { RpcResult } from '../wire/messages.ts'
 import type { Counters } from './counters.ts'
 import { isDerived } from './derive.ts'
-import type { Executed } from './executed.ts'
-import type { Execution } from './execution.ts'
+import type { CommandResult } from './executed.ts'
+import type { LocalExecution } from './execution.ts'
 import type { PendingCommand } from './pending-command.ts'
-import type { Waiting } from './waiting.ts'
+import type { WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
 /** How long nobody else tries what just failed. */
@@ -31,16 +31,16 @@ const unreachableMs = 250
 /** A client's commands on one key are passed on one by one: with more than these behind one, to claim its token is quicker. */
 const behindMax = 8
 /** What a node answers that is not ready for the token yet: asking again helps. */
-const passing = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
+const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
 
 export interface RoutingOptions {
-  readonly core: Core
+  readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly claims: Pick<Claims, 'holderOf' | 'hurry'>
   readonly sync: Pick<TokenSync, 'isSettled' | 'fetchKey'>
-  readonly waiting: Waiting
-  readonly execution: Execution
-  readonly cuts: Pick<Cuts, 'isKept'>
+  readonly waiting: WaitingCommands
+  readonly execution: LocalExecution
+  readonly invalidator: Invalidator
   readonly failovers: Failover
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
@@ -48,42 +48,42 @@ export interface RoutingOptions {
 
 export class Routing {
   readonly #options: RoutingOptions
-  readonly #core: Core
+  readonly #context: ReplicationContext
   /** When a member could not be reached last; forgotten when it answers. */
   readonly #unreachableAt = new Map<string, number>()
 
   constructor(options: RoutingOptions) {
     this.#options = options
-    this.#core = options.core
+    this.#context = options.context
   }
 
   /** heard says that a member answered. */
-  heard(member: string): void {
+  noteContact(member: string): void {
     this.#unreachableAt.delete(member)
     this.#options.failovers.heard(member)
   }
 
   /** start returns the outcome of a pending command where it is known at once; undefined: it is told later. Throws what refuses it. */
-  start(pending: PendingCommand): Executed | undefined {
+  start(pending: PendingCommand): CommandResult | undefined {
     const { waiting } = this.#options
-    if (waiting.order.ahead(pending.command, pending.origin) !== undefined) {
-      pending.why = 'an earlier command of its client on this key waits'
+    if (waiting.order.blockingQueue(pending.command, pending.origin) !== undefined) {
+      pending.waitReason = 'an earlier command of its client on this key waits'
       waiting.admit(pending)
       return undefined
     }
     try {
-      const executed = this.#route(pending)
-      if (executed !== undefined) waiting.dismiss(pending)
-      return executed
+      const result = this.#route(pending)
+      if (result !== undefined) waiting.dismiss(pending)
+      return result
     } catch (error) {
       waiting.dismiss(pending)
       throw error
     }
   }
 
-  #route(pending: PendingCommand): Executed | undefined {
-    const { waiting, ownership, answers, execution, cuts } = this.#options
-    const { self, ring, now } = this.#core
+  #route(pending: PendingCommand): CommandResult | undefined {
+    const { waiting, ownership, answers, execution, invalidator: cuts } = this.#options
+    const { self, ring, now } = this.#context
     const { token, origin } = pending
     const owners = ring.owners(token)
     const decision = decide({ self, answers: answers(now), origin, state: ownership.state(token), owners })
@@ -92,43 +92,43 @@ export class Routing {
     if (decision.type !== 'pass-on') pending.rank = 0
     if (decision.type === 'here') {
       if (!this.#fetch(pending)) return undefined
-      if (cuts.isKept(pending.command)) return execution.run(pending)
-      pending.why = 'not all members have said whether they can keep it'
-      waiting.pause(pending)
+      if (cuts.isSupportedByAll(pending.command)) return execution.run(pending)
+      pending.waitReason = 'not all members have said whether they can keep it'
+      waiting.backOff(pending)
       return undefined
     }
     pending.isFetched = false
-    if (decision.type === 'pass-on') return this.#passOn(pending, owners)
-    this.#await(pending)
+    if (decision.type === 'pass-on') return this.#forward(pending, owners)
+    this.#awaitClaim(pending)
     return undefined
   }
 
   /** The token is to come here. What was passed on is not passed on once more. */
-  #await(pending: PendingCommand): void {
+  #awaitClaim(pending: PendingCommand): void {
     const { claims, waiting } = this.#options
     const { token, origin } = pending
-    const isPassedOn = origin === 'forwarded' || origin === 'failover'
-    const isCrowded = (pending.line?.behind.length ?? 0) > behindMax
-    const holder = isPassedOn || isCrowded || pending.isSentBack ? undefined : claims.holderOf(token)
+    const isForwarded = origin === 'forwarded' || origin === 'failover'
+    const isCrowded = (pending.queue?.behind.length ?? 0) > behindMax
+    const holder = isForwarded || isCrowded || pending.isSentToPreviousHolder ? undefined : claims.holderOf(token)
     if (holder !== undefined && !this.#isUnreachable(holder)) {
-      pending.isSentBack = true
-      this.#ask(pending, holder)
+      pending.isSentToPreviousHolder = true
+      this.#sendTo(pending, holder)
       return
     }
     claims.hurry(token)
-    pending.why = 'it is claiming the token'
-    waiting.stay(pending)
+    pending.waitReason = 'it is claiming the token'
+    waiting.park(pending)
   }
 
   /** resume goes on with a pending command, in a later input than the one that it came with. */
   resume(pending: PendingCommand): void {
     const { waiting } = this.#options
     try {
-      if (pending.dueAt <= this.#core.now || pending.command.caller?.destroyed) throw waiting.overdue(pending)
-      const executed = this.#route(pending)
-      if (executed === undefined) return
+      if (pending.dueAt <= this.#context.now || pending.command.caller?.destroyed) throw waiting.timeoutError(pending)
+      const result = this.#route(pending)
+      if (result === undefined) return
       waiting.dismiss(pending)
-      pending.done.succeed(executed)
+      pending.done.succeed(result)
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       this.#fail(pending, error)
@@ -136,9 +136,9 @@ export class Routing {
   }
 
   #fail(pending: PendingCommand, error: RingholdError): void {
-    if (error.retryable) this.#options.waiting.sendBack(pending)
+    if (error.retryable) this.#options.waiting.failQueuedBehind(pending)
     this.#options.waiting.dismiss(pending)
-    pending.done.fail(pending.mayBeDone && pending.command.isWrite ? withUnknownOutcome(error) : error)
+    pending.done.fail(pending.mayBeExecuted && pending.command.isWrite ? withUnknownOutcome(error) : error)
   }
 
   /** Whether the key can be relied on now; otherwise the pending command goes on when it was fetched. */
@@ -152,21 +152,21 @@ export class Routing {
     sync.fetchKey({ token, cache: command.cache, key: command.key }, (isFetched) => {
       isDone = true
       // The version of an unconditional write is higher than whatever could have been fetched, unless it comes again.
-      pending.isFetched = isFetched || (isBlind(command) && command.reserved === 0)
+      pending.isFetched = isFetched || (isBlindWrite(command) && command.reserved === 0)
       if (isReturned && pending.isFetched) this.resume(pending)
-      else if (isReturned) this.#again(pending)
+      else if (isReturned) this.#retry(pending)
     })
     isReturned = true
-    if (!pending.isFetched) pending.why = 'the entries of the token are on their way'
-    if (isDone && !pending.isFetched) waiting.pause(pending)
+    if (!pending.isFetched) pending.waitReason = 'the entries of the token are on their way'
+    if (isDone && !pending.isFetched) waiting.backOff(pending)
     return pending.isFetched
   }
 
-  #passOn(pending: PendingCommand, owners: readonly string[]): Executed | undefined {
+  #forward(pending: PendingCommand, owners: readonly string[]): CommandResult | undefined {
     const { failovers } = this.#options
-    const { self, ring, now } = this.#core
-    if (pending.rankedBy !== ring.checksum) {
-      pending.rankedBy = ring.checksum
+    const { self, ring, now } = this.#context
+    if (pending.rankedUnder !== ring.checksum) {
+      pending.rankedUnder = ring.checksum
       pending.rank = 0
     }
     if (pending.rank === 0) pending.firstTriedAt = now
@@ -174,34 +174,34 @@ export class Routing {
       const owner = owners[rank] as string
       if (owner === self) {
         const isBack = owners.slice(0, rank).some((before) => failovers.hasHeard(before, pending.firstTriedAt))
-        if (!isBack && failovers.mayFailOver(pending.token)) return this.#standIn(pending)
+        if (!isBack && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
         break
       }
-      if (this.#core.isAway(owner) || this.#isUnreachable(owner)) continue
+      if (this.#context.isAway(owner) || this.#isUnreachable(owner)) continue
       pending.rank = rank
-      this.#ask(pending, owner)
+      this.#sendTo(pending, owner)
       return undefined
     }
     pending.rank = 0
-    pending.code = 'RINGHOLD_OWNER_UNREACHABLE'
-    pending.why = 'no owner can be reached'
-    this.#options.waiting.pause(pending)
+    pending.timeoutCode = 'RINGHOLD_OWNER_UNREACHABLE'
+    pending.waitReason = 'no owner can be reached'
+    this.#options.waiting.backOff(pending)
     return undefined
   }
 
   /** All owners before this node are out of reach. */
-  #standIn(pending: PendingCommand): Executed | undefined {
+  #failOver(pending: PendingCommand): CommandResult | undefined {
     const { ownership } = this.#options
-    const coordinator = this.#core.ring.coordinator(pending.token)
+    const coordinator = this.#context.ring.coordinator(pending.token)
     if (ownership.count('provisional') === 0)
-      this.#core.log('info', 'coordinates in the stead of another', { coordinator })
+      this.#context.log('info', 'coordinates in the stead of another', { coordinator })
     ownership.set(pending.token, 'provisional')
     return this.#route(pending)
   }
 
-  #ask(pending: PendingCommand, owner: string): void {
+  #sendTo(pending: PendingCommand, owner: string): void {
     const { waiting, counters } = this.#options
-    const { now, settings } = this.#core
+    const { now, settings } = this.#context
     waiting.admit(pending)
     counters.forwarded++
     const { command, rank, origin } = pending
@@ -210,27 +210,36 @@ export class Routing {
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : leftMs
     // Who was asked for a failover asks for none: so a command passes two nodes at most before it is executed.
     const failover = rank > 0 && origin !== 'failover'
-    if (command.isWrite) this.#identify(pending, leftMs)
+    if (command.isWrite) this.#prepareWrite(pending, leftMs)
     const request = failover
       ? ({ type: 'command', command, failover } as const)
       : ({ type: 'command', command } as const)
-    this.#core.ask(owner, request, (outcome) => this.#asked(pending, { owner, askedAt: now }, outcome), timeoutMs)
+    this.#context.sendRequest(
+      owner,
+      request,
+      (outcome) => this.#forwardCompleted(pending, { owner, sentAt: now }, outcome),
+      timeoutMs,
+    )
   }
 
   /** Whoever executes it is to know it again, and how long it may be begun: from the time of the fleet that the request names. */
-  #identify(pending: PendingCommand, leftMs: number): void {
+  #prepareWrite(pending: PendingCommand, leftMs: number): void {
     const { command } = pending
-    const { clock, wallMs, identity } = this.#core
+    const { clock, wallMs, forwarder } = this.#context
     pending.reserved = clock.next(wallMs)
     command.leftMs = leftMs
     if (command.sequence !== 0) return
-    command.client = identity.client
-    identity.sequence = (identity.sequence % 0xffff_ffff) + 1
-    command.sequence = identity.sequence
+    command.client = forwarder.client
+    forwarder.sequence = (forwarder.sequence % 0xffff_ffff) + 1
+    command.sequence = forwarder.sequence
   }
 
-  #asked(pending: PendingCommand, { owner, askedAt }: { owner: string; askedAt: number }, outcome: AskSettled): void {
-    if (outcome.type !== 'reply') this.#unanswered(pending, { owner, askedAt }, outcome.type)
+  #forwardCompleted(
+    pending: PendingCommand,
+    { owner, sentAt }: { owner: string; sentAt: number },
+    outcome: RpcResult,
+  ): void {
+    if (outcome.type !== 'reply') this.#unanswered(pending, { owner, sentAt }, outcome.type)
     else if (outcome.reply.type === 'outcome') {
       this.#options.waiting.dismiss(pending)
       pending.done.succeed({ outcome: outcome.reply.outcome, by: owner })
@@ -242,31 +251,31 @@ export class Routing {
   }
 
   #refused(pending: PendingCommand, owner: string, error: RingholdError): void {
-    const mayBeDone = error.executed === 'unknown'
-    if (error.code === 'RINGHOLD_WRONG_OWNER') this.#core.effects.push({ type: 'suspect-ring', member: owner })
-    if (!passing.has(error.code) || (mayBeDone && isOnce(pending))) this.#fail(pending, error)
+    const mayBeExecuted = error.executed === 'unknown'
+    if (error.code === 'RINGHOLD_WRONG_OWNER') this.#context.effects.push({ type: 'suspect-ring', member: owner })
+    if (!transientCodes.has(error.code) || (mayBeExecuted && isUnsafeToRepeat(pending))) this.#fail(pending, error)
     else {
-      if (mayBeDone) doubt(pending)
-      pending.why = `${owner} answered ${error.code}`
-      this.#again(pending)
+      if (mayBeExecuted) markInDoubt(pending)
+      pending.waitReason = `${owner} answered ${error.code}`
+      this.#retry(pending)
     }
   }
 
   #unanswered(
     pending: PendingCommand,
-    { owner, askedAt }: { owner: string; askedAt: number },
+    { owner, sentAt }: { owner: string; sentAt: number },
     type: 'refused' | 'failed',
   ): void {
-    const { now } = this.#core
+    const { now } = this.#context
     // It was a process before the present one that did not answer.
-    const isBack = this.#options.failovers.hasHeard(owner, askedAt)
-    const isLost = type === 'failed' && (isOnce(pending) || pending.dueAt <= now)
-    if (type === 'failed') doubt(pending)
-    pending.why = `${owner} did not answer`
+    const isBack = this.#options.failovers.hasHeard(owner, sentAt)
+    const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
+    if (type === 'failed') markInDoubt(pending)
+    pending.waitReason = `${owner} did not answer`
     if (isLost) {
       const detail = `${owner} did not answer in time`
       this.#fail(pending, new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: owner }))
-    } else if (isBack || (type === 'failed' && !this.#isSuspect(owner))) this.#again(pending)
+    } else if (isBack || (type === 'failed' && !this.#isSuspect(owner))) this.#retry(pending)
     else {
       this.#unreachableAt.set(owner, now)
       pending.rank++
@@ -274,43 +283,43 @@ export class Routing {
     }
   }
 
-  #again(pending: PendingCommand): void {
+  #retry(pending: PendingCommand): void {
     pending.rank = 0
     try {
-      this.#options.waiting.pause(pending)
+      this.#options.waiting.backOff(pending)
     } catch (error) {
       this.#fail(pending, error as RingholdError)
     }
   }
 
   #isSuspect(member: string): boolean {
-    return this.#core.view.get(member)?.status === 'suspect'
+    return this.#context.view.get(member)?.status === 'suspect'
   }
 
   #isUnreachable(member: string): boolean {
     const at = this.#unreachableAt.get(member)
-    return at !== undefined && this.#core.now - at < unreachableMs
+    return at !== undefined && this.#context.now - at < unreachableMs
   }
 
   #refusal({ code, detail, owner }: Decision & { type: 'refuse' }): RingholdError {
     if (owner === undefined) return new RingholdError(code, { detail, retryAfterMs })
     this.#options.counters.wrongOwner++
-    return new RingholdError(code, { detail, owner, ring: this.#core.ring.checksum })
+    return new RingholdError(code, { detail, owner, ring: this.#context.ring.checksum })
   }
 }
 
 /** Somebody may have executed it: whoever executes it from now on, and does not know of that, must not overwrite what came after. */
-function doubt(pending: PendingCommand): void {
-  pending.mayBeDone = true
+function markInDoubt(pending: PendingCommand): void {
+  pending.mayBeExecuted = true
   pending.command.reserved ||= pending.reserved
 }
 
 /** Whether executing a command twice is not the same as once: the first release does not know again what comes again. */
-function isOnce({ command }: PendingCommand): boolean {
+function isUnsafeToRepeat({ command }: PendingCommand): boolean {
   return command.condition !== undefined
 }
 
 /** Whether a command is a write that does not ask what is there. */
-function isBlind(command: CommandView): boolean {
+function isBlindWrite(command: CommandView): boolean {
   return command.isWrite && command.condition === undefined && !isDerived(command)
 }

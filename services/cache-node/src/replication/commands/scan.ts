@@ -12,14 +12,14 @@
  */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
-import type { AskSettled, KeyPlace, PeerReply, PeerRequest } from '../wire/messages.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { PeerReply, PeerRequest, RpcResult, ScanPosition } from '../wire/messages.ts'
 
 export interface ScanRequest {
   readonly cache: string
   /** What the keys begin with; empty: anything. */
   readonly prefix: Uint8Array
-  readonly from: KeyPlace
+  readonly from: ScanPosition
   /** Keys of a page at most. */
   readonly keysMax: number
 }
@@ -27,18 +27,18 @@ export interface ScanRequest {
 export interface ScanPage {
   readonly keys: readonly Uint8Array[]
   /** Where to go on; undefined: that was the last page. The same place again: who coordinates it does not answer now. */
-  readonly next: KeyPlace | undefined
+  readonly next: ScanPosition | undefined
 }
 
 export interface ScanOptions {
-  readonly core: Core
+  readonly context: ReplicationContext
   /** Whether this node coordinates the token now, and has what there is of it. */
-  readonly isAtHand: (token: number) => boolean
+  readonly isReady: (token: number) => boolean
 }
 
-type PartRequest = PeerRequest & { type: 'scan' }
-type Part = PeerReply & { type: 'scanned' }
-type Done = (page: ScanPage | RingholdError) => void
+type ShareRequest = PeerRequest & { type: 'scan' }
+type ScanShare = PeerReply & { type: 'scanned' }
+type ScanCallback = (page: ScanPage | RingholdError) => void
 
 /** Entries that are looked at for one request: what takes a millisecond. */
 const entriesMax = 4_096
@@ -54,37 +54,41 @@ export class Scan {
   }
 
   /** page finds the next keys; `done` is called once, perhaps at once. */
-  page({ cache, prefix, from, keysMax }: ScanRequest, done: Done): void {
-    const { core } = this.#options
+  page({ cache, prefix, from, keysMax }: ScanRequest, done: ScanCallback): void {
+    const { context: core } = this.#options
     const { ring, self } = core
     const share = Math.min(keysMax, shareMin + Math.ceil((keysMax * shareFactor) / ring.members.length))
-    const request: PartRequest = { type: 'scan', ring: ring.checksum, cache, prefix, from, keysMax: share }
-    const parts: Part[] = []
+    const request: ShareRequest = { type: 'scan', ring: ring.checksum, cache, prefix, from, keysMax: share }
+    const shares: ScanShare[] = []
     let error: RingholdError | undefined
     if (ring.members.length === 0) done({ keys: [], next: from })
     for (const [index, { name }] of ring.members.entries()) {
-      const settled = (outcome: AskSettled) => {
+      const onResult = (outcome: RpcResult) => {
         const reply = outcome.type === 'reply' ? outcome.reply : undefined
         if (reply?.type === 'refused') error = reply.error
-        parts.push(
-          reply?.type === 'scanned' ? reply : { type: 'scanned', keys: [], to: nextOwn(ring, index, from.token) },
+        shares.push(
+          reply?.type === 'scanned' ? reply : { type: 'scanned', keys: [], to: nextTokenOf(ring, index, from.token) },
         )
-        if (parts.length === ring.members.length) done(error ?? pageOf(ring, parts, { from, keysMax }))
+        if (shares.length === ring.members.length) done(error ?? pageOf(ring, shares, { from, keysMax }))
       }
-      if (name === self) settled({ type: 'reply', reply: this.serve(request) })
-      else core.ask(name, request, settled)
+      if (name === self) onResult({ type: 'reply', reply: this.serve(request) })
+      else core.sendRequest(name, request, onResult)
     }
   }
 
   /** serve answers what a node asks of the tokens that this one coordinates. */
-  serve({ ring: theirs, cache, prefix, from, keysMax }: PartRequest): PeerReply {
-    const { core, isAtHand } = this.#options
+  serve({ ring: theirs, cache, prefix, from, keysMax }: ShareRequest): PeerReply {
+    const { context: core, isReady: isAtHand } = this.#options
     const { ring, store, now, self } = core
     if (theirs !== ring.checksum) return { type: 'other-ring', ring: ring.checksum }
     const index = ring.members.findIndex(({ name }) => name === self)
     const keys: Uint8Array[] = []
     let entries = 0
-    for (let token = nextOwn(ring, index, from.token); token < tokenCount; token = nextOwn(ring, index, token + 1)) {
+    for (
+      let token = nextTokenOf(ring, index, from.token);
+      token < tokenCount;
+      token = nextTokenOf(ring, index, token + 1)
+    ) {
       if (!isAtHand(token) || entries >= entriesMax) return { type: 'scanned', keys, to: token }
       const here = store.digest(token).entries - store.tombstones(token)
       if (here === 0) continue
@@ -98,7 +102,7 @@ export class Scan {
 }
 
 /** nextOwn is the first token from `token` on that a member coordinates; tokenCount: there is none. */
-function nextOwn(ring: Ring, member: number, token: number): number {
+function nextTokenOf(ring: Ring, member: number, token: number): number {
   let next = token
   while (next < tokenCount && ring.coordinatorIndex(next) !== member) next++
   return next
@@ -107,12 +111,12 @@ function nextOwn(ring: Ring, member: number, token: number): number {
 /** pageOf puts the shares in order, up to where all of them reach. */
 function pageOf(
   ring: Ring,
-  parts: readonly Part[],
+  shares: readonly ScanShare[],
   { from, keysMax }: Pick<ScanRequest, 'from' | 'keysMax'>,
 ): ScanPage {
-  const to = parts.reduce((least, part) => Math.min(least, part.to), tokenCount)
+  const to = shares.reduce((least, each) => Math.min(least, each.to), tokenCount)
   const found: { readonly token: number; readonly key: Uint8Array }[] = []
-  for (const { keys } of parts) {
+  for (const { keys } of shares) {
     for (const key of keys) {
       const token = ring.tokenOfBytes(key)
       if (token <= to) found.push({ token, key })

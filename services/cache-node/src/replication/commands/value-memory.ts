@@ -7,4 +7,4 @@ export interface ValueMemory {
 }
 
 /** plainMemory leaves copies to the garbage collector. */
-export const plainMemory: ValueMemory = { copy: (value) => new Uint8Array(value), release: () => {} }
+export const heapMemory: ValueMemory = { copy: (value) => new Uint8Array(value), release: () => {} }

@@ -3,32 +3,32 @@
  * way count against one bound, wherever they wait; each has a deadline.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import type { TokenSet } from '../token-set.ts'
 import { ClientOrder } from './client-order.ts'
 import type { PendingCommand } from './pending-command.ts'
 
 const retryAfterMs = 1_000
 /** Rings that differ meet within milliseconds; asking once more costs one message. */
-const pauseMsMax = 100
+const backoffMsMax = 100
 
-interface Stay {
+interface ParkedCommand {
   readonly pending: PendingCommand
   /** undefined: until something changes. */
   readonly until: number | undefined
 }
 
-export class Waiting {
+export class WaitingCommands {
   readonly order = new ClientOrder()
-  readonly #core: Core
-  #stays: Stay[] = []
+  readonly #context: ReplicationContext
+  #parked: ParkedCommand[] = []
   #admitted = 0
   #bytes = 0
   /** How many of the admitted commands are unconditional deletes. */
   #deletes = 0
 
-  constructor(core: Core) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
   /** How many pending commands are under way. */
@@ -41,7 +41,7 @@ export class Waiting {
     if (pending.isAdmitted) return
     if (!this.#hasCapacityFor(pending)) {
       const detail = `${this.#admitted} commands wait for other nodes already`
-      throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#core.self, retryAfterMs })
+      throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#context.self, retryAfterMs })
     }
     pending.isAdmitted = true
     this.#admitted++
@@ -52,7 +52,7 @@ export class Waiting {
 
   /** Deletes have an allowance of their own, so that other commands cannot crowd them out, nor they the others. */
   #hasCapacityFor(pending: PendingCommand): boolean {
-    const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#core.settings
+    const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#context.settings
     if (isPlainDelete(pending) && this.#deletes < extraDeletesMax) return true
     const counted = this.#admitted - Math.min(this.#deletes, extraDeletesMax)
     return counted < waitingMax && this.#bytes + bytesOf(pending) <= waitingBytesMax
@@ -64,26 +64,26 @@ export class Waiting {
     this.#admitted--
     this.#bytes -= bytesOf(pending)
     if (isPlainDelete(pending)) this.#deletes--
-    for (const next of this.order.leave(pending)) this.#stays.push({ pending: next, until: this.#core.now })
+    for (const next of this.order.leave(pending)) this.#parked.push({ pending: next, until: this.#context.now })
   }
 
   /** sendBack has all fail that stands behind a write which its client will send again: they would overtake it. */
-  sendBack({ line }: PendingCommand): void {
-    if (line?.isWriting) for (const next of line.behind) next.dueAt = this.#core.now
+  failQueuedBehind({ queue }: PendingCommand): void {
+    if (queue?.isWriting) for (const next of queue.behind) next.dueAt = this.#context.now
   }
 
   /** stay keeps a pending command until something changes. */
-  stay(pending: PendingCommand): void {
+  park(pending: PendingCommand): void {
     this.admit(pending)
-    this.#stays.push({ pending, until: undefined })
+    this.#parked.push({ pending, until: undefined })
   }
 
   /** pause keeps a pending command for a while, longer each time. */
-  pause(pending: PendingCommand): void {
+  backOff(pending: PendingCommand): void {
     this.admit(pending)
-    const { now } = this.#core
-    this.#stays.push({ pending, until: Math.min(now + pending.pauseMs, pending.dueAt) })
-    pending.pauseMs = Math.min(pending.pauseMs * 2, pauseMsMax)
+    const { now } = this.#context
+    this.#parked.push({ pending, until: Math.min(now + pending.backoffMs, pending.dueAt) })
+    pending.backoffMs = Math.min(pending.backoffMs * 2, backoffMsMax)
   }
 
   /**
@@ -91,26 +91,26 @@ export class Waiting {
    * 'everything', and those whose pause is over.
    */
   take(changed: TokenSet | 'everything'): readonly PendingCommand[] {
-    if (this.#stays.length === 0) return []
-    const { now } = this.#core
+    if (this.#parked.length === 0) return []
+    const { now } = this.#context
     const taken: PendingCommand[] = []
-    const kept: Stay[] = []
-    for (const stay of this.#stays) {
-      const { pending, until } = stay
+    const kept: ParkedCommand[] = []
+    for (const park of this.#parked) {
+      const { pending, until } = park
       const hasChanged = changed === 'everything' || changed.has(pending.token)
       if (hasChanged || pending.dueAt <= now || (until !== undefined && until <= now)) taken.push(pending)
-      else kept.push(stay)
+      else kept.push(park)
     }
-    if (taken.length > 0) this.#stays = kept
+    if (taken.length > 0) this.#parked = kept
     return taken
   }
 
   /** overdue is what the caller of a pending command is told whose time is up. */
-  overdue({ code, mayBeDone, why }: PendingCommand): RingholdError {
-    const { self, ring } = this.#core
-    const detail = `${self} could not settle in time which node executes this: ${why}`
-    const facts = { detail, node: self, ring: ring.checksum, retryAfterMs }
-    return new RingholdError(code, { ...facts, executed: mayBeDone ? 'unknown' : 'no' })
+  timeoutError({ timeoutCode, mayBeExecuted, waitReason }: PendingCommand): RingholdError {
+    const { self, ring } = this.#context
+    const detail = `${self} could not settle in time which node executes this: ${waitReason}`
+    const fields = { detail, node: self, ring: ring.checksum, retryAfterMs }
+    return new RingholdError(timeoutCode, { ...fields, executed: mayBeExecuted ? 'unknown' : 'no' })
   }
 }
 

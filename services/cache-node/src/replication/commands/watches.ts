@@ -20,7 +20,7 @@ export interface WatchPort {
 }
 
 /** KeyPlace is a key, and the token that it belongs to. */
-interface KeyPlace {
+interface WatchedKey {
   readonly token: number
   readonly key: Uint8Array
 }
@@ -46,7 +46,7 @@ export class Watches {
   }
 
   /** changed says that a key was written to or deleted. Cheap as long as nobody watches. */
-  changed(place: KeyPlace): void {
+  changed(place: WatchedKey): void {
     if (this.#watches.size === 0) return
     let hash: number | undefined
     for (const watch of this.#watches) {
@@ -72,7 +72,7 @@ export class Watch {
   readonly #tokens = new Uint32Array(tokenCount / 32)
   readonly #port: WatchPort
   /** How much there was to tell so far, modulo 2^32. */
-  #number = 0
+  #sequence = 0
 
   constructor(port: WatchPort) {
     this.#port = port
@@ -88,28 +88,28 @@ export class Watch {
   }
 
   changed(hash: number): void {
-    this.#tell({ hash })
+    this.#notify({ hash })
   }
 
   cleared(cache: string): void {
-    this.#tell({ cache })
+    this.#notify({ cache })
   }
 
   lost(): void {
     this.#tokens.fill(0)
     // A number without a hash is a gap.
-    this.#tell({})
+    this.#notify({})
   }
 
   /** confirm answers whoever asks whether he has heard everything. */
   confirm(id: number): void {
-    writeNews(this.#port.writer, { number: this.#number, id })
+    writeNews(this.#port.writer, { number: this.#sequence, id })
   }
 
-  #tell(news: Omit<News, 'number'>): void {
-    this.#number = (this.#number + 1) >>> 0
+  #notify(message: Omit<News, 'number'>): void {
+    this.#sequence = (this.#sequence + 1) >>> 0
     if (!this.#port.hasRoom()) return
-    writeNews(this.#port.writer, { ...news, number: this.#number })
+    writeNews(this.#port.writer, { ...message, number: this.#sequence })
     this.#port.onWritten()
   }
 }

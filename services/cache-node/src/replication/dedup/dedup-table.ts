@@ -12,107 +12,113 @@
  */
 import { capabilities, type Outcome, type Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import { type CopiesSettings, defaultCopiesSettings } from '../settings.ts'
+import { defaultReplicationSettings, type ReplicationSettings } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
-import { KeptAnswers } from './saved-replies.ts'
+import { SavedReplies } from './saved-replies.ts'
 import { SequenceFloors } from './sequence-floors.ts'
 
 export type DedupSettings = Pick<
-  CopiesSettings,
+  ReplicationSettings,
   'dedupWritesMax' | 'dedupWindowMs' | 'dedupValueBytesMax' | 'dedupHandoverMax'
 >
 
-const sizeAtFirst = 256
-const markEveryMs = 1_000
+const initialSize = 256
+const checkpointIntervalMs = 1_000
 
 /** The outcomes by their numbers on the wire. 'under way' is not known yet; 'floor' carries a floor in a handover. */
 export const outcomeTypes = ['under way', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
 /** Identity is what a write is known by, however often and on whatever way it comes. */
-export interface Identity {
+export interface IdempotencyKey {
   /** The number of the client. */
   readonly client: number
   /** Which of its writes it is; 0: it has no identity. They count up to 2^32 and begin anew. */
   readonly sequence: number
   /** What its caller hears, where that does not follow from the type and the version. */
-  readonly answer?: Outcome | undefined
+  readonly savedReply?: Outcome | undefined
 }
 
 /** Noted is what is known of one write. */
-export interface Noted extends Identity {
+export interface DedupEntry extends IdempotencyKey {
   readonly token: number
   readonly version: Version
   readonly type: OutcomeType
 }
 
-export class Outcomes {
-  #size = sizeAtFirst
+export class DedupTable {
+  #size = initialSize
   #last = 0
-  #heads = new Float64Array(sizeAtFirst)
-  #before = new Float64Array(sizeAtFirst)
-  #clients = new Float64Array(sizeAtFirst)
-  #sequences = new Uint32Array(sizeAtFirst)
-  #versions = new Float64Array(sizeAtFirst)
-  #tokens = new Uint16Array(sizeAtFirst)
-  #types = new Uint8Array(sizeAtFirst)
+  #heads = new Float64Array(initialSize)
+  #previous = new Float64Array(initialSize)
+  #clients = new Float64Array(initialSize)
+  #sequences = new Uint32Array(initialSize)
+  #versions = new Float64Array(initialSize)
+  #tokens = new Uint16Array(initialSize)
+  #types = new Uint8Array(initialSize)
   readonly #settings: DedupSettings
   readonly #sizeMax: number
-  readonly #answers: KeptAnswers
+  readonly #replies: SavedReplies
   readonly #floors = new SequenceFloors()
   /** How far the numbers had come, and when. Versions tell no age: they leap with the clock of any peer. */
-  readonly #marks: { readonly at: number; readonly last: number }[] = []
+  readonly #checkpoints: { readonly at: number; readonly last: number }[] = []
   /** The last number that is older than `dedupWindowMs`. */
   #lastOld = 0
   /** The last number that has raised the floor of its client. */
   #lastRetired = 0
 
-  constructor(settings: DedupSettings = defaultCopiesSettings) {
+  constructor(settings: DedupSettings = defaultReplicationSettings) {
     this.#settings = settings
     this.#sizeMax = 2 ** Math.floor(Math.log2(settings.dedupWritesMax))
-    this.#size = Math.min(sizeAtFirst, this.#sizeMax)
-    this.#answers = new KeptAnswers(this.#sizeMax, settings.dedupValueBytesMax)
+    this.#size = Math.min(initialSize, this.#sizeMax)
+    this.#replies = new SavedReplies(this.#sizeMax, settings.dedupValueBytesMax)
   }
 
   tick(now: number): void {
-    const marks = this.#marks
-    if (now - (marks.at(-1)?.at ?? Number.NEGATIVE_INFINITY) >= markEveryMs) marks.push({ at: now, last: this.#last })
-    while (marks[0] !== undefined && now - marks[0].at >= this.#settings.dedupWindowMs) {
-      this.#lastOld = marks[0].last
-      marks.shift()
+    const checkpoints = this.#checkpoints
+    if (now - (checkpoints.at(-1)?.at ?? Number.NEGATIVE_INFINITY) >= checkpointIntervalMs)
+      checkpoints.push({ at: now, last: this.#last })
+    while (checkpoints[0] !== undefined && now - checkpoints[0].at >= this.#settings.dedupWindowMs) {
+      this.#lastOld = checkpoints[0].last
+      checkpoints.shift()
     }
     while (this.#lastRetired < this.#lastOld) this.#retireNext()
     this.#floors.tick(now)
-    this.#answers.forget(this.#last - this.#size)
+    this.#replies.forget(this.#last - this.#size)
   }
 
   /** Returns whether a write that `find` does not know may have been executed all the same. */
-  mayBeForgotten({ client, sequence }: Identity): boolean {
+  mayBeForgotten({ client, sequence }: IdempotencyKey): boolean {
     return this.#floors.covers(client, sequence)
   }
 
   /** find returns the number of a write; 0: it is not known. */
-  find({ client, sequence }: Identity): number {
+  find({ client, sequence }: IdempotencyKey): number {
     const forgotten = this.#last - this.#size
     let number = this.#heads[this.#headOf(client, sequence)] as number
     while (number > forgotten && number > 0) {
       const at = number & (this.#size - 1)
       if (this.#sequences[at] === sequence && this.#clients[at] === client) return number
-      number = this.#before[at] as number
+      number = this.#previous[at] as number
     }
     return 0
   }
 
   /** note keeps a write and returns its number; 0 for one without an identity. */
-  note({ client, sequence, answer }: Identity, token: number, version: Version, type: OutcomeType): number {
+  add(
+    { client, sequence, savedReply: answer }: IdempotencyKey,
+    token: number,
+    version: Version,
+    type: OutcomeType,
+  ): number {
     if (sequence === 0) return 0
     const number = ++this.#last
-    if (answer !== undefined) this.#answers.keep(number, answer)
+    if (answer !== undefined) this.#replies.save(number, answer)
     if (this.#size < this.#sizeMax && number - this.#size > this.#lastOld) this.#grow()
     if (number - this.#size > this.#lastRetired) this.#retireNext()
     const at = number & (this.#size - 1)
     const head = this.#headOf(client, sequence)
-    this.#before[at] = this.#heads[head] as number
+    this.#previous[at] = this.#heads[head] as number
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
@@ -124,7 +130,7 @@ export class Outcomes {
   }
 
   /** settle says what a write came to; undefined: to nothing, and it may be executed when it comes again. */
-  settle(number: number, type: OutcomeType | undefined): void {
+  complete(number: number, type: OutcomeType | undefined): void {
     if (number === 0 || number <= this.#last - this.#size) return
     const at = number & (this.#size - 1)
     if (type === undefined) this.#sequences[at] = 0
@@ -135,8 +141,8 @@ export class Outcomes {
     return outcomeTypes[this.#types[number & (this.#size - 1)] as number] as OutcomeType
   }
 
-  answerOf(number: number): Outcome | undefined {
-    return this.#answers.get(number, this.versionOf(number))
+  savedReplyOf(number: number): Outcome | undefined {
+    return this.#replies.get(number, this.versionOf(number))
   }
 
   versionOf(number: number): Version {
@@ -144,8 +150,8 @@ export class Outcomes {
   }
 
   /** Returns what the next coordinator of these tokens needs: their recent outcomes, oldest first, and the floors. */
-  of(tokens: TokenSet): Noted[] {
-    const noted: Noted[] = []
+  exportFor(tokens: TokenSet): DedupEntry[] {
+    const entries: DedupEntry[] = []
     const counts = new Uint32Array(tokenCount)
     const leftOut = new SequenceFloors()
     const forgotten = Math.max(this.#lastOld, this.#last - this.#size)
@@ -164,16 +170,16 @@ export class Outcomes {
         continue
       }
       counts[token] = (counts[token] as number) + 1
-      noted.push({ client, sequence, token, version, type, answer: this.answerOf(number) })
+      entries.push({ client, sequence, token, version, type, savedReply: this.savedReplyOf(number) })
     }
-    return [...noted.reverse(), ...notedFloors(this.#floors), ...notedFloors(leftOut)]
+    return [...entries.reverse(), ...floorEntries(this.#floors), ...floorEntries(leftOut)]
   }
 
   /** learn takes over what another node knows. */
-  learn(others: readonly Noted[]): void {
+  importEntries(others: readonly DedupEntry[]): void {
     for (const other of others) {
       if (other.type === 'floor') this.#floors.raise(other.client, other.sequence)
-      else if (this.find(other) === 0) this.note(other, other.token, other.version, other.type)
+      else if (this.find(other) === 0) this.add(other, other.token, other.version, other.type)
     }
   }
 
@@ -203,33 +209,33 @@ export class Outcomes {
     this.#types = copyOf(this.#types, new Uint8Array(size))
     this.#size = size
     this.#heads = new Float64Array(size)
-    this.#before = new Float64Array(size)
+    this.#previous = new Float64Array(size)
     for (let number = Math.max(1, this.#last - before); number < this.#last; number++) {
       const at = number & (size - 1)
       const head = this.#headOf(this.#clients[at] as number, this.#sequences[at] as number)
-      this.#before[at] = this.#heads[head] as number
+      this.#previous[at] = this.#heads[head] as number
       this.#heads[head] = number
     }
   }
 }
 
 /** Returns the part of a handover that a peer with these capabilities can read. */
-export function readableBy(knows: number, noted: readonly Noted[]): readonly Noted[] {
-  return (knows & capabilities.exactReplies) === 0 ? noted.filter(({ type }) => type !== 'floor') : noted
+export function readableBy(peerCapabilities: number, entries: readonly DedupEntry[]): readonly DedupEntry[] {
+  return (peerCapabilities & capabilities.exactReplies) === 0 ? entries.filter(({ type }) => type !== 'floor') : entries
 }
 
 /** Shortens a handover that does not fit into a message: the older half of its outcomes is replaced by floors. */
-export function halved(noted: readonly Noted[]): Noted[] {
-  const outcomes = noted.filter(({ type }) => type !== 'floor')
-  if (outcomes.length === 0) return noted.slice(Math.ceil(noted.length / 2))
+export function halved(entries: readonly DedupEntry[]): DedupEntry[] {
+  const outcomes = entries.filter(({ type }) => type !== 'floor')
+  if (outcomes.length === 0) return entries.slice(Math.ceil(entries.length / 2))
   const older = outcomes.splice(0, Math.ceil(outcomes.length / 2))
   const floors = new SequenceFloors()
-  for (const { client, sequence } of [...noted.filter(({ type }) => type === 'floor'), ...older]) {
+  for (const { client, sequence } of [...entries.filter(({ type }) => type === 'floor'), ...older]) {
     floors.raise(client, sequence)
   }
-  return [...outcomes, ...notedFloors(floors)]
+  return [...outcomes, ...floorEntries(floors)]
 }
 
-function notedFloors(floors: SequenceFloors): Noted[] {
+function floorEntries(floors: SequenceFloors): DedupEntry[] {
   return floors.all().map(({ client, sequence }) => ({ client, sequence, token: 0, version: 0, type: 'floor' }))
 }

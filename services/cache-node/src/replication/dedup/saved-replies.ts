@@ -9,10 +9,10 @@ import type { Outcome, Version } from '@ringhold/sdk/protocol'
 export const overheadBytes = 384
 const kinds = { counted: 0, created: 1, touched: 2 } as const
 
-export class KeptAnswers {
+export class SavedReplies {
   readonly #size: number
   readonly #bytesMax: number
-  #columns: AnswerColumns | undefined
+  #columns: ReplyColumns | undefined
   readonly #others = new Map<number, Outcome>()
   #bytes = 0
   /** None of the others has a lower number. A Map that is asked for its first entry walks over all that were deleted. */
@@ -25,15 +25,15 @@ export class KeptAnswers {
   }
 
   /** keep takes answers in the order of their numbers. */
-  keep(number: number, answer: Outcome): void {
-    if (answer.type === 'counted' || answer.type === 'replaced') {
-      this.#columns ??= new AnswerColumns(this.#size)
-      this.#columns.set(number, answer)
+  save(number: number, reply: Outcome): void {
+    if (reply.type === 'counted' || reply.type === 'replaced') {
+      this.#columns ??= new ReplyColumns(this.#size)
+      this.#columns.set(number, reply)
       return
     }
     if (this.#others.size === 0) this.#oldest = number
-    this.#others.set(number, answer)
-    this.#bytes += bytesOf(answer)
+    this.#others.set(number, reply)
+    this.#bytes += bytesOf(reply)
     while (this.#bytes > this.#bytesMax) this.#dropOldest()
   }
 
@@ -52,7 +52,7 @@ export class KeptAnswers {
   }
 }
 
-class AnswerColumns {
+class ReplyColumns {
   readonly #numbers: Float64Array
   readonly #values: BigInt64Array
   /** NaN: it does not expire. */
@@ -66,14 +66,14 @@ class AnswerColumns {
     this.#kinds = new Uint8Array(size)
   }
 
-  set(number: number, answer: Outcome): void {
+  set(number: number, reply: Outcome): void {
     const at = number % this.#numbers.length
     this.#numbers[at] = number
     this.#kinds[at] = kinds.touched
-    if (answer.type !== 'counted') return
-    this.#kinds[at] = answer.created ? kinds.created : kinds.counted
-    this.#values[at] = answer.value
-    this.#ttlsMs[at] = answer.ttlMs ?? Number.NaN
+    if (reply.type !== 'counted') return
+    this.#kinds[at] = reply.created ? kinds.created : kinds.counted
+    this.#values[at] = reply.value
+    this.#ttlsMs[at] = reply.ttlMs ?? Number.NaN
   }
 
   get(number: number, version: Version): Outcome | undefined {
@@ -86,7 +86,7 @@ class AnswerColumns {
   }
 }
 
-function bytesOf(answer: Outcome | undefined): number {
-  if (answer === undefined) return 0
-  return overheadBytes + (answer.type === 'hit' ? answer.value.length : 0)
+function bytesOf(reply: Outcome | undefined): number {
+  if (reply === undefined) return 0
+  return overheadBytes + (reply.type === 'hit' ? reply.value.length : 0)
 }

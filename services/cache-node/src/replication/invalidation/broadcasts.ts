@@ -1,15 +1,15 @@
 /** Sends invalidations to several members, and repeats them until each has confirmed or has been declared dead. */
 import { RingholdError } from '@ringhold/sdk/protocol'
-import type { Core } from '../context.ts'
-import type { AskSettled, Cut } from '../wire/messages.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
 /** Called once. `isComplete` is false if a member went away before it confirmed. */
 export type BroadcastDone = (error: RingholdError | undefined, isComplete: boolean) => void
 
 interface Broadcast {
-  readonly cuts: readonly Cut[]
+  readonly invalidations: readonly ReplicatedInvalidation[]
   /** The capabilities that each member must have. */
-  readonly needs: number
+  readonly requiredCapabilities: number
   /** Whether it goes to all members, including those that join meanwhile. */
   readonly isToAll: boolean
   readonly addressed: Set<string>
@@ -24,11 +24,11 @@ interface Broadcast {
 export const broadcastMsMax = 10_000
 
 export class Broadcasts {
-  readonly #core: Core
+  readonly #context: ReplicationContext
   readonly #open = new Set<Broadcast>()
 
-  constructor(core: Core) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
   get size(): number {
@@ -39,19 +39,19 @@ export class Broadcasts {
    * Sends invalidations to all members. Each must confirm under this node's ring, because a member with another ring
    * may have handed entries to a node that this one has not heard of yet.
    */
-  toAll(cuts: readonly Cut[], done: BroadcastDone): void {
-    this.#begin({ cuts, needs: 0, isToAll: true, done }, this.#core.peers)
+  toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
+    this.#begin({ invalidations, requiredCapabilities: 0, isToAll: true, done }, this.#context.peers)
   }
 
   /** Checks that some members have capabilities, by sending them an empty list that requires these. */
-  checkCapabilities(names: readonly string[], needs: number, done: BroadcastDone): void {
-    this.#begin({ cuts: [], needs, isToAll: false, done }, names)
+  checkCapabilities(names: readonly string[], requiredCapabilities: number, done: BroadcastDone): void {
+    this.#begin({ invalidations: [], requiredCapabilities, isToAll: false, done }, names)
   }
 
   tick(): void {
     if (this.#open.size === 0) return
-    const { now } = this.#core
-    const peers = new Set(this.#core.peers)
+    const { now } = this.#context
+    const peers = new Set(this.#context.peers)
     for (const broadcast of [...this.#open]) {
       for (const [name, retryAt] of broadcast.pending) {
         if (!peers.has(name)) {
@@ -68,29 +68,31 @@ export class Broadcasts {
     }
   }
 
-  #begin(what: Pick<Broadcast, 'cuts' | 'needs' | 'isToAll' | 'done'>, names: readonly string[]): void {
-    const dueAt = this.#core.now + broadcastMsMax
-    const broadcast: Broadcast = { ...what, addressed: new Set(), pending: new Map(), dueAt, isComplete: true }
+  #begin(options: Omit<Broadcast, 'addressed' | 'pending' | 'dueAt' | 'isComplete'>, names: readonly string[]): void {
+    const dueAt = this.#context.now + broadcastMsMax
+    const broadcast: Broadcast = { ...options, addressed: new Set(), pending: new Map(), dueAt, isComplete: true }
     this.#open.add(broadcast)
     for (const name of names) this.#send(broadcast, name)
     if (names.length === 0) this.#end(broadcast)
   }
 
   #send(broadcast: Broadcast, name: string): void {
-    const { ring, view } = this.#core
-    const { cuts, needs, isToAll } = broadcast
+    const { ring, view } = this.#context
+    const { invalidations, requiredCapabilities, isToAll } = broadcast
     broadcast.addressed.add(name)
     broadcast.pending.set(name, Number.POSITIVE_INFINITY)
     // A joining member has handed nothing to anyone, and may not know the whole ring yet.
     const checked = isToAll && view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
-    this.#core.ask(name, { type: 'cut', cuts, needs, ...checked }, (outcome) =>
-      this.#answered(broadcast, name, outcome),
+    this.#context.sendRequest(
+      name,
+      { type: 'cut', cuts: invalidations, needs: requiredCapabilities, ...checked },
+      (outcome) => this.#answered(broadcast, name, outcome),
     )
   }
 
-  #answered(broadcast: Broadcast, name: string, outcome: AskSettled): void {
+  #answered(broadcast: Broadcast, name: string, outcome: RpcResult): void {
     if (!this.#open.has(broadcast) || !broadcast.pending.has(name)) return
-    const { now, settings, effects } = this.#core
+    const { now, settings, effects } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined
     if (reply?.type === 'refused') this.#end(broadcast, reply.error)
     else if (reply?.type === 'noted') {
@@ -104,7 +106,7 @@ export class Broadcasts {
 
   #endIfConfirmed(broadcast: Broadcast): void {
     if (broadcast.isToAll) {
-      for (const name of this.#core.peers) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
+      for (const name of this.#context.peers) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
     }
     if (broadcast.pending.size === 0) this.#end(broadcast)
   }

@@ -7,13 +7,13 @@
  * reads that process's whole log once. The log of a node that has just joined is short.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
-import type { AskSettled, Cut, PeerReply, PeerRequest } from '../wire/messages.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { PeerReply, PeerRequest, ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
 /** Invalidations in one page, about 120 KB. */
-const cutsPerPage = 4_096
+const invalidationsPerPage = 4_096
 
-interface Reader {
+interface LogReader {
   /** The process whose log this is. */
   readonly instance: string | undefined
   /** Where the next page begins. */
@@ -26,19 +26,19 @@ interface Reader {
 }
 
 export class CatchUp {
-  readonly #core: Core
-  readonly #take: (cuts: readonly Cut[]) => void
-  readonly #readers = new Map<string, Reader>()
+  readonly #context: ReplicationContext
+  readonly #apply: (invalidations: readonly ReplicatedInvalidation[]) => void
+  readonly #readers = new Map<string, LogReader>()
   /** Whether some log may have to be read. */
   #isDue = false
   /** The process of each member in the last view. */
   #instances = new Map<string, string>()
   /** The processes whose whole logs are still to be read, by name. */
-  readonly #wholeLogs = new Map<string, Pick<Reader, 'position' | 'retryAt'>>()
+  readonly #wholeLogs = new Map<string, Pick<LogReader, 'position' | 'retryAt'>>()
 
-  constructor(core: Core, take: (cuts: readonly Cut[]) => void) {
-    this.#core = core
-    this.#take = take
+  constructor(context: ReplicationContext, apply: (invalidations: readonly ReplicatedInvalidation[]) => void) {
+    this.#context = context
+    this.#apply = apply
   }
 
   /** Calls `done`, perhaps at once, when a peer's log has been read up to `end`. It is not called if the peer goes. */
@@ -53,7 +53,7 @@ export class CatchUp {
   }
 
   viewChanged(): void {
-    const { view, self } = this.#core
+    const { view, self } = this.#context
     this.#isDue = true
     const members = [...view.values()]
     const unknown = members.filter(({ name, instance }) => name !== self && this.#instances.get(name) !== instance)
@@ -66,10 +66,10 @@ export class CatchUp {
     if (this.#wholeLogs.size > 0) this.#readWholeLogs()
     if (!this.#isDue) return
     this.#isDue = false
-    const { peers, now } = this.#core
+    const { peers, now } = this.#context
     for (const name of this.#readers.keys()) if (!peers.includes(name)) this.#readers.delete(name)
     for (const name of peers) {
-      if (this.#core.isAway(name)) continue
+      if (this.#context.isAway(name)) continue
       const reader = this.#readerOf(name)
       if (reader.readUnder === this.#incarnations(name) && reader.waiters.length === 0) continue
       this.#isDue = true
@@ -79,37 +79,38 @@ export class CatchUp {
 
   /** Answers a peer that reads this node's log. */
   serve({ from, isWholeLog }: PeerRequest & { type: 'missed-cuts' }): PeerReply {
-    const { cuts, position } = missedCuts(this.#core, from, cutsPerPage, isWholeLog)
-    return { type: 'cuts', cuts, position }
+    const { invalidations, position } = missedInvalidations(this.#context, from, invalidationsPerPage, isWholeLog)
+    return { type: 'cuts', cuts: invalidations, position }
   }
 
   #hasEntries(): boolean {
-    const { store } = this.#core
+    const { store } = this.#context
     for (let token = 0; token < tokenCount; token++) if (store.digest(token).entries > 0) return true
     return false
   }
 
   #readWholeLogs(): void {
     for (const [peer, reader] of this.#wholeLogs) {
-      if (!this.#core.view.has(peer)) this.#wholeLogs.delete(peer)
-      if (reader.retryAt > this.#core.now || !this.#core.peers.includes(peer) || this.#core.isAway(peer)) continue
+      if (!this.#context.view.has(peer)) this.#wholeLogs.delete(peer)
+      if (reader.retryAt > this.#context.now || !this.#context.peers.includes(peer) || this.#context.isAway(peer))
+        continue
       reader.retryAt = Number.POSITIVE_INFINITY
-      this.#core.ask(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: true }, (outcome) => {
+      this.#context.sendRequest(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: true }, (outcome) => {
         if (this.#wholeLogs.get(peer) !== reader) return
         const reply = outcome.type === 'reply' ? outcome.reply : undefined
-        reader.retryAt = this.#core.now + this.#core.settings.claimRetryMs
+        reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
         if (reply?.type === 'refused') this.#wholeLogs.delete(peer)
         if (reply?.type !== 'cuts') return
         // Every other node that needs these invalidations reads them itself, so they do not count as missed.
-        this.#take(reply.cuts.map((cut) => ({ ...cut, isDelivered: true })))
+        this.#apply(reply.cuts.map((invalidation) => ({ ...invalidation, isDelivered: true })))
         reader.position = reply.position
-        if (reply.cuts.length < cutsPerPage) this.#wholeLogs.delete(peer)
+        if (reply.cuts.length < invalidationsPerPage) this.#wholeLogs.delete(peer)
       })
     }
   }
 
-  #readerOf(peer: string): Reader {
-    const instance = this.#core.view.get(peer)?.instance
+  #readerOf(peer: string): LogReader {
+    const instance = this.#context.view.get(peer)?.instance
     let reader = this.#readers.get(peer)
     if (reader === undefined || reader.instance !== instance) {
       reader = { instance, position: 0, readUnder: '', isInFlight: false, retryAt: 0, waiters: [] }
@@ -119,21 +120,21 @@ export class CatchUp {
   }
 
   #incarnations(peer: string): string {
-    return `${this.#core.view.get(peer)?.incarnation} ${this.#core.incarnation}`
+    return `${this.#context.view.get(peer)?.incarnation} ${this.#context.incarnation}`
   }
 
-  #read(peer: string, reader: Reader): void {
+  #read(peer: string, reader: LogReader): void {
     if (reader.isInFlight) return
     reader.isInFlight = true
     const under = this.#incarnations(peer)
-    this.#core.ask(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: false }, (outcome) => {
+    this.#context.sendRequest(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: false }, (outcome) => {
       reader.isInFlight = false
       if (this.#readers.get(peer) === reader) this.#received(peer, reader, { outcome, under })
     })
   }
 
-  #received(peer: string, reader: Reader, { outcome, under }: { outcome: AskSettled; under: string }): void {
-    const { now, settings } = this.#core
+  #received(peer: string, reader: LogReader, { outcome, under }: { outcome: RpcResult; under: string }): void {
+    const { now, settings } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined
     if (reply?.type !== 'cuts') {
       // A node of version 0.1.0 has no such log, and sends its invalidations with every answer to a claim.
@@ -142,9 +143,9 @@ export class CatchUp {
       this.#isDue = true
       return
     }
-    this.#take(reply.cuts)
+    this.#apply(reply.cuts)
     reader.position = reply.position
-    const isLast = reply.cuts.length < cutsPerPage
+    const isLast = reply.cuts.length < invalidationsPerPage
     if (isLast) reader.readUnder = under
     const ready = reader.waiters.filter(({ end }) => end <= reply.position)
     reader.waiters = reader.waiters.filter(({ end }) => end > reply.position)
@@ -154,13 +155,18 @@ export class CatchUp {
 }
 
 /** Returns up to `max` of the tag invalidations that some member has missed, or of all, as they are sent to a peer. */
-export function missedCuts(
-  { store, now }: Core,
+export function missedInvalidations(
+  { store, now }: ReplicationContext,
   from: number,
   max: number,
   isWholeLog = false,
-): { cuts: Cut[]; position: number } {
-  const { cuts, position } = store.missedInvalidations(from, max, isWholeLog)
-  const sent = cuts.map(({ cache, tag, version, keptUntil }) => ({ cache, tag, version, ttlMs: keptUntil - now }))
-  return { cuts: sent, position }
+): { invalidations: ReplicatedInvalidation[]; position: number } {
+  const { cuts: invalidations, position } = store.missedInvalidations(from, max, isWholeLog)
+  const sent = invalidations.map(({ cache, tag, version, keptUntil }) => ({
+    cache,
+    tag,
+    version,
+    ttlMs: keptUntil - now,
+  }))
+  return { invalidations: sent, position }
 }

@@ -14,14 +14,14 @@
  */
 import { type CommandView, capabilities, defaultLimits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
-import type { Core } from '../context.ts'
-import type { Cut, PeerReply, PeerRequest } from '../wire/messages.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { PeerReply, PeerRequest, ReplicatedInvalidation } from '../wire/messages.ts'
 import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
-import { Keepers } from './capability-check.ts'
-import { CatchUp, missedCuts } from './catch-up.ts'
+import { CapabilityCheck } from './capability-check.ts'
+import { CatchUp, missedInvalidations } from './catch-up.ts'
 
 /** Cutting is a request to delete everything in a cache, or the entries that have one of some tags. */
-export interface Cutting {
+export interface InvalidationRequest {
   readonly cache: string
   /** See tag-hash.ts. */
   readonly tags?: readonly number[]
@@ -29,11 +29,11 @@ export interface Cutting {
   readonly caller?: CommandView['caller']
 }
 
-type Done = (error?: RingholdError) => void
+type InvalidationCallback = (error?: RingholdError) => void
 
-interface Queued extends Cutting {
+interface QueuedRequest extends InvalidationRequest {
   readonly dueAt: number
-  readonly done: Done
+  readonly done: InvalidationCallback
 }
 
 /** Clear is an invalidation of a whole cache that this node remembers. */
@@ -46,32 +46,35 @@ interface Clear {
 /** Rounds of the two phases in flight. Further requests wait, and then share a round. */
 export const invalidationRoundsMax = 8
 /** A round takes no further requests once it has this many invalidations. */
-const cutsPerRound = 4_096
+const invalidationsPerRound = 4_096
 /** Invalidations in the answer to a claim: what a node of version 0.1.0 can hold of tags, and what the frame can count. */
-const legacyTagCuts = 32_768
-const cutsPerAnswer = 65_535
+const legacyTagInvalidations = 32_768
+const invalidationsPerReply = 65_535
 /** For how long a clear is gossiped after it was received. */
 const gossipedMs = 60_000
 
-export class Cuts {
-  readonly #core: Core
+export class Invalidator {
+  readonly #context: ReplicationContext
   readonly #clears = new Map<string, Clear>()
   readonly #broadcasts: Broadcasts
   readonly #catchUp: CatchUp
-  readonly #cutKeepers: Keepers
-  readonly #largeKeepers: Keepers
-  #queue: Queued[] = []
+  readonly #tagSupport: CapabilityCheck
+  readonly #largeValueSupport: CapabilityCheck
+  #queue: QueuedRequest[] = []
   #rounds = 0
   #nextGossipAt = 0
 
-  constructor(core: Core) {
-    this.#core = core
-    this.#broadcasts = new Broadcasts(core)
-    this.#catchUp = new CatchUp(core, (cuts) => this.#learn(cuts))
-    const keepersOf = (what: string, needs: number) =>
-      new Keepers(core, what, (names, done) => this.#broadcasts.checkCapabilities(names, needs, done))
-    this.#cutKeepers = keepersOf('tags', capabilities.cuts)
-    this.#largeKeepers = keepersOf(`values of more than ${defaultLimits.valueBytesMax} bytes`, capabilities.largeValues)
+  constructor(context: ReplicationContext) {
+    this.#context = context
+    this.#broadcasts = new Broadcasts(context)
+    this.#catchUp = new CatchUp(context, (invalidations) => this.#applyMissed(invalidations))
+    const checkOf = (feature: string, required: number) =>
+      new CapabilityCheck(context, feature, (names, done) => this.#broadcasts.checkCapabilities(names, required, done))
+    this.#tagSupport = checkOf('tags', capabilities.cuts)
+    this.#largeValueSupport = checkOf(
+      `values of more than ${defaultLimits.valueBytesMax} bytes`,
+      capabilities.largeValues,
+    )
   }
 
   /** Whether nothing is in flight. */
@@ -80,32 +83,45 @@ export class Cuts {
   }
 
   /** Deletes everything in a cache, or all entries with a tag, on all nodes; `done` is called once. */
-  cut(what: Cutting, done: Done): void {
-    this.#queue.push({ ...what, dueAt: this.#core.now + broadcastMsMax, done })
+  cut(request: InvalidationRequest, done: InvalidationCallback): void {
+    this.#queue.push({ ...request, dueAt: this.#context.now + broadcastMsMax, done })
     this.#beginRounds()
   }
 
   /** Answers a peer that sends invalidations, or asks for those that it missed. */
   serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
     if (request.type === 'missed-cuts') return this.#catchUp.serve(request)
-    this.#take(request.cuts)
-    const { checksum } = this.#core.ring
+    this.#apply(request.cuts)
+    const { checksum } = this.#context.ring
     return (request.ring ?? checksum) === checksum ? { type: 'noted' } : { type: 'other-ring', ring: checksum }
   }
 
   /** Returns what the answer to a claim says about invalidations. */
-  forClaim({ fetchesMissedCuts }: PeerRequest & { type: 'claim' }): { cuts: Cut[]; missedCutsEnd?: number } {
+  forClaim({ fetchesMissedCuts }: PeerRequest & { type: 'claim' }): {
+    invalidations: ReplicatedInvalidation[]
+    missedCutsEnd?: number
+  } {
     const clears = this.#clearsSince(Number.NEGATIVE_INFINITY)
-    const end = this.#core.store.missedInvalidationsEnd
-    if (end === 0) return { cuts: clears }
-    if (fetchesMissedCuts) return { cuts: clears, missedCutsEnd: end }
-    const { cuts } = missedCuts(this.#core, end - 2 * legacyTagCuts, 2 * legacyTagCuts)
-    return { cuts: clears.concat(cuts.slice(-legacyTagCuts)).slice(0, cutsPerAnswer) }
+    const end = this.#context.store.missedInvalidationsEnd
+    if (end === 0) return { invalidations: clears }
+    if (fetchesMissedCuts) return { invalidations: clears, missedCutsEnd: end }
+    const { invalidations } = missedInvalidations(
+      this.#context,
+      end - 2 * legacyTagInvalidations,
+      2 * legacyTagInvalidations,
+    )
+    return {
+      invalidations: clears.concat(invalidations.slice(-legacyTagInvalidations)).slice(0, invalidationsPerReply),
+    }
   }
 
   /** Applies the invalidations that a peer's answer to a claim names, and then calls `done`, perhaps at once. */
-  fromClaim(peer: string, { cuts = [], missedCutsEnd = 0 }: PeerReply & { type: 'released' }, done: () => void): void {
-    this.#learn(cuts)
+  fromClaim(
+    peer: string,
+    { cuts: invalidations = [], missedCutsEnd = 0 }: PeerReply & { type: 'released' },
+    done: () => void,
+  ): void {
+    this.#applyMissed(invalidations)
     this.#catchUp.until(peer, missedCutsEnd, done)
   }
 
@@ -113,10 +129,10 @@ export class Cuts {
    * Returns whether all members can store what a command writes; false while they are being asked. Throws
    * RINGHOLD_UNSUPPORTED if one cannot.
    */
-  isKept({ type, tags, value }: CommandView): boolean {
+  isSupportedByAll({ type, tags, value }: CommandView): boolean {
     if (type !== 'set') return true
-    const areTagsKept = tags === undefined || this.#cutKeepers.areAll()
-    return areTagsKept && (value.length <= defaultLimits.valueBytesMax || this.#largeKeepers.areAll())
+    const areTagsSupported = tags === undefined || this.#tagSupport.isConfirmed()
+    return areTagsSupported && (value.length <= defaultLimits.valueBytesMax || this.#largeValueSupport.isConfirmed())
   }
 
   viewChanged(): void {
@@ -124,7 +140,7 @@ export class Cuts {
   }
 
   tick(): void {
-    const { now, settings, store, absences } = this.#core
+    const { now, settings, store, absences } = this.#context
     this.#broadcasts.tick()
     this.#catchUp.tick()
     if (this.#queue.length > 0) this.#dropAbandoned()
@@ -134,18 +150,19 @@ export class Cuts {
     for (const [cache, { keptUntil, receivedAt }] of this.#clears) {
       if (keptUntil <= now && store.forgetClear(cache, receivedAt)) this.#clears.delete(cache)
     }
-    const { peers, random } = this.#core
-    const cuts = this.#clearsSince(now - gossipedMs)
+    const { peers, random } = this.#context
+    const invalidations = this.#clearsSince(now - gossipedMs)
     const peer = peers[Math.floor(random() * peers.length)]
-    if (peer !== undefined && cuts.length > 0) this.#core.ask(peer, { type: 'cut', cuts }, () => {})
+    if (peer !== undefined && invalidations.length > 0)
+      this.#context.sendRequest(peer, { type: 'cut', cuts: invalidations }, () => {})
   }
 
   #beginRounds(): void {
     while (this.#rounds < invalidationRoundsMax && this.#queue.length > 0) {
       this.#dropAbandoned()
       let count = 0
-      for (let cuts = 0; count < this.#queue.length && cuts < cutsPerRound; count++) {
-        cuts += this.#queue[count]?.tags?.length ?? 1
+      for (let invalidations = 0; count < this.#queue.length && invalidations < invalidationsPerRound; count++) {
+        invalidations += this.#queue[count]?.tags?.length ?? 1
       }
       if (count > 0) this.#runRound(this.#queue.splice(0, count))
     }
@@ -153,7 +170,7 @@ export class Cuts {
 
   /** Fails the requests that have waited for too long, or whose callers have disconnected. */
   #dropAbandoned(): void {
-    const isAbandoned = ({ dueAt, caller }: Queued) => dueAt <= this.#core.now || caller?.destroyed === true
+    const isAbandoned = ({ dueAt, caller }: QueuedRequest) => dueAt <= this.#context.now || caller?.destroyed === true
     const abandoned = this.#queue.filter(isAbandoned)
     if (abandoned.length === 0) return
     this.#queue = this.#queue.filter((request) => !isAbandoned(request))
@@ -161,65 +178,72 @@ export class Cuts {
     for (const { done } of abandoned) done(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, executed: 'no' }))
   }
 
-  #runRound(requests: readonly Queued[]): void {
+  #runRound(requests: readonly QueuedRequest[]): void {
     this.#rounds++
-    const end: Done = (error) => {
+    const end: InvalidationCallback = (error) => {
       this.#rounds--
       for (const { done } of requests) done(error)
       this.#beginRounds()
     }
     // An invalidation that one member refuses must not have deleted anything on the others.
-    this.#cutKeepers.ensure((unsupported) => {
+    this.#tagSupport.ensure((unsupported) => {
       if (unsupported !== undefined) return end(unsupported)
       this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
         if (error !== undefined) return end(error)
-        this.#runPhase(requests, { isDelivered: isComplete && !this.#core.absences.isAnyAbsent }, end)
+        this.#runPhase(requests, { isDelivered: isComplete && !this.#context.absences.isAnyAbsent }, end)
       })
     })
   }
 
   #runPhase(
-    requests: readonly Cutting[],
-    phase: Pick<Cut, 'isComing' | 'isDelivered'>,
+    requests: readonly InvalidationRequest[],
+    phase: Pick<ReplicatedInvalidation, 'isComing' | 'isDelivered'>,
     done: (error: RingholdError | undefined, isComplete: boolean) => void,
   ): void {
-    const { clock, wallMs, settings } = this.#core
+    const { clock, wallMs, settings } = this.#context
     const version = clock.next(wallMs)
     const ttlMs = settings.tombstoneGraceMs
     const { isComing = false, isDelivered = false } = phase
-    const cuts = requests.flatMap(({ cache, tags = [undefined] }) =>
-      tags.map((tag): Cut => ({ cache, tag, version, ttlMs, isComing, isDelivered })),
+    const invalidations = requests.flatMap(({ cache, tags = [undefined] }) =>
+      tags.map((tag): ReplicatedInvalidation => ({ cache, tag, version, ttlMs, isComing, isDelivered })),
     )
-    this.#take(cuts)
-    this.#broadcasts.toAll(cuts, done)
+    this.#apply(invalidations)
+    this.#broadcasts.toAll(invalidations, done)
   }
 
   /**
    * Applies invalidations that were made without this node. After a partition, the side that made them answers for
    * them. They must not raise floors on this side, which does not have the other side's writes yet.
    */
-  #learn(cuts: readonly Cut[]): void {
-    this.#take(this.#core.absences.isMerging ? cuts.map((cut) => ({ ...cut, isDelivered: true })) : cuts)
+  #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
+    this.#apply(
+      this.#context.absences.isMerging ? invalidations.map((cut) => ({ ...cut, isDelivered: true })) : invalidations,
+    )
   }
 
-  #take(cuts: readonly Cut[]): void {
-    const { store, leases, watches, clock, now, effects } = this.#core
+  #apply(invalidations: readonly ReplicatedInvalidation[]): void {
+    const { store, leases, watches, clock, now, effects } = this.#context
     const changedCaches = new Set<string>()
-    for (const cut of cuts) {
-      const { cache, tag, ttlMs, isComing = false } = cut
-      if (ttlMs <= 0 || (isComing && this.#isFinished(cut))) continue
+    for (const invalidation of invalidations) {
+      const { cache, tag, ttlMs, isComing = false } = invalidation
+      if (ttlMs <= 0 || (isComing && this.#isFinished(invalidation))) continue
       // Otherwise an entry that is touched between the two phases would get a version above the final one.
-      const version = isComing ? Math.max(cut.version, clock.last) : cut.version
+      const version = isComing ? Math.max(invalidation.version, clock.last) : invalidation.version
       if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
-      this.#core.hear(version)
+      this.#context.observeVersion(version)
       const keptUntil = now + ttlMs
-      if (!store.invalidate({ cache, tag, version, keptUntil, isComing, isMissed: !isComing && !cut.isDelivered }, now))
+      if (
+        !store.invalidate(
+          { cache, tag, version, keptUntil, isComing, isMissed: !isComing && !invalidation.isDelivered },
+          now,
+        )
+      )
         continue
       if (store.clearedVersion(cache) === version && tag === undefined) {
         this.#clears.set(cache, { version, keptUntil, receivedAt: now })
       }
       // A value that is being loaded may have been read from its source before the invalidation.
-      leases.cut(cache, tag)
+      leases.invalidated(cache, tag)
       changedCaches.add(cache)
       if (!isComing) effects.push({ type: 'cut', cache, isOfTag: tag !== undefined })
     }
@@ -227,8 +251,8 @@ export class Cuts {
   }
 
   /** Returns whether the first phase of an invalidation arrives after its second one, as a delayed duplicate does. */
-  #isFinished({ cache, tag, version }: Cut): boolean {
-    const { store } = this.#core
+  #isFinished({ cache, tag, version }: ReplicatedInvalidation): boolean {
+    const { store } = this.#context
     const known =
       tag === undefined
         ? { version: store.clearedVersion(cache), isComing: false }
@@ -238,11 +262,11 @@ export class Cuts {
     return known.version % nodeIdsMax === version % nodeIdsMax
   }
 
-  #clearsSince(since: number): Cut[] {
-    const cuts: Cut[] = []
+  #clearsSince(since: number): ReplicatedInvalidation[] {
+    const invalidations: ReplicatedInvalidation[] = []
     for (const [cache, { version, keptUntil, receivedAt }] of this.#clears) {
-      if (receivedAt >= since) cuts.push({ cache, version, ttlMs: keptUntil - this.#core.now })
+      if (receivedAt >= since) invalidations.push({ cache, version, ttlMs: keptUntil - this.#context.now })
     }
-    return cuts
+    return invalidations
   }
 }

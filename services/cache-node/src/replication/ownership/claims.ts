@@ -28,11 +28,11 @@
  * meantime, so only they must reply, unless the node may have been declared dead.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
-import type { Cuts } from '../invalidation/invalidations.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { Invalidator } from '../invalidation/invalidations.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, PeerReply, PeerRequest, TokenDigest } from '../wire/messages.ts'
+import type { PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { Readiness } from './decide.ts'
 import type { Ownership } from './ownership.ts'
 
@@ -83,15 +83,15 @@ interface Claim {
 }
 
 export interface ClaimsOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Ownership
   readonly sync: Pick<TokenSync, 'claimed' | 'alsoHeld' | 'released' | 'isSettled' | 'syncingTokens'>
-  readonly cuts: Pick<Cuts, 'fromClaim' | 'forClaim'>
+  readonly cuts: Pick<Invalidator, 'fromClaim' | 'forClaim'>
   readonly answers: (now: number) => Readiness
 }
 
 export class Claims {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ownership: Ownership
   readonly #sync: ClaimsOptions['sync']
   readonly #cuts: ClaimsOptions['cuts']
@@ -213,7 +213,7 @@ export class Claims {
     const [asOwner, asNonOwner] = [new TokenSet(), new TokenSet()]
     for (const token of tokens) {
       const isNew =
-        this.#ownership.state(token) === 'held' && now - this.#ownership.heldSince(token) < settings.recallIntervalMs
+        this.#ownership.state(token) === 'held' && now - this.#ownership.heldSince(token) < settings.failbackIntervalMs
       if (!isNew && this.#ownership.isMine(token)) (ring.owners(token).includes(by) ? asOwner : asNonOwner).add(token)
     }
     this.claimAgain(asOwner, 'owners')
@@ -227,7 +227,7 @@ export class Claims {
   #failBack(): void {
     const { now, settings } = this.#core
     if (now < this.#failbackAt) return
-    this.#failbackAt = now + settings.recallIntervalMs
+    this.#failbackAt = now + settings.failbackIntervalMs
     const { ring } = this.#core
     const { changes } = this.#ownership
     if (this.#idleScan?.ring === ring && this.#idleScan.changes === changes) return
@@ -241,7 +241,8 @@ export class Claims {
       tokensOf.set(coordinator, tokens)
     }
     this.#idleScan = tokensOf.size === 0 ? { ring, changes } : undefined
-    for (const [coordinator, tokens] of tokensOf) this.#core.ask(coordinator, { type: 'reclaim', tokens }, () => {})
+    for (const [coordinator, tokens] of tokensOf)
+      this.#core.sendRequest(coordinator, { type: 'reclaim', tokens }, () => {})
   }
 
   /** Releases the tokens that a peer claims, and replies once the writes in flight on them have completed. */
@@ -257,8 +258,14 @@ export class Claims {
     this.#ownership.release(claim.tokens, () => {
       // Deletes that were in flight have been applied since the tokens were released.
       for (const token of held) if (!this.#ownership.holds(token)) this.#core.store.floors.fixCeiling(token)
-      const outcomes = this.#core.outcomes.of(claim.tokens)
-      reply({ type: 'released', held, digests: this.#digests(claim.tokens), outcomes, ...this.#cuts.forClaim(claim) })
+      const outcomes = this.#core.dedup.exportFor(claim.tokens)
+      reply({
+        type: 'released',
+        held,
+        digests: this.#digests(claim.tokens),
+        dedupEntries: outcomes,
+        ...this.#cuts.forClaim(claim),
+      })
     })
   }
 
@@ -285,7 +292,7 @@ export class Claims {
    * the token's first replica.
    */
   #previousCoordinator(token: number): string | undefined {
-    const { ring, ringBefore, self, view } = this.#core
+    const { ring, previousRing: ringBefore, self, view } = this.#core
     const former = ringBefore.members.length > 0 ? ringBefore.coordinator(token) : ring.owners(token)[1]
     const status = view.get(former ?? self)?.status
     return former !== self && (status === 'alive' || status === 'leaving') ? former : undefined
@@ -337,7 +344,7 @@ export class Claims {
     const asked = claim.asked.get(name) ?? newPeerProgress(this.#incarnation(name), settings.claimRetryMs)
     claim.asked.set(name, asked)
     const request = ++asked.requests
-    asked.retryAt = now + settings.askTimeoutMs
+    asked.retryAt = now + settings.requestTimeoutMs
     // The request gets a copy, because the claim's token set shrinks while the request is in flight.
     const tokens = new TokenSet(claim.tokens.bits.slice())
     const isOpen = () => claim.asked.get(name) === asked && !asked.hasAnswered
@@ -347,31 +354,31 @@ export class Claims {
       if (isStill) this.#sync.alsoHeld(name, reply.digests)
       if (this.#open.has(claim)) this.#released(claim, name, reply)
     }
-    const settled = (outcome: AskSettled) => {
+    const settled = (outcome: RpcResult) => {
       if (!isOpen()) return
       const reply = outcome.type === 'reply' ? outcome.reply : undefined
       if (reply?.type === 'released') {
-        this.#core.outcomes.learn(reply.outcomes ?? [])
+        this.#core.dedup.importEntries(reply.dedupEntries ?? [])
         // The peer's invalidations must apply here before any of the tokens is coordinated.
         this.#cuts.fromClaim(name, reply, () => released(reply))
       } else if (this.#open.has(claim) && request === asked.requests) this.#refused(asked, name, outcome)
     }
     // The timeout is long because only a peer's first reply says which tokens it held, even if the claim was resent.
-    this.#core.ask(
+    this.#core.sendRequest(
       name,
       { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
       settled,
-      settings.askTimeoutMs * claimTimeoutFactor,
+      settings.requestTimeoutMs * claimTimeoutFactor,
     )
   }
 
-  #refused(asked: PeerProgress, name: string, outcome: AskSettled): void {
+  #refused(asked: PeerProgress, name: string, outcome: RpcResult): void {
     const { now, settings, effects } = this.#core
     const isOtherRing = outcome.type === 'reply' && outcome.reply.type === 'other-ring'
     if (isOtherRing) effects.push({ type: 'suspect-ring', member: name })
     asked.last = outcome.type === 'reply' ? outcome.reply.type : outcome.type
     asked.retryAt = now + asked.pauseMs
-    asked.pauseMs = Math.min(asked.pauseMs * 2, isOtherRing ? otherRingPauseMsMax : settings.askTimeoutMs)
+    asked.pauseMs = Math.min(asked.pauseMs * 2, isOtherRing ? otherRingPauseMsMax : settings.requestTimeoutMs)
   }
 
   #released(claim: Claim, name: string, reply: PeerReply & { type: 'released' }): void {
@@ -431,7 +438,7 @@ export class Claims {
         tokensOf.set(owner, told)
       }
     }
-    for (const [owner, told] of tokensOf) this.#core.ask(owner, { type: 'reclaim', tokens: told }, () => {})
+    for (const [owner, told] of tokensOf) this.#core.sendRequest(owner, { type: 'reclaim', tokens: told }, () => {})
   }
 
   #incarnation(name: string): number | undefined {

@@ -9,17 +9,17 @@
  * The 'reclaim' and 'compare' requests serve as announcements, because both name only tokens that their sender holds.
  */
 import type { Ring } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { TokenSet } from '../token-set.ts'
 
 export class Failover {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   /** The tokens that this node replicates and that their coordinator has announced it holds. */
   readonly #announced = new TokenSet()
   readonly #heardAt = new Map<string, number>()
   #ring: Ring | undefined
 
-  constructor(core: Core) {
+  constructor(core: ReplicationContext) {
     this.#core = core
   }
 

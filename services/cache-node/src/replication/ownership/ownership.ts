@@ -10,7 +10,7 @@
  * coordinator therefore sees all writes.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { TokenSet } from '../token-set.ts'
 
 /**
@@ -31,7 +31,7 @@ interface Release {
 }
 
 export class Ownership {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #states = new Uint8Array(tokenCount)
   /**
    * The tokens that are held or provisional. Every command checks this, so it is a bitmap that fits in the CPU cache.
@@ -54,7 +54,7 @@ export class Ownership {
   /** The total number of token state changes. */
   changes = 0
 
-  constructor(core: Core) {
+  constructor(core: ReplicationContext) {
     this.#core = core
   }
 

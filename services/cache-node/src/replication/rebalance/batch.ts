@@ -11,12 +11,20 @@
  * pull restarts, because the source may have lost its entries and its cursors.
  */
 import type { KeyLocation } from '../../store/store.ts'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { keyReferenceBytes, keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { pulledPageFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, Copy, KeyVersion, PageEnd, PeerReply, PeerRequest, TokenFloor } from '../wire/messages.ts'
+import type {
+  KeyVersion,
+  PageEnd,
+  PeerReply,
+  PeerRequest,
+  ReplicatedRecord,
+  RpcResult,
+  TokenFloor,
+} from '../wire/messages.ts'
 import type { CopyApplier } from './copy-applier.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
 
@@ -33,7 +41,7 @@ const pageBytesMin = 16_384
 const listShare = 1 / 4
 
 export interface BatchHost {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: CopyApplier
   /** Shared by all batches, so that it limits their total rate. */
@@ -43,7 +51,7 @@ export interface BatchHost {
   /** Returns whether a key version that the source listed should be fetched. */
   readonly lacks: (place: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
-  readonly accepts: (place: KeyLocation, copy: Copy, pull: Pull) => boolean
+  readonly accepts: (place: KeyLocation, copy: ReplicatedRecord, pull: Pull) => boolean
   readonly ended: (batch: PullBatch, how: 'pulled' | 'lost') => void
 }
 
@@ -102,7 +110,7 @@ export class PullBatch implements Pull {
     this.#isInFlight = true
     this.#askedAt = core.now
     const { request, references } = this.#next()
-    core.ask(this.source, request, (outcome) => this.#settled(outcome, references))
+    core.sendRequest(this.source, request, (outcome) => this.#settled(outcome, references))
   }
 
   /** Removes the tokens for which `keep` returns false, and ends the batch if none remain. */
@@ -146,7 +154,7 @@ export class PullBatch implements Pull {
     return { request: { type, tokens: this.#tokens, cursor: this.#cursor, bytesMax }, references: 0 }
   }
 
-  #settled(outcome: AskSettled, references: number): void {
+  #settled(outcome: RpcResult, references: number): void {
     this.#isInFlight = false
     if (this.#hasEnded) return
     if (outcome.type !== 'reply' || !this.#accept(outcome.reply, references)) {
@@ -170,7 +178,7 @@ export class PullBatch implements Pull {
   }
 
   #pace(): void {
-    const { now, settings, asks } = this.#host.core
+    const { now, settings, rpc: asks } = this.#host.core
     const tookMs = now - this.#askedAt
     const isQuick = asks.roundTrips.isQuick(tookMs)
     if (!isQuick) this.#resumeAt = now + tookMs
@@ -236,9 +244,9 @@ export class PullBatch implements Pull {
   #failed(): void {
     const { now, settings } = this.#host.core
     this.#failingSince ??= now
-    this.#pauseMs = Math.min(settings.askTimeoutMs, Math.max(pauseMsMin, this.#pauseMs * 2))
+    this.#pauseMs = Math.min(settings.requestTimeoutMs, Math.max(pauseMsMin, this.#pauseMs * 2))
     this.#resumeAt = now + this.#pauseMs
-    if (now - this.#failingSince >= timeoutsBeforeGivingUp * settings.askTimeoutMs) this.#end('lost')
+    if (now - this.#failingSince >= timeoutsBeforeGivingUp * settings.requestTimeoutMs) this.#end('lost')
   }
 
   #end(how: 'pulled' | 'lost'): void {

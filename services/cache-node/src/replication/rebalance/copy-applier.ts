@@ -1,9 +1,9 @@
 /** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
 import type { KeyLocation } from '../../store/store.ts'
-import type { Core } from '../context.ts'
-import { copyBytes } from '../key-reference.ts'
+import type { ReplicationContext } from '../context.ts'
+import { recordBytes } from '../key-reference.ts'
 import { changeOf } from '../record.ts'
-import type { Copy, KeyReference } from '../wire/messages.ts'
+import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
 
 /**
  * Anti-entropy repair skips entries that expire within this time. They would be of little use, and could reappear on a
@@ -12,17 +12,17 @@ import type { Copy, KeyReference } from '../wire/messages.ts'
 export const expiryMarginMs = 1_000
 
 /** Returns whether a received record may be applied if it is newer than the local one. */
-export type Acceptance = (place: KeyLocation, copy: Copy) => boolean
+export type Acceptance = (place: KeyLocation, copy: ReplicatedRecord) => boolean
 
 export class CopyApplier {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #rate = new Rate()
   /** The number of records received, including those that the store already had. */
   entries = 0
   /** Called with the token of each received record that was newer than the local one. */
   onHigher: (token: number) => void = () => {}
 
-  constructor(core: Core) {
+  constructor(core: ReplicationContext) {
     this.#core = core
   }
 
@@ -39,12 +39,12 @@ export class CopyApplier {
    * Applies the records, except those that expired in transit or that `accepts` rejects. Returns their approximate size
    * on the wire in bytes.
    */
-  take(copies: readonly Copy[], accepts: Acceptance): number {
+  take(copies: readonly ReplicatedRecord[], accepts: Acceptance): number {
     const { store, now } = this.#core
     let bytes = 0
     let highest = 0
     for (const copy of copies) {
-      bytes += copyBytes(copy)
+      bytes += recordBytes(copy)
       if (copy.version > highest) highest = copy.version
       if (copy.ttlMs !== undefined && copy.ttlMs <= 0) continue
       const place = this.placeOf(copy)
@@ -53,7 +53,7 @@ export class CopyApplier {
       this.#core.watches.changed(place)
       this.onHigher(place.token)
     }
-    this.#core.hear(highest)
+    this.#core.observeVersion(highest)
     this.#rate.add(bytes, now)
     this.entries += copies.length
     return bytes

@@ -7,7 +7,7 @@
  *      equal ─► new ─► again: pull ─► listed ─► known, while the difference stays exactly the same
  *        ^────────────── equal ───────────────────┘                                 otherwise again
  */
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
 export type Verdict = 'equal' | 'new' | 'again' | 'known'
@@ -31,10 +31,10 @@ interface Difference {
 const comparisonsPerRecheck = 64
 
 export class Differences {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ofPeers = new Map<string, Map<number, Difference>>()
 
-  constructor(core: Core) {
+  constructor(core: ReplicationContext) {
     this.#core = core
   }
 

@@ -9,11 +9,11 @@
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { keyReferenceBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { changeOf } from '../record.ts'
-import type { Copy, KeyVersion } from '../wire/messages.ts'
+import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 
 /**
  * The limits on queued notices and on requests in flight for one peer. Further notices are left to anti-entropy repair.
@@ -35,7 +35,7 @@ export class EvictionNotices {
    */
   #highestAlone: Version = 0
   #highest: Version = 0
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ownership: Ownership
   readonly #outboxes = new Map<string, Outbox>()
   #isQuiet = true
@@ -43,7 +43,7 @@ export class EvictionNotices {
   /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
 
-  constructor(core: Core, ownership: Ownership) {
+  constructor(core: ReplicationContext, ownership: Ownership) {
     this.#core = core
     this.#ownership = ownership
   }
@@ -143,7 +143,7 @@ export class EvictionNotices {
     while (!isPaused && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
       const keyVersions = outbox.keyVersions.splice(0, this.#countOf(outbox.keyVersions))
       outbox.inFlight++
-      this.#core.ask(peer, { type: 'evict', keyVersions }, (outcome) => {
+      this.#core.sendRequest(peer, { type: 'evict', keyVersions }, (outcome) => {
         outbox.inFlight--
         if (outcome.type !== 'reply') this.#requeue(outbox, keyVersions)
         else if (outcome.reply.type === 'copies') this.#applyTombstones(outcome.reply.copies)
@@ -153,12 +153,12 @@ export class EvictionNotices {
   }
 
   /** Applies the tombstones that a peer returned for keys that it was told to evict. */
-  #applyTombstones(copies: readonly Copy[]): void {
+  #applyTombstones(copies: readonly ReplicatedRecord[]): void {
     const { store, watches, now, ring } = this.#core
     for (const copy of copies) {
       if (copy.type !== 'tombstone') continue
       const { cache, key, version } = copy
-      this.#core.hear(version)
+      this.#core.observeVersion(version)
       const place = { token: ring.tokenOfBytes(key), cache, key }
       store.apply(place, changeOf(copy, now), now)
       watches.changed(place)
@@ -167,7 +167,7 @@ export class EvictionNotices {
 
   #requeue(outbox: Outbox, keyVersions: readonly KeyVersion[]): void {
     const { now, settings } = this.#core
-    outbox.retryAt = now + settings.askTimeoutMs
+    outbox.retryAt = now + settings.requestTimeoutMs
     if (outbox.keyVersions.length + keyVersions.length <= waitingMax) outbox.keyVersions.push(...keyVersions)
   }
 

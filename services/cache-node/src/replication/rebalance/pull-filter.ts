@@ -5,17 +5,17 @@
 
 import { hash32, hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 import type { KeyLocation } from '../../store/store.ts'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { Copy, KeyVersion } from '../wire/messages.ts'
+import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 import { expiryMarginMs } from './copy-applier.ts'
 import type { Differences } from './differences.ts'
 import type { EvictionNotices } from './evictions.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
 
 export interface PullFilterOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Ownership
   readonly differences: Differences
   readonly evictions: EvictionNotices
@@ -23,7 +23,7 @@ export interface PullFilterOptions {
 }
 
 export class PullFilter {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ownership: Ownership
   readonly #differences: Differences
   readonly #evictions: EvictionNotices
@@ -65,7 +65,7 @@ export class PullFilter {
    * written and removed in the meantime. Repair rejects records that expire soon, since they may already have expired
    * here.
    */
-  accepts(place: KeyLocation, copy: Copy, { source, purpose }: Pull): boolean {
+  accepts(place: KeyLocation, copy: ReplicatedRecord, { source, purpose }: Pull): boolean {
     if (copy.type === 'entry' && this.#isDeleted(source, place, copy)) return false
     // The source has missed an invalidation. The store takes the entry only to remove its older versions.
     if (
@@ -95,7 +95,7 @@ export class PullFilter {
   }
 
   /** Returns whether a record that arrived during a sync may be applied. */
-  acceptsFetched(place: KeyLocation, copy: Copy): boolean {
+  acceptsFetched(place: KeyLocation, copy: ReplicatedRecord): boolean {
     if (copy.type === 'entry' && this.#core.floors.isBelowFloor(place, copy.version)) return false
     if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
     if (copy.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(place)) return true
@@ -127,7 +127,7 @@ export class PullFilter {
   }
 
   /** Returns whether the record was overwritten by a value that has since expired or been evicted here. */
-  #isOverwritten(place: KeyLocation, { type, version }: Copy): boolean {
+  #isOverwritten(place: KeyLocation, { type, version }: ReplicatedRecord): boolean {
     const { store } = this.#core
     return (
       type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 0) - 1)

@@ -6,7 +6,7 @@
  *                                                             source dies ─► lost(source, token)
  */
 
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { TokenSet } from '../token-set.ts'
 import { type BatchHost, PullBatch, Throttle } from './batch.ts'
@@ -29,7 +29,7 @@ export interface PullsOptions extends Pick<BatchHost, 'core' | 'applier' | 'lack
 }
 
 export class Pulls {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ownership: Pick<Ownership, 'isClaiming'>
   readonly #host: BatchHost
   readonly #listeners: PullListener[] = []

@@ -11,11 +11,11 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
-import type { Core } from '../context.ts'
+import type { ReplicationContext } from '../context.ts'
 import { keyReferenceBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { TokenSet } from '../token-set.ts'
-import type { AskSettled, KeyReference, TokenDigest } from '../wire/messages.ts'
+import type { KeyReference, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { Acceptance, CopyApplier } from './copy-applier.ts'
 import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
@@ -50,7 +50,7 @@ interface KeyWanted {
 }
 
 export interface SyncOptions {
-  readonly core: Core
+  readonly core: ReplicationContext
   readonly ownership: Ownership
   readonly pulls: Pulls
   readonly applier: CopyApplier
@@ -60,7 +60,7 @@ export interface SyncOptions {
 }
 
 export class TokenSync implements PullListener {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #ownership: Ownership
   readonly #pulls: Pulls
   readonly #applier: CopyApplier
@@ -186,7 +186,7 @@ export class TokenSync implements PullListener {
    * stale.
    */
   fetchKey(place: KeyLocation, done: (isFetched: boolean) => void): void {
-    const { askTimeoutMs, replicaTimeoutMs } = this.#core.settings
+    const { requestTimeoutMs: askTimeoutMs, replicaTimeoutMs } = this.#core.settings
     const until = this.#core.now + Math.max(0, askTimeoutMs - replicaTimeoutMs)
     this.#fetch({ place, done, until, attempt: 0 })
   }
@@ -374,12 +374,12 @@ interface Lane {
  * meantime are batched into the next one.
  */
 export class Fetches {
-  readonly #core: Core
+  readonly #core: ReplicationContext
   readonly #applier: CopyApplier
   readonly #accepts: Acceptance
   readonly #lanes = new Map<string, Lane>()
 
-  constructor(core: Core, applier: CopyApplier, accepts: Acceptance) {
+  constructor(core: ReplicationContext, applier: CopyApplier, accepts: Acceptance) {
     this.#core = core
     this.#applier = applier
     this.#accepts = accepts
@@ -408,7 +408,7 @@ export class Fetches {
     const asked = lane.waiting.splice(0, count)
     lane.isInFlight = true
     const request = { type: 'fetch', references: asked.map(({ reference }) => reference) } as const
-    this.#core.ask(
+    this.#core.sendRequest(
       source,
       request,
       (outcome) => this.#settled(source, asked, outcome),
@@ -416,7 +416,7 @@ export class Fetches {
     )
   }
 
-  #settled(source: string, asked: Fetch[], outcome: AskSettled): void {
+  #settled(source: string, asked: Fetch[], outcome: RpcResult): void {
     const lane = this.#lanes.get(source) as Lane
     lane.isInFlight = false
     const reply = outcome.type === 'reply' && outcome.reply.type === 'copies' ? outcome.reply : undefined

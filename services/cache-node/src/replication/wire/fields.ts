@@ -17,34 +17,42 @@ import {
   writeTags,
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import { type Identity, type Noted, outcomeTypes } from '../dedup/dedup-table.ts'
+import { type DedupEntry, type IdempotencyKey, outcomeTypes } from '../dedup/dedup-table.ts'
 import { TokenSet } from '../token-set.ts'
 import {
-  copyFlags,
-  copyHeadBytes,
-  cutBytes,
-  cutFlags,
   digestBytes,
   envelopeHeadBytes,
-  identityBytes,
+  idempotencyKeyBytes,
+  invalidationBytes,
+  invalidationFlags,
   keyVersionHeadBytes,
   messageBytesMax,
+  recordFlags,
+  recordHeadBytes,
   tombstoneBit,
   u53Bytes,
 } from './layout.ts'
-import type { Copy, Cut, Envelope, KeyReference, KeyVersion, TokenDigest, TokenFloor } from './messages.ts'
+import type {
+  KeyReference,
+  KeyVersion,
+  PeerEnvelope,
+  ReplicatedInvalidation,
+  ReplicatedRecord,
+  TokenDigest,
+  TokenFloor,
+} from './messages.ts'
 
 export const tokenSetBytes = tokenCount / 8
 /** An answer without its value. */
-const answerHeadBytesMax = 512
+const replyHeadBytesMax = 512
 /** The bit of the type of an outcome that an answer follows. */
-const answered = 128
+const savedReplyBit = 128
 
-export function envelopeBytes({ from }: Envelope): number {
+export function envelopeBytes({ from }: PeerEnvelope): number {
   return envelopeHeadBytes + from.length
 }
 
-export function writeEnvelope(writer: FrameWriter, { from, incarnation, clock }: Envelope): void {
+export function writeEnvelope(writer: FrameWriter, { from, incarnation, clock }: PeerEnvelope): void {
   writer.u8(from.length)
   writer.u53(incarnation)
   writer.u53(clock)
@@ -52,53 +60,53 @@ export function writeEnvelope(writer: FrameWriter, { from, incarnation, clock }:
 }
 
 /** How much room an answer takes at most. */
-export function answerBytes(identity: Identity | undefined): number {
-  const answer = identity?.answer
+export function savedReplyBytes(idempotencyKey: IdempotencyKey | undefined): number {
+  const answer = idempotencyKey?.savedReply
   if (answer === undefined) return 0
-  return answerHeadBytesMax + (answer.type === 'hit' ? answer.value.length : 0)
+  return replyHeadBytesMax + (answer.type === 'hit' ? answer.value.length : 0)
 }
 
-export function copyBytes(copy: Copy): number {
-  const head = copyHeadBytes + u53Bytes + identityBytes + copy.cache.length + copy.key.length
-  const own = copy.type === 'tombstone' ? 0 : copy.contentType.length + copy.value.length + tagsBytes(copy.tags)
-  return head + own + answerBytes(copy.identity)
+export function recordBytes(record: ReplicatedRecord): number {
+  const head = recordHeadBytes + u53Bytes + idempotencyKeyBytes + record.cache.length + record.key.length
+  const own = record.type === 'tombstone' ? 0 : record.contentType.length + record.value.length + tagsBytes(record.tags)
+  return head + own + savedReplyBytes(record.identity)
 }
 
 /** `knows`: what the other side reads, see capabilities.ts. */
-export function writeCopy(writer: FrameWriter, copy: Copy, knows: number): void {
-  const { cache, key, version, ttlMs } = copy
-  const tags = copy.type === 'tombstone' ? undefined : copy.tags
-  const isLarge = copy.type === 'entry' && copy.value.length > defaultLimits.valueBytesMax
+export function writeRecord(writer: FrameWriter, record: ReplicatedRecord, peerCapabilities: number): void {
+  const { cache, key, version, ttlMs } = record
+  const tags = record.type === 'tombstone' ? undefined : record.tags
+  const isLarge = record.type === 'entry' && record.value.length > defaultLimits.valueBytesMax
   // Who keeps no tags would keep the entry when one of them is invalidated, and who takes no large values would read nothing more.
   // It is as good as deleted there.
   const needed = (tags === undefined ? 0 : capabilities.cuts) | (isLarge ? capabilities.largeValues : 0)
-  if ((knows & needed) !== needed) {
-    writeCopy(writer, { type: 'tombstone', cache, key, version, ttlMs: ttlMs ?? ttlMsMax }, knows)
+  if ((peerCapabilities & needed) !== needed) {
+    writeRecord(writer, { type: 'tombstone', cache, key, version, ttlMs: ttlMs ?? ttlMsMax }, peerCapabilities)
     return
   }
-  const identity = (knows & capabilities.identity) === 0 ? undefined : copy.identity
-  const contentType = copy.type === 'tombstone' ? '' : copy.contentType
-  const flags = (copy.type === 'tombstone' ? copyFlags.tombstone : 0) | (ttlMs === undefined ? 0 : copyFlags.ttl)
-  const isAnswered = identity?.answer !== undefined
-  const more = (isAnswered ? copyFlags.answer : 0) | (tags === undefined ? 0 : copyFlags.tags)
-  writer.u8(flags | (identity === undefined ? 0 : copyFlags.identity) | more)
+  const idempotencyKey = (peerCapabilities & capabilities.identity) === 0 ? undefined : record.identity
+  const contentType = record.type === 'tombstone' ? '' : record.contentType
+  const flags = (record.type === 'tombstone' ? recordFlags.tombstone : 0) | (ttlMs === undefined ? 0 : recordFlags.ttl)
+  const hasSavedReply = idempotencyKey?.savedReply !== undefined
+  const more = (hasSavedReply ? recordFlags.savedReply : 0) | (tags === undefined ? 0 : recordFlags.tags)
+  writer.u8(flags | (idempotencyKey === undefined ? 0 : recordFlags.idempotencyKey) | more)
   writer.u8(cache.length)
   writer.u8(contentType.length)
   writer.u16(key.length)
-  writer.u32(copy.type === 'tombstone' ? 0 : copy.value.length)
+  writer.u32(record.type === 'tombstone' ? 0 : record.value.length)
   writer.u53(version)
   // Whole milliseconds, never fewer than there are: an entry may not expire early.
   if (ttlMs !== undefined) writer.u53(Math.max(0, Math.ceil(ttlMs)))
-  if (identity !== undefined) writeIdentity(writer, identity)
-  if (identity?.answer !== undefined) writeAnswer(writer, identity.answer)
+  if (idempotencyKey !== undefined) writeIdempotencyKey(writer, idempotencyKey)
+  if (idempotencyKey?.savedReply !== undefined) writeSavedReply(writer, idempotencyKey.savedReply)
   if (tags !== undefined) writeTags(writer, tags)
   writer.latin1(cache)
   writer.raw(key)
   writer.latin1(contentType)
-  if (copy.type === 'entry') writer.raw(copy.value)
+  if (record.type === 'entry') writer.raw(record.value)
 }
 
-function writeIdentity(writer: FrameWriter, { client, sequence }: Identity): void {
+function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: IdempotencyKey): void {
   writer.u53(client)
   writer.u32(sequence)
 }
@@ -106,21 +114,21 @@ function writeIdentity(writer: FrameWriter, { client, sequence }: Identity): voi
 /** For the frames of answers. */
 const inner = new FrameWriter()
 
-function writeAnswer(writer: FrameWriter, answer: Outcome): void {
+function writeSavedReply(writer: FrameWriter, answer: Outcome): void {
   writeOutcome(inner, 0, answer)
   writer.u32(inner.length)
   writer.raw(inner.bytes)
   inner.clear()
 }
 
-export function writeOutcomes(writer: FrameWriter, outcomes: readonly Noted[]): void {
+export function writeDedupEntries(writer: FrameWriter, outcomes: readonly DedupEntry[]): void {
   writer.u32(outcomes.length)
-  for (const noted of outcomes) {
-    writeIdentity(writer, noted)
-    writer.u53(noted.version)
-    writer.u16(noted.token)
-    writer.u8(outcomeTypes.indexOf(noted.type) | (noted.answer === undefined ? 0 : answered))
-    if (noted.answer !== undefined) writeAnswer(writer, noted.answer)
+  for (const entry of outcomes) {
+    writeIdempotencyKey(writer, entry)
+    writer.u53(entry.version)
+    writer.u16(entry.token)
+    writer.u8(outcomeTypes.indexOf(entry.type) | (entry.savedReply === undefined ? 0 : savedReplyBit))
+    if (entry.savedReply !== undefined) writeSavedReply(writer, entry.savedReply)
   }
 }
 
@@ -141,18 +149,18 @@ export function writeKeyVersion(
   writer.raw(key)
 }
 
-export function cutsBytes(cuts: readonly Cut[]): number {
-  return cuts.reduce((bytes, { cache }) => bytes + cutBytes + cache.length, 0)
+export function invalidationsBytes(invalidations: readonly ReplicatedInvalidation[]): number {
+  return invalidations.reduce((bytes, { cache }) => bytes + invalidationBytes + cache.length, 0)
 }
 
-export function writeCuts(writer: FrameWriter, cuts: readonly Cut[]): void {
-  for (const { cache, tag, version, ttlMs, isComing, isDelivered } of cuts) {
+export function writeInvalidations(writer: FrameWriter, invalidations: readonly ReplicatedInvalidation[]): void {
+  for (const { cache, tag, version, ttlMs, isComing, isDelivered } of invalidations) {
     writer.u8(cache.length)
     writer.latin1(cache)
     writer.u8(
-      (tag === undefined ? 0 : cutFlags.tag) |
-        (isComing ? cutFlags.coming : 0) |
-        (isDelivered ? cutFlags.delivered : 0),
+      (tag === undefined ? 0 : invalidationFlags.tag) |
+        (isComing ? invalidationFlags.coming : 0) |
+        (isDelivered ? invalidationFlags.delivered : 0),
     )
     writer.u32(tag ?? 0)
     writer.u53(version)
@@ -183,7 +191,7 @@ export function digestsBytes(digests: readonly TokenDigest[]): number {
   return digests.length * digestBytes
 }
 
-function answerIn(frame: Uint8Array): Outcome | RingholdError {
+function parseSavedReply(frame: Uint8Array): Outcome | RingholdError {
   const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   try {
     reader.feed(frame)
@@ -194,7 +202,7 @@ function answerIn(frame: Uint8Array): Outcome | RingholdError {
 }
 
 /** Fields reads these parts from where a reader stands. Keys and values are views of what was received. */
-export class Fields {
+export class FieldReader {
   readonly #reader: FrameReader
   readonly #limits: Limits
   readonly #names = new Names()
@@ -212,7 +220,7 @@ export class Fields {
     return this.#reader.at < this.#reader.end
   }
 
-  envelope(): Envelope {
+  envelope(): PeerEnvelope {
     const chars = this.#reader.u8()
     const incarnation = this.number()
     const clock = this.number()
@@ -229,7 +237,7 @@ export class Fields {
     return this.#names.read(this.#reader, this.#reader.u8())
   }
 
-  copy(): Copy {
+  record(): ReplicatedRecord {
     const reader = this.#reader
     const flags = reader.u8()
     const cacheChars = reader.u8()
@@ -238,41 +246,42 @@ export class Fields {
     const valueBytes = reader.u32()
     if (valueBytes > this.#limits.valueBytesMax) throw reader.bad(`a value has ${valueBytes} bytes`)
     const version = this.number()
-    const ttlMs = (flags & copyFlags.ttl) === 0 ? undefined : this.number()
-    const named = (flags & copyFlags.identity) === 0 ? undefined : this.#identity()
-    const identity = (flags & copyFlags.answer) === 0 ? named : { ...(named as Identity), answer: this.#answer() }
-    const tags = (flags & copyFlags.tags) === 0 ? undefined : reader.view(reader.u16())
+    const ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : this.number()
+    const bareKey = (flags & recordFlags.idempotencyKey) === 0 ? undefined : this.#idempotencyKey()
+    const idempotencyKey =
+      (flags & recordFlags.savedReply) === 0 ? bareKey : { ...(bareKey as IdempotencyKey), answer: this.#savedReply() }
+    const tags = (flags & recordFlags.tags) === 0 ? undefined : reader.view(reader.u16())
     const cache = this.cache(cacheChars)
     const key = this.key(keyBytes)
     const contentType = this.#contentTypes.read(reader, contentTypeChars)
     const value = reader.view(valueBytes)
-    if ((flags & copyFlags.tombstone) === 0)
-      return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity }
+    if ((flags & recordFlags.tombstone) === 0)
+      return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity: idempotencyKey }
     if (ttlMs === undefined) throw reader.bad('a tombstone has no end')
-    return { type: 'tombstone', cache, key, version, ttlMs, identity }
+    return { type: 'tombstone', cache, key, version, ttlMs, identity: idempotencyKey }
   }
 
-  outcomes(): Noted[] {
-    const outcomes: Noted[] = []
+  dedupEntries(): DedupEntry[] {
+    const dedupEntries: DedupEntry[] = []
     for (let left = this.#reader.u32(); left > 0; left--) {
-      const { client, sequence } = this.#identity()
+      const { client, sequence } = this.#idempotencyKey()
       const [version, token, number] = [this.number(), this.#reader.u16(), this.#reader.u8()]
-      const type = outcomeTypes[number & ~answered]
+      const type = outcomeTypes[number & ~savedReplyBit]
       if (type === undefined || token >= tokenCount) throw this.#reader.bad('there is no such outcome')
-      const answer = number < answered ? undefined : this.#answer()
-      outcomes.push({ client, sequence, version, token, type, answer })
+      const answer = number < savedReplyBit ? undefined : this.#savedReply()
+      dedupEntries.push({ client, sequence, version, token, type, savedReply: answer })
     }
-    return outcomes
+    return dedupEntries
   }
 
-  #identity(): Identity {
+  #idempotencyKey(): IdempotencyKey {
     return { client: this.number(), sequence: this.#reader.u32() }
   }
 
-  #answer(): Outcome {
+  #savedReply(): Outcome {
     // A copy: it is kept for longer than what was received.
     const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
-    const answer = answerIn(bytes)
+    const answer = parseSavedReply(bytes)
     if (answer instanceof RingholdError) throw this.#reader.bad('it holds no outcome')
     return answer
   }
@@ -285,12 +294,17 @@ export class Fields {
     return (keyBytes & tombstoneBit) === 0 ? keyVersion : { ...keyVersion, isTombstone: true }
   }
 
-  cut(): Cut {
+  invalidation(): ReplicatedInvalidation {
     const cache = this.cache()
     const [flags, tag] = [this.#reader.u8(), this.#reader.u32()]
-    const cut = { cache, tag: flags & cutFlags.tag ? tag : undefined, version: this.number(), ttlMs: this.number() }
-    if (flags & cutFlags.coming) return { ...cut, isComing: true }
-    return flags & cutFlags.delivered ? { ...cut, isDelivered: true } : cut
+    const invalidation = {
+      cache,
+      tag: flags & invalidationFlags.tag ? tag : undefined,
+      version: this.number(),
+      ttlMs: this.number(),
+    }
+    if (flags & invalidationFlags.coming) return { ...invalidation, isComing: true }
+    return flags & invalidationFlags.delivered ? { ...invalidation, isDelivered: true } : invalidation
   }
 
   floors(): TokenFloor[] {

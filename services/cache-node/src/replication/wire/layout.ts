@@ -76,34 +76,34 @@ export const peerFrames = {
 export const frameFlags = {
   cursor: 1,
   failover: 2,
-  identity: 4,
-  cuts: 8,
+  idempotencyKey: 4,
+  invalidations: 8,
   floors: 16,
-  missedCuts: 32,
+  missedInvalidations: 32,
   ring: 64,
 } as const
 
 /** Of copies. */
-export const copyFlags = { tombstone: 1, ttl: 2, identity: 4, answer: 8, tags: 16 } as const
+export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
 
 /** Of invalidations. */
-export const cutFlags = { tag: 1, coming: 2, delivered: 4 } as const
+export const invalidationFlags = { tag: 1, coming: 2, delivered: 4 } as const
 
 /** The bit in the key length of a listed key that marks a tombstone. */
 export const tombstoneBit = 0x8000
 
 /** results are the numbers of what became of a copy. */
-export const results = ['held', 'too-large', 'full'] as const
+export const applyResults = ['held', 'too-large', 'full'] as const
 
 /** Bytes of what has a fixed size. */
-export const cutBytes = 22
+export const invalidationBytes = 22
 export const envelopeHeadBytes = 17
-export const copyHeadBytes = 17
+export const recordHeadBytes = 17
 export const keyVersionHeadBytes = 11
 export const digestBytes = 14
 export const floorBytes = 22
 export const bucketBytes = 2
 export const bucketSumBytes = 10
 export const u53Bytes = 8
-export const identityBytes = 12
-export const outcomeBytes = 23
+export const idempotencyKeyBytes = 12
+export const dedupEntryBytes = 23

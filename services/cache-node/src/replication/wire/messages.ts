@@ -4,7 +4,7 @@
  */
 import type { ByteCommand, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
 import type { Digest, StoreInvalidation } from '../../store/store.ts'
-import type { Identity, Noted } from '../dedup/dedup-table.ts'
+import type { DedupEntry, IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 
 /** KeyReference is a key of a cache. Its token follows from the key. */
@@ -14,10 +14,10 @@ export interface KeyReference {
 }
 
 /** Copy is what a node holds of a key, on its way to another. */
-export type Copy = KeyReference & {
+export type ReplicatedRecord = KeyReference & {
   readonly version: Version
   /** Of the write that made it, where that has one and was executed just now. */
-  readonly identity?: Identity | undefined
+  readonly identity?: IdempotencyKey | undefined
 } & (
     | {
         readonly type: 'entry'
@@ -60,7 +60,7 @@ export interface BucketSum {
 }
 
 /** Cut says that all entries of a cache up to a version are deleted, or those with a tag. */
-export interface Cut extends Pick<StoreInvalidation, 'cache' | 'tag' | 'version'> {
+export interface ReplicatedInvalidation extends Pick<StoreInvalidation, 'cache' | 'tag' | 'version'> {
   /** How long it is to be remembered. */
   readonly ttlMs: number
   /** Whether a higher one is to follow in a moment: whoever takes this one deletes all that it has now. */
@@ -70,14 +70,14 @@ export interface Cut extends Pick<StoreInvalidation, 'cache' | 'tag' | 'version'
 }
 
 /** KeyPlace is a place among all keys, in the order of their tokens and then of their bytes. */
-export interface KeyPlace {
+export interface ScanPosition {
   readonly token: number
   /** The key of that token that lies before it; undefined: it is before all of them. */
   readonly after: Uint8Array | undefined
 }
 
 /** Envelope is what every request and reply carries besides: who speaks, and its hybrid clock, which the receiver merges. */
-export interface Envelope {
+export interface PeerEnvelope {
   readonly from: string
   readonly incarnation: number
   readonly clock: Version
@@ -90,7 +90,7 @@ export type PeerRequest =
    */
   | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean }
   /** Take over these copies where their version is higher than yours. */
-  | { readonly type: 'apply'; readonly copies: readonly Copy[] }
+  | { readonly type: 'apply'; readonly copies: readonly ReplicatedRecord[] }
   /** I am about to coordinate these tokens, by the ring with this checksum: finish and release what you hold of them. */
   | {
       readonly type: 'claim'
@@ -133,7 +133,7 @@ export type PeerRequest =
   /** Take over these cuts. The reply, 'noted', brings your clock as every reply does. `needs`: what else you must know to be asked, see capabilities.ts. */
   | {
       readonly type: 'cut'
-      readonly cuts: readonly Cut[]
+      readonly cuts: readonly ReplicatedInvalidation[]
       readonly needs?: number
       /** The sender's ring. Under another one, the invalidations are applied, but the reply is 'other-ring'. */
       readonly ring?: string
@@ -146,7 +146,7 @@ export type PeerRequest =
       readonly ring: string
       readonly cache: string
       readonly prefix: Uint8Array
-      readonly from: KeyPlace
+      readonly from: ScanPosition
       readonly keysMax: number
     }
 
@@ -169,13 +169,13 @@ export type PeerReply =
       readonly held: TokenSet
       readonly digests: readonly TokenDigest[]
       /** Writes on these tokens that were executed a moment ago, and may come again. */
-      readonly outcomes?: readonly Noted[]
-      readonly cuts?: readonly Cut[]
+      readonly dedupEntries?: readonly DedupEntry[]
+      readonly cuts?: readonly ReplicatedInvalidation[]
       /** The position up to which the claimant must read the log of missed tag invalidations. */
       readonly missedCutsEnd?: number
     }
   /** The reply to 'missed-cuts', with the position at which the next page begins. */
-  | { readonly type: 'cuts'; readonly cuts: readonly Cut[]; readonly position: number }
+  | { readonly type: 'cuts'; readonly cuts: readonly ReplicatedInvalidation[]; readonly position: number }
   /** The answer to a claim under another ring: views are exchanged, then it is claimed again. */
   | { readonly type: 'other-ring'; readonly ring: string }
   /**
@@ -187,7 +187,7 @@ export type PeerReply =
   | { readonly type: 'compared-buckets'; readonly differing: readonly number[] }
   | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
   /** The reply to 'pull' and 'fetch'; with 'fetch' there is no cursor, and a key that is not there is left out, unless a floor covers it. */
-  | ({ readonly type: 'copies'; readonly copies: readonly Copy[] } & PageEnd)
+  | ({ readonly type: 'copies'; readonly copies: readonly ReplicatedRecord[] } & PageEnd)
   /** In order. There are no others below token `to`; of that one there may be more after the last. The answer under another ring is 'other-ring'. */
   | { readonly type: 'scanned'; readonly keys: readonly Uint8Array[]; readonly to: number }
   /** Taken note of; nothing to say. */
@@ -195,7 +195,7 @@ export type PeerReply =
   | { readonly type: 'refused'; readonly error: RingholdError }
 
 /** AskSettled is how a request ended. 'refused': nothing listens there. 'failed': no answer in time, or the connection broke: whether it was executed is unknown. */
-export type AskSettled =
+export type RpcResult =
   | { readonly type: 'reply'; readonly reply: PeerReply }
   | { readonly type: 'refused' }
   | { readonly type: 'failed' }

@@ -19,17 +19,17 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import { Fields } from './fields.ts'
-import { frameFlags, messageBytesMax, peerFrames, results } from './layout.ts'
+import { FieldReader } from './fields.ts'
+import { applyResults, frameFlags, messageBytesMax, peerFrames } from './layout.ts'
 import type {
   BucketSum,
-  Copy,
-  Cut,
-  Envelope,
   KeyVersion,
   PageEnd,
+  PeerEnvelope,
   PeerReply,
   PeerRequest,
+  ReplicatedInvalidation,
+  ReplicatedRecord,
   TokenFloor,
 } from './messages.ts'
 
@@ -42,12 +42,17 @@ export interface PeerReaderOptions {
 }
 
 /** The requests that name keys which are looked at again when they are answered. */
-const naming: ReadonlySet<number> = new Set([peerFrames.command, peerFrames.fetch, peerFrames.evict, peerFrames.scan])
+const requestsWithKeys: ReadonlySet<number> = new Set([
+  peerFrames.command,
+  peerFrames.fetch,
+  peerFrames.evict,
+  peerFrames.scan,
+])
 /** The replies that are done with when they are taken: copies are in the store then. */
-const settled: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.copies])
+const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.copies])
 
 export class PeerReader extends FrameReader {
-  readonly #fields: Fields
+  readonly #fields: FieldReader
   /** For the frames within frames. */
   readonly #inner: FrameReader
   readonly #names = new Names()
@@ -57,7 +62,7 @@ export class PeerReader extends FrameReader {
   constructor({ limits, fault, room }: PeerReaderOptions) {
     super({ frameBytesMax: messageBytesMax, fault, ...(room && { room }) })
     this.#inner = new FrameReader({ frameBytesMax: messageBytesMax, fault })
-    this.#fields = new Fields(this, limits)
+    this.#fields = new FieldReader(this, limits)
   }
 
   /** feed adds a chunk. The one before must be used up: next() has returned false. */
@@ -67,8 +72,8 @@ export class PeerReader extends FrameReader {
   }
 
   /** request reads the request in which the reader stands. */
-  request(): { readonly envelope: Envelope; readonly request: PeerRequest } {
-    if (naming.has(this.type)) this.keep()
+  request(): { readonly envelope: PeerEnvelope; readonly request: PeerRequest } {
+    if (requestsWithKeys.has(this.type)) this.keep()
     const envelope = this.#fields.envelope()
     const request = this.#request(envelope)
     this.done()
@@ -76,19 +81,19 @@ export class PeerReader extends FrameReader {
   }
 
   /** reply reads the reply in which the reader stands. */
-  reply(): { readonly envelope: Envelope; readonly reply: PeerReply } {
-    if (!settled.has(this.type)) this.keep()
+  reply(): { readonly envelope: PeerEnvelope; readonly reply: PeerReply } {
+    if (!transientReplies.has(this.type)) this.keep()
     const envelope = this.#fields.envelope()
     const reply = this.#reply()
     this.done()
     return { envelope, reply }
   }
 
-  #request({ clock }: Envelope): PeerRequest {
+  #request({ clock }: PeerEnvelope): PeerRequest {
     const fields = this.#fields
     switch (this.type) {
       case peerFrames.apply:
-        return { type: 'apply', copies: this.#copies() }
+        return { type: 'apply', copies: this.#records() }
       case peerFrames.command:
         return {
           type: 'command',
@@ -100,7 +105,7 @@ export class PeerReader extends FrameReader {
           type: 'claim',
           ring: fields.text(),
           tokens: fields.tokenSet(),
-          ...(this.#has(frameFlags.missedCuts) && { fetchesMissedCuts: true }),
+          ...(this.#has(frameFlags.missedInvalidations) && { fetchesMissedCuts: true }),
         }
       case peerFrames.reclaim:
         return { type: 'reclaim', tokens: fields.tokenSet() }
@@ -118,7 +123,7 @@ export class PeerReader extends FrameReader {
         return { type: 'evict', keyVersions: this.#keyVersions() }
       case peerFrames.cut: {
         const ring = this.#has(frameFlags.ring) && { ring: fields.text() }
-        return { type: 'cut', cuts: this.#cuts(), ...ring }
+        return { type: 'cut', cuts: this.#invalidations(), ...ring }
       }
       case peerFrames['missed-cuts']:
         return { type: 'missed-cuts', from: fields.number(), isWholeLog: fields.number() === 1 }
@@ -150,10 +155,10 @@ export class PeerReader extends FrameReader {
       }
       case peerFrames.copies: {
         const end = this.#pageEnd()
-        return { type: 'copies', copies: this.#copies(), ...end }
+        return { type: 'copies', copies: this.#records(), ...end }
       }
       case peerFrames.cuts:
-        return { type: 'cuts', position: fields.number(), cuts: this.#cuts() }
+        return { type: 'cuts', position: fields.number(), cuts: this.#invalidations() }
       case peerFrames.scanned:
         return this.#scanned()
       case peerFrames.noted:
@@ -164,7 +169,7 @@ export class PeerReader extends FrameReader {
   }
 
   #command(clock: Version): ByteCommand {
-    const client = this.#has(frameFlags.identity) ? this.#fields.number() : 0
+    const client = this.#has(frameFlags.idempotencyKey) ? this.#fields.number() : 0
     const inner = this.#innerFrame()
     if (!isCommand(inner.type)) throw this.bad('it holds no command')
     if (client === 0) return readCommand(inner, this.#names)
@@ -177,11 +182,13 @@ export class PeerReader extends FrameReader {
   #released(): PeerReply {
     const fields = this.#fields
     const floors = this.#floors()
-    const missed = this.#has(frameFlags.missedCuts) && { missedCutsEnd: fields.number() }
-    const cuts = this.#has(frameFlags.cuts) && { cuts: Array.from({ length: this.u16() }, () => fields.cut()) }
+    const missed = this.#has(frameFlags.missedInvalidations) && { missedCutsEnd: fields.number() }
+    const cuts = this.#has(frameFlags.invalidations) && {
+      cuts: Array.from({ length: this.u16() }, () => fields.invalidation()),
+    }
     const held = fields.tokenSet()
-    const learnt = this.#has(frameFlags.identity) && { outcomes: fields.outcomes() }
-    return { type: 'released', held, digests: fields.digests(floors), ...learnt, ...cuts, ...missed }
+    const dedup = this.#has(frameFlags.idempotencyKey) && { outcomes: fields.dedupEntries() }
+    return { type: 'released', held, digests: fields.digests(floors), ...dedup, ...cuts, ...missed }
   }
 
   #answer(): PeerReply {
@@ -198,9 +205,9 @@ export class PeerReader extends FrameReader {
 
   #applied(): PeerReply {
     const numbers = this.rest()
-    const applied = new Array<(typeof results)[number]>(numbers.length)
+    const applied = new Array<(typeof applyResults)[number]>(numbers.length)
     for (let at = 0; at < numbers.length; at++) {
-      const result = results[numbers[at] as number]
+      const result = applyResults[numbers[at] as number]
       if (result === undefined) throw this.bad('there is no such result')
       applied[at] = result
     }
@@ -255,9 +262,9 @@ export class PeerReader extends FrameReader {
     return { type: 'scanned', keys, to }
   }
 
-  #copies(): Copy[] {
-    const copies: Copy[] = []
-    while (this.#fields.more) copies.push(this.#fields.copy())
+  #records(): ReplicatedRecord[] {
+    const copies: ReplicatedRecord[] = []
+    while (this.#fields.more) copies.push(this.#fields.record())
     this.copiesRead += copies.length
     return copies
   }
@@ -268,9 +275,9 @@ export class PeerReader extends FrameReader {
     return keyVersions
   }
 
-  #cuts(): Cut[] {
-    const cuts: Cut[] = []
-    while (this.#fields.more) cuts.push(this.#fields.cut())
+  #invalidations(): ReplicatedInvalidation[] {
+    const cuts: ReplicatedInvalidation[] = []
+    while (this.#fields.more) cuts.push(this.#fields.invalidation())
     return cuts
   }
 

@@ -12,38 +12,46 @@ import {
 import { halved, readableBy } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 import {
-  answerBytes,
-  copyBytes,
-  cutsBytes,
   digestsBytes,
   envelopeBytes,
+  invalidationsBytes,
   keyVersionBytes,
+  recordBytes,
+  savedReplyBytes,
   tokenSetBytes,
-  writeCopy,
-  writeCuts,
+  writeDedupEntries,
   writeDigests,
   writeEnvelope,
   writeFloors,
+  writeInvalidations,
   writeKeyVersion,
-  writeOutcomes,
+  writeRecord,
 } from './fields.ts'
 import {
+  applyResults,
   bucketBytes,
   bucketSumBytes,
+  dedupEntryBytes,
   floorBytes,
   frameFlags,
   messageBytesMax,
-  outcomeBytes,
   peerFrames,
-  results,
   u53Bytes,
 } from './layout.ts'
-import type { Copy, Envelope, KeyReference, PeerReply, PeerRequest, TokenDigest, TokenFloor } from './messages.ts'
+import type {
+  KeyReference,
+  PeerEnvelope,
+  PeerReply,
+  PeerRequest,
+  ReplicatedRecord,
+  TokenDigest,
+  TokenFloor,
+} from './messages.ts'
 
 /** What the number of digests that differ takes: there are no more than tokens. */
 const countBytes = 2
 
-type Kind = keyof typeof peerFrames
+type FrameKind = keyof typeof peerFrames
 type Versioned = KeyReference & { readonly version?: number; readonly isTombstone?: boolean }
 
 /** Extras is what only some frames have. */
@@ -54,10 +62,10 @@ interface Extras {
 }
 
 const none: Extras = {}
-const nothing = new Uint8Array(0)
+const noBytes = new Uint8Array(0)
 /** Of a command without an identity, or for who does not read it. */
-const nameless = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
-const nobody: Envelope = { from: '', incarnation: 0, clock: 0 }
+const withoutIdempotencyKey = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
+const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 
 export class PeerWriter extends FrameWriter {
   /** For the frames within frames. */
@@ -66,7 +74,7 @@ export class PeerWriter extends FrameWriter {
   knows = 0
   /** Of the message at hand. */
   #id = 0
-  #envelope = nobody
+  #envelope = noEnvelope
 
   /** `memory` lends what is needed beyond 16 KiB. Default: it gets memory of its own. */
   constructor(memory?: WriterMemory) {
@@ -74,12 +82,15 @@ export class PeerWriter extends FrameWriter {
   }
 
   /** request appends a request; false, and nothing is written, when it is longer than messageBytesMax. */
-  request(id: number, { envelope, request }: { readonly envelope: Envelope; readonly request: PeerRequest }): boolean {
+  request(
+    id: number,
+    { envelope, request }: { readonly envelope: PeerEnvelope; readonly request: PeerRequest },
+  ): boolean {
     this.#id = id
     this.#envelope = envelope
     switch (request.type) {
       case 'apply':
-        return this.#copies('apply', request.copies)
+        return this.#records('apply', request.copies)
       case 'command':
         return this.#command(request.command, request.failover ? frameFlags.failover : 0)
       case 'claim':
@@ -98,16 +109,16 @@ export class PeerWriter extends FrameWriter {
       case 'evict':
         return this.#keyVersions('evict', request.keyVersions)
       case 'cut':
-        return this.#cut(request)
+        return this.#invalidate(request)
       case 'missed-cuts':
-        return this.#missedCuts(request)
+        return this.#missedInvalidations(request)
       case 'scan':
         return this.#scan(request)
     }
   }
 
   /** reply appends the reply to the request of this id; false, and nothing is written, when it is longer than messageBytesMax. */
-  reply(id: number, { envelope, reply }: { readonly envelope: Envelope; readonly reply: PeerReply }): boolean {
+  reply(id: number, { envelope, reply }: { readonly envelope: PeerEnvelope; readonly reply: PeerReply }): boolean {
     this.#id = id
     this.#envelope = envelope
     switch (reply.type) {
@@ -115,10 +126,10 @@ export class PeerWriter extends FrameWriter {
         return this.#applied(reply.results)
       case 'outcome':
         writeOutcome(this.#inner, 0, reply.outcome)
-        return this.#whole('answer')
+        return this.#appendInner('answer')
       case 'refused':
         writeError(this.#inner, 0, reply.error)
-        return this.#whole('answer')
+        return this.#appendInner('answer')
       case 'released':
         return this.#released(reply)
       case 'other-ring':
@@ -130,9 +141,9 @@ export class PeerWriter extends FrameWriter {
       case 'keyVersions':
         return this.#keyVersions('keyVersions', reply.keyVersions, reply)
       case 'copies':
-        return this.#copies('copies', reply.copies, reply)
+        return this.#records('copies', reply.copies, reply)
       case 'cuts':
-        return this.#cuts(reply)
+        return this.#invalidations(reply)
       case 'scanned':
         return this.#scanned(reply)
       case 'noted':
@@ -140,25 +151,25 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  get #mayIdentify(): boolean {
+  get #supportsIdempotencyKeys(): boolean {
     return (this.knows & capabilities.identity) !== 0
   }
 
-  get #knowsFloors(): boolean {
+  get #supportsFloors(): boolean {
     return (this.knows & capabilities.floors) !== 0
   }
 
   #command(command: ByteCommand, flags: number): boolean {
-    const view = command instanceof CommandView && this.#mayIdentify ? command : nameless
+    const view = command instanceof CommandView && this.#supportsIdempotencyKeys ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
     const hasValueLimit = (this.knows & capabilities.exactReplies) !== 0
     writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit })
-    return this.#whole('command', client > 0 ? flags | frameFlags.identity : flags, client)
+    return this.#appendInner('command', client > 0 ? flags | frameFlags.idempotencyKey : flags, client)
   }
 
   /** Appends what the inner writer has. */
-  #whole(kind: Kind, flags = 0, client = 0): boolean {
+  #appendInner(kind: FrameKind, flags = 0, client = 0): boolean {
     const { bytes } = this.#inner
     const fits = this.#begin(kind, bytes.length + u53Bytes, { flags })
     if (fits) {
@@ -170,25 +181,25 @@ export class PeerWriter extends FrameWriter {
     return fits
   }
 
-  #applied(applied: readonly (typeof results)[number][]): boolean {
+  #applied(applied: readonly (typeof applyResults)[number][]): boolean {
     if (!this.#begin('applied', applied.length)) return false
-    for (const result of applied) this.u8(results.indexOf(result))
+    for (const result of applied) this.u8(applyResults.indexOf(result))
     return this.#end()
   }
 
-  #copies(kind: Kind, copies: readonly Copy[], extras = none): boolean {
+  #records(kind: FrameKind, copies: readonly ReplicatedRecord[], extras = none): boolean {
     let bytes = 0
-    for (const copy of copies) bytes += copyBytes(copy)
+    for (const record of copies) bytes += recordBytes(record)
     if (!this.#begin(kind, bytes, extras)) return false
-    for (const copy of copies) writeCopy(this, copy, this.knows)
+    for (const record of copies) writeRecord(this, record, this.knows)
     return this.#end()
   }
 
-  #keyVersions(kind: Kind, keyVersions: readonly Versioned[], extras = none): boolean {
+  #keyVersions(kind: FrameKind, keyVersions: readonly Versioned[], extras = none): boolean {
     let bytes = 0
     for (const keyVersion of keyVersions) bytes += keyVersionBytes(keyVersion)
     if (!this.#begin(kind, bytes, extras)) return false
-    const marksTombstones = kind === 'keyVersions' && this.#knowsFloors
+    const marksTombstones = kind === 'keyVersions' && this.#supportsFloors
     for (const keyVersion of keyVersions) {
       writeKeyVersion(this, keyVersion, keyVersion.version ?? 0, marksTombstones && keyVersion.isTombstone)
     }
@@ -203,52 +214,57 @@ export class PeerWriter extends FrameWriter {
 
   /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
-    const { held, digests, outcomes = [], cuts = [], missedCutsEnd } = reply
-    const told = this.#mayIdentify ? readableBy(this.knows, outcomes) : []
-    const known = (this.knows & capabilities.cuts) === 0 ? [] : cuts
-    const outcomesBytes = told.reduce((sum, noted) => sum + outcomeBytes + answerBytes(noted), told.length > 0 ? 4 : 0)
-    const bytes = tokenSetBytes + digestsBytes(digests) + outcomesBytes + countBytes + cutsBytes(known) + u53Bytes
-    const flags = (told.length > 0 ? frameFlags.identity : 0) | (known.length > 0 ? frameFlags.cuts : 0)
-    const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedCuts
+    const { held, digests, dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
+    const entries = this.#supportsIdempotencyKeys ? readableBy(this.knows, dedupEntries) : []
+    const supported = (this.knows & capabilities.cuts) === 0 ? [] : invalidations
+    const entriesBytes = entries.reduce(
+      (sum, entry) => sum + dedupEntryBytes + savedReplyBytes(entry),
+      entries.length > 0 ? 4 : 0,
+    )
+    const bytes =
+      tokenSetBytes + digestsBytes(digests) + entriesBytes + countBytes + invalidationsBytes(supported) + u53Bytes
+    const flags =
+      (entries.length > 0 ? frameFlags.idempotencyKey : 0) | (supported.length > 0 ? frameFlags.invalidations : 0)
+    const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedInvalidations
     if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
-      const newer = halved(told)
-      return told.length > 0 && this.#released({ ...reply, outcomes: newer })
+      const newer = halved(entries)
+      return entries.length > 0 && this.#released({ ...reply, dedupEntries: newer })
     }
     if (missedCutsEnd !== undefined) this.u53(missedCutsEnd)
-    if (known.length > 0) {
-      this.u16(known.length)
-      writeCuts(this, known)
+    if (supported.length > 0) {
+      this.u16(supported.length)
+      writeInvalidations(this, supported)
     }
     this.raw(held.bits)
-    if (told.length > 0) writeOutcomes(this, told)
+    if (entries.length > 0) writeDedupEntries(this, entries)
     writeDigests(this, digests)
     return this.#end()
   }
 
-  #cut({ cuts, ring }: Extract<PeerRequest, { type: 'cut' }>): boolean {
-    const hasRing = ring !== undefined && this.#knowsFloors
-    const bytes = cutsBytes(cuts) + (hasRing ? 1 + ring.length : 0)
+  #invalidate({ cuts: invalidations, ring }: Extract<PeerRequest, { type: 'cut' }>): boolean {
+    const hasRing = ring !== undefined && this.#supportsFloors
+    const bytes = invalidationsBytes(invalidations) + (hasRing ? 1 + ring.length : 0)
     if (!this.#begin('cut', bytes, { flags: hasRing ? frameFlags.ring : 0 })) return false
     if (hasRing) this.#text(ring)
-    writeCuts(this, cuts)
+    writeInvalidations(this, invalidations)
     return this.#end()
   }
 
-  #missedCuts({ from, isWholeLog }: Extract<PeerRequest, { type: 'missed-cuts' }>): boolean {
+  #missedInvalidations({ from, isWholeLog }: Extract<PeerRequest, { type: 'missed-cuts' }>): boolean {
     if (!this.#begin('missed-cuts', 2 * u53Bytes)) return false
     this.u53(from)
     this.u53(Number(isWholeLog))
     return this.#end()
   }
 
-  #cuts({ cuts, position }: Extract<PeerReply, { type: 'cuts' }>): boolean {
-    if (!this.#begin('cuts', u53Bytes + cutsBytes(cuts))) return false
+  #invalidations({ cuts: invalidations, position }: Extract<PeerReply, { type: 'cuts' }>): boolean {
+    if (!this.#begin('cuts', u53Bytes + invalidationsBytes(invalidations))) return false
     this.u53(position)
-    writeCuts(this, cuts)
+    writeInvalidations(this, invalidations)
     return this.#end()
   }
 
-  #digests(kind: Kind, digests: readonly TokenDigest[]): boolean {
+  #digests(kind: FrameKind, digests: readonly TokenDigest[]): boolean {
     if (!this.#begin(kind, digestsBytes(digests), { floors: floorsIn(digests) })) return false
     writeDigests(this, digests)
     return this.#end()
@@ -286,7 +302,7 @@ export class PeerWriter extends FrameWriter {
   }
 
   #claim({ ring, tokens, fetchesMissedCuts }: Extract<PeerRequest, { type: 'claim' }>): boolean {
-    const flags = fetchesMissedCuts && this.#knowsFloors ? frameFlags.missedCuts : 0
+    const flags = fetchesMissedCuts && this.#supportsFloors ? frameFlags.missedInvalidations : 0
     if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
     this.#text(ring)
     this.raw(tokens.bits)
@@ -307,7 +323,7 @@ export class PeerWriter extends FrameWriter {
   }
 
   #scan({ ring, cache, prefix, from, keysMax }: Extract<PeerRequest, { type: 'scan' }>): boolean {
-    const { token, after = nothing } = from
+    const { token, after = noBytes } = from
     if (!this.#begin('scan', 12 + ring.length + cache.length + prefix.length + after.length)) return false
     this.#text(ring)
     this.u16(token)
@@ -341,8 +357,8 @@ export class PeerWriter extends FrameWriter {
     this.latin1(text)
   }
 
-  #begin(kind: Kind, bytes: number, { cursor, flags = 0, floors }: Extras = none): boolean {
-    const hasFloors = floors !== undefined && floors.length > 0 && this.#knowsFloors
+  #begin(kind: FrameKind, bytes: number, { cursor, flags = 0, floors }: Extras = none): boolean {
+    const hasFloors = floors !== undefined && floors.length > 0 && this.#supportsFloors
     const envelope = this.#envelope
     const whole = envelopeBytes(envelope) + u53Bytes + bytes + (hasFloors ? countBytes + floors.length * floorBytes : 0)
     if (whole > messageBytesMax) return false
