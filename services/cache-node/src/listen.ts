@@ -5,17 +5,18 @@ import type { FastifyInstance } from 'fastify'
 export interface ListenAddress {
   readonly host: string
   readonly port: number
-  /** The variable that sets the port, for the message. */
+  /** The environment variable that sets the port. Error messages name it. */
   readonly variable: string
 }
 
 /**
- * How many connections may wait to be accepted; the systems of further callers try again after a second. In a longer line all callers of
- * an overloaded node have given up when their turn comes. The system may allow fewer (net.core.somaxconn).
+ * The TCP accept backlog. When it is full, the operating systems of further clients retry after a second. With a longer
+ * backlog, every client of an overloaded node would time out before its connection is accepted. The kernel may impose a
+ * lower limit (net.core.somaxconn).
  */
 const backlog = 511
 
-/** listenOn opens a listener and returns its port. Rejects with RINGHOLD_PORT_IN_USE or RINGHOLD_BAD_CONFIG. */
+/** Starts listening and returns the bound port. Rejects with RINGHOLD_PORT_IN_USE or RINGHOLD_BAD_CONFIG. */
 export async function listenOn(app: FastifyInstance, { host, port, variable }: ListenAddress): Promise<number> {
   try {
     await app.listen({ host, port, backlog, listenTextResolver: (address) => `${variable} ${address}` })

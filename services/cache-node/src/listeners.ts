@@ -1,4 +1,4 @@
-/** The two listeners of a node with their routes: one for clients, one for peers. */
+/** Builds a node's two HTTP listeners, one for clients and one for peers, and registers their routes. */
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
@@ -30,13 +30,13 @@ import { Streams } from './session/streams.ts'
 import { commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
 import { explanationOf, membersOf, ownCopyOf, processFigures, statsOf, unreadinessOf } from './status.ts'
 
-/** Listener is an HTTP listener and the streams that its connections were upgraded to. */
+/** An HTTP server together with the binary streams that its connections were upgraded to. */
 export interface Listener {
   readonly app: FastifyInstance
   readonly streams: { destroy(): void }
 }
 
-/** ClientListener is the one for clients. */
+/** The listener on the client port. */
 export interface ClientListener extends Listener {
   readonly streams: Streams
 }
@@ -44,7 +44,7 @@ export interface ClientListener extends Listener {
 /** The routes whose replies can be megabytes and do not come from the buffer pool. */
 const largeReplyRoute = /^GET .*\/keys$|^POST .*\/(batch|get-and-touch)$/
 
-/** clientListener makes the listener for clients. A command says whether its sender routes itself. */
+/** Creates the listener for clients, with the HTTP API and the upgrade to the binary protocol. */
 export function clientListener(node: CacheNode, logger: FastifyBaseLogger): ClientListener {
   const self = node.config.name
   const { executor, pools, gate } = node
@@ -88,7 +88,8 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     done()
   })
   app.server.on('connection', () => backlog.accepted())
-  // A write must not take effect when its caller has given it up.
+  // A write must not take effect after its client has abandoned it. If the request may have waited for a long time,
+  // first check whether the client has closed the connection.
   app.addHook('preHandler', (request, _reply, done) => {
     if (request.method === 'GET' || !(node.isBehind || backlog.isLong)) done()
     else void endSeen(request.raw.socket).then(() => done())
@@ -139,18 +140,18 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   return { app, streams }
 }
 
-/** peerListener makes the listener for peers: streams of gossip, and of what they ask about copies. */
+/** Creates the listener for other nodes, which accepts gossip and replication streams. */
 export function peerListener(node: CacheNode, logger: FastifyBaseLogger): Listener {
   const self = node.config.name
   const { gossipServer } = node
   const { server } = node.replicator
   const offers = [gossipServer.offer, server.offer]
   const { certificates, config } = node
-  // Nodes have certificates of the authority, whether clients need any or not.
+  // If a CA is configured, peers must always present a certificate from it, even when clients need not.
   const tls = certificates && config.tls && { ...config.tls, certificates, isMutual: config.tls.ca !== undefined }
   const app = newListener({ self, logger, tls })
   upgradeTo(app.server, offers, self)
-  // Probes do not stand in line here behind the connections of clients.
+  // Health checks are also served on the peer port, where they do not queue behind client connections.
   app.register(healthRoutes, healthOf(node))
   const destroy = () => {
     gossipServer.destroy()
@@ -163,7 +164,10 @@ function healthOf(node: CacheNode): HealthOptions {
   return { unreadiness: () => unreadinessOf(node), warnings: () => node.warnings }
 }
 
-/** Makes what returns the handler for whoever sent a request: one for each pass, which ends with it. */
+/**
+ * Returns a function that picks the session handler for a request. Each principal has its own handler, which authorizes
+ * every command and is retired when the principal's access token is revoked.
+ */
 function handlers(
   node: CacheNode,
   logger: FastifyBaseLogger,
@@ -179,7 +183,7 @@ function handlers(
     if (known !== undefined) return known
     let isOver = false
     const execute: SessionHandler['execute'] = (command, origin, sink, heardAt) => {
-      // Streams have ended by then; the body of a request may still come.
+      // After a revocation the streams are closed, but an HTTP request body may still deliver commands.
       if (isOver) throw new RingholdError('RINGHOLD_UNAUTHORIZED')
       gate.check(pass, command)
       return free.execute(command, origin, sink, heardAt)

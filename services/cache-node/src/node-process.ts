@@ -1,4 +1,4 @@
-/** The process of one node: environment in, exit code out. */
+/** Runs a node as a process: reads the configuration from the environment, handles signals and sets the exit code. */
 import { parentPort } from 'node:worker_threads'
 import { keepTicksFast } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -9,13 +9,22 @@ import { helpText } from './config/help.ts'
 import { serviceVariables } from './config/service-variables.ts'
 import { endLog, newLogger, newNode, oneLine } from './start-node.ts'
 
-/** Above what a stop can take beside the leave timeout: 0.5 s to announce, 2 s to drain, 0.5 s to depart, 2 s for peers. */
+/**
+ * How long a graceful shutdown may take on top of the leave timeout. It exceeds the sum of the steps: 0.5 s to announce
+ * the leave, 2 s to drain clients, 0.5 s to announce the departure and 2 s to drain peers.
+ */
 const stopMsMax = 8_000
 
-/** A fault in native code is the system's to end: where a process takes these signals itself, it runs into the fault for ever. */
+/**
+ * Signals for faults in native code, which are left to the operating system. A process that handles them itself would
+ * execute the faulting instruction again forever.
+ */
 const faultSignals: closeWithGrace.AllEvents[] = ['SIGSEGV', 'SIGBUS', 'SIGILL', 'SIGFPE', 'SIGTRAP']
 
-/** runNode runs the node that the environment describes, until it is told to stop. Whoever made a thread for it hears its URLs. */
+/**
+ * Starts the node that the environment configures; it runs until the process receives a shutdown signal. In a worker
+ * thread, it posts the node's URLs to the parent once the node has joined.
+ */
 export async function runNode(): Promise<void> {
   if (process.argv.includes('--help')) {
     process.stdout.write(helpText())

@@ -1,8 +1,10 @@
 /**
- * One cache node: the pure parts wired to each other, and its life from the first listener to the last announcement.
+ * One cache node. This file wires the store, membership, replication and listeners together, and runs the lifecycle:
  *
- *      start   listen on both ports ─► join ─► claim ─► ready          Listening comes first: nodes that start together
- *      stop    leave ─► hand over ─► drain ─► depart ─► closed         find each other in any order.
+ *      start   listen on both ports ─► join ─► claim tokens ─► ready
+ *      stop    leave ─► hand over ─► drain ─► depart ─► closed
+ *
+ * The node listens before it joins, so nodes that start at the same time find each other in any order.
  */
 import { getRandomValues, randomBytes, randomUUID } from 'node:crypto'
 import type { Server } from 'node:http'
@@ -54,17 +56,17 @@ import { HybridClock } from './store/hybrid-clock.ts'
 export interface NodeOptions {
   readonly config: NodeConfig
   readonly logger: FastifyBaseLogger
-  /** Called when the node cannot stay a member of its fleet; it does not stop by itself. */
+  /** Called when the node can no longer be a member of its fleet. The node does not stop itself. */
   readonly onFatal: (error: RingholdError) => void
   readonly membershipSettings?: Partial<MembershipSettings>
 }
 
-/** How long requests under way may take to finish when the node stops. */
+/** How long in-flight requests may take to finish during shutdown. */
 const drainMsMax = 2_000
-/** How often a leaving node looks whether others have what it holds. */
+/** How often a leaving node checks whether the other nodes have taken over its data. */
 const handOverLookMs = 50
 
-/** How often it looks at what it tells of. */
+/** How often the node polls its counters for the event log and the hot-key sketch. */
 const lookEveryMs = 500
 
 const nobody: View = new Map()
@@ -73,7 +75,7 @@ export class CacheNode {
   readonly config: NodeConfig
   readonly counters: Counters = newCounters()
   readonly gate: Authorizer
-  /** undefined: the node speaks no TLS. */
+  /** The node's TLS certificates, or undefined if TLS is off. */
   readonly certificates: Certificates | undefined
   readonly store: ByteStore
   readonly pools: BufferPools
@@ -106,7 +108,7 @@ export class CacheNode {
   #stopNameLooks = () => {}
   #stopLooks = () => {}
   #stopWatching: (() => void)[] = []
-  /** Whether it has coordinated whatever it should, once. */
+  /** Becomes true when the node first finishes claiming its ring tokens, and then stays true. */
   #hasClaimed = false
   #stopped: Promise<void> | undefined
 
@@ -204,7 +206,7 @@ export class CacheNode {
     return this.#membership?.view ?? nobody
   }
 
-  /** What the fleet knows of this node; undefined until it listens. */
+  /** This node's own record in the member list. Undefined until the node is listening. */
   get self(): Member | undefined {
     return this.#membership?.self
   }
@@ -223,13 +225,13 @@ export class CacheNode {
     return this.#gossiper
   }
 
-  /** What this node tells of gossip. */
+  /** Gossip and failure detection statistics. */
   get gossip(): GossipCounters & Readonly<Sightings> & { readonly stretch: number } {
     const sightings = this.#membership?.sightings ?? { suspicions: 0, deaths: 0, refutations: 0 }
     return { ...this.#gossip, ...sightings, stretch: this.#membership?.stretch ?? 1 }
   }
 
-  /** What this node tells of copies. */
+  /** Replication status and statistics. */
   get copies(): ReplicationStatus {
     return this.#copies.status
   }
@@ -239,7 +241,7 @@ export class CacheNode {
     return { reads, writes, delays: this.#timer.delays }
   }
 
-  /** Whether requests may have waited in their sockets for long. */
+  /** Whether the event loop is lagging, so that requests may have waited in their sockets for a long time. */
   get isBehind(): boolean {
     return this.#timer.isBehind
   }
@@ -248,29 +250,29 @@ export class CacheNode {
     return this.#copies.watches
   }
 
-  /** Whether the tokens that were this node's when it joined have been claimed. */
+  /** Whether the node has finished claiming the ring tokens that it was assigned when it joined. */
   get hasClaimed(): boolean {
     const { ring } = this
     this.#hasClaimed ||= ring.members.some(({ name }) => name === this.config.name) && this.copies.tokens.claiming === 0
     return this.#hasClaimed
   }
 
-  /** The server of the listener for clients. */
+  /** The HTTP server on the client port. */
   get clientServer(): Server {
     return this.#clients.app.server
   }
 
-  /** What is wrong with the configuration of this node, though it serves. */
+  /** Configuration problems that do not prevent the node from serving requests. */
   get warnings(): readonly string[] {
     return this.#names?.warnings ?? []
   }
 
-  /** How many streams are open, of clients and of peers. */
+  /** The number of open client and replication streams. */
   get streams(): number {
     return this.#clients.streams.size + this.replicator.server.size
   }
 
-  /** What lies ready for clients that do not read their streams, in bytes. */
+  /** Bytes waiting in client output buffers. */
   get unsentBytes(): number {
     return this.#clients.streams.unsentBytes
   }
@@ -280,9 +282,11 @@ export class CacheNode {
   }
 
   /**
-   * start listens, joins the fleet and resolves when the node is a member. Rejects with RINGHOLD_PORT_IN_USE,
-   * RINGHOLD_BAD_CONFIG (an address that is not ours, or that others reach while there is no secret), RINGHOLD_NAME_TAKEN
-   * or RINGHOLD_WRONG_FLEET; stop it all the same then.
+   * Starts listening and joins the fleet. Resolves when the node is a member.
+   *
+   * Rejects with RINGHOLD_PORT_IN_USE, RINGHOLD_NAME_TAKEN, RINGHOLD_WRONG_FLEET or RINGHOLD_BAD_CONFIG (the host is
+   * not an address of this machine, or it is reachable from other machines and no secret is set). After a rejection the
+   * caller must still stop the node.
    */
   async start(): Promise<void> {
     const { config, logger, onFatal, membershipSettings } = this.#options
@@ -290,7 +294,7 @@ export class CacheNode {
     if (this.#keyring.isEmpty && !config.isInsecure && !(await isLocal(host))) throw unprotected(host)
     const peerPort = await listenOn(this.#peers.app, { host, port: config.peerPort, variable: 'RINGHOLD_PEER_PORT' })
     const clientPort = await listenOn(this.#clients.app, { host, port: config.port, variable: 'RINGHOLD_PORT' })
-    // While a fleet changes over, those without TLS must find their way as well.
+    // While TLS is optional during a migration, advertise http URLs so that clients and nodes without TLS can connect.
     const scheme = config.tls?.isOptional === false ? 'https' : 'http'
     const urls = {
       client: config.url ?? (await advertisedUrl(scheme, host, clientPort)),
@@ -340,13 +344,16 @@ export class CacheNode {
     logger.info({ urls, ring: this.ring.checksum, members: this.view.size }, 'ready')
   }
 
-  /** stop leaves the fleet in good order and closes everything: within 5 s and the leave timeout, whatever peers and clients do. */
+  /**
+   * Leaves the fleet gracefully and closes all connections. Finishes within the leave timeout plus 5 s, even if peers
+   * or clients do not respond.
+   */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
     return this.#stopped
   }
 
-  /** cut ends the node without a word to anyone, as a crash would. */
+  /** Stops the node immediately without notifying its peers, as a crash would. */
   async cut(): Promise<void> {
     this.#stopped ??= this.#close([this.#clients, this.#peers], 0)
     await this.#stopped
@@ -362,7 +369,10 @@ export class CacheNode {
     this.#options.logger.info('stopped')
   }
 
-  /** Waits until others coordinate and hold what this node did. It answers, and passes commands on, meanwhile. */
+  /**
+   * Waits until other nodes have taken over this node's ring tokens and entries, or until the leave timeout expires.
+   * Meanwhile the node keeps answering and forwarding commands.
+   */
   async #handOver(): Promise<void> {
     const { leaveTimeoutMs } = this.config
     const startedAt = performance.now()
@@ -438,7 +448,7 @@ function unprotected(host: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_CONFIG', { detail })
 }
 
-/** Closes a listener: idle connections at once, busy ones when they are done, or when the time is up. */
+/** Closes a listener. Idle connections close immediately; busy ones close when they finish, or after `ms` at most. */
 async function closeWithin({ app, streams }: Listener, ms: number): Promise<void> {
   const timer = setTimeout(() => {
     app.server.closeAllConnections()

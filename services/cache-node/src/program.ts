@@ -1,4 +1,7 @@
-/** The entry of a node's process, which `npm run build` makes dist/main.js of. The engine is set up before all else runs, which takes memory already. */
+/**
+ * The entry point of the node process, which `npm run build` bundles into dist/main.js. The V8 flags are imported
+ * first, because loading the other modules already grows the heap.
+ */
 import './runtime/tuning/small-heap.ts'
 import { runNode } from './node-process.ts'
 

@@ -5,26 +5,28 @@ import type { MembershipSettings } from './membership/settings.ts'
 import { CacheNode } from './node.ts'
 
 export interface StartNodeOptions {
-  /** Called when the node cannot stay a member of its fleet. Default: it is only logged. */
+  /** Called when the node can no longer be a member of its fleet. By default the error is only logged. */
   readonly onFatal?: (error: RingholdError) => void
   readonly membershipSettings?: Partial<MembershipSettings>
 }
 
-/** All nodes of a process write to it. Not waiting for each line: whoever reads them may be slow. */
+/**
+ * The log destination that all nodes of a process share. It is asynchronous, because the reader of stdout may be slow.
+ */
 const output = pino.destination({ sync: false })
 let isBroken = false
 output.on('error', () => {
   isBroken = true
-  // At its exit the process would try again for ever to write what is left.
+  // Otherwise pino would retry forever at exit to flush the remaining lines to the broken output.
   output.flushSync = () => {}
 })
 
-/** newLogger makes the log of a node: lines of JSON on stdout. */
+/** Creates a node's logger, which writes JSON lines to stdout. */
 export function newLogger({ name, logLevel }: NodeConfig): Logger {
   return pino({ level: logLevel, base: { node: name } }, output)
 }
 
-/** endLog resolves when all lines are written, or cannot be. Nothing may be logged any more. */
+/** Flushes and closes the log. Resolves when all lines are written or the output has failed. Do not log afterwards. */
 export function endLog(): Promise<void> {
   return new Promise((resolve) => {
     if (isBroken) return resolve()
@@ -33,7 +35,7 @@ export function endLog(): Promise<void> {
   })
 }
 
-/** newNode makes a node that is not started yet; what `config` leaves out has its default. */
+/** Creates a node without starting it. Settings that `config` omits take their defaults. */
 export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): CacheNode {
   const whole = { ...configOf({}), ...config }
   const logger = newLogger(whole)
@@ -41,7 +43,7 @@ export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions =
   return new CacheNode({ onFatal: logFatal, ...options, config: whole, logger })
 }
 
-/** startNode starts a node in this process and resolves when it is a member of its fleet; see CacheNode.start for errors. */
+/** Starts a node in this process, and resolves when it has joined its fleet. Rejects like `CacheNode.start`. */
 export async function startNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): Promise<CacheNode> {
   const node = newNode(config, options)
   try {
@@ -53,7 +55,7 @@ export async function startNode(config: Partial<NodeConfig>, options: StartNodeO
   }
 }
 
-/** oneLine says an error in one line: its code, what is wrong, what to do. */
+/** Formats an error as a single line with its code and message. An unexpected error also includes its stack. */
 export function oneLine(error: unknown): string {
   const text =
     error instanceof RingholdError

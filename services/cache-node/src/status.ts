@@ -1,4 +1,4 @@
-/** What a node tells of itself and of its fleet. */
+/** Builds the data for a node's topology, statistics, metrics, explain and health endpoints. */
 import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import type { Topology } from '@ringhold/sdk/protocol'
@@ -13,12 +13,12 @@ import type { CacheNode } from './node.ts'
 import { ttlMsLeft } from './replication/hit-sink.ts'
 import type { CacheStats } from './store/store.ts'
 
-/** The same from the compiled sources and from the one file of the program. */
+/** The package version. The relative path works both from the compiled modules and from the bundle. */
 const { version: release } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
   version: string
 }
 
-/** topologyOf reports the fleet as this node sees it. */
+/** Returns the fleet's topology as this node sees it. */
 export function topologyOf({ config, ring, view }: CacheNode): Topology {
   const members = [...view.values()]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -29,10 +29,10 @@ export function topologyOf({ config, ring, view }: CacheNode): Topology {
   return { fleet, ringSeed: ring.seed, copies, tokens: tokenCount, ring: ring.checksum, node, members }
 }
 
-/** statsOf reports what this node holds and did, and of its caches the largest, or one. */
+/** Returns the node's statistics. They list only the given cache or, if none is given, the largest caches. */
 export function statsOf(node: CacheNode, cache?: string): NodeStats {
   const now = node.clock.now()
-  // Read once: some of it takes a look at all tokens each time.
+  // Take one snapshot, because some of the getters iterate over all ring tokens on every access.
   const copies = { ...node.copies }
   const { tokens, entries: held } = copies
   const { caches, bytesMax, entries: _entries, bytes, evictions, expirations, ...details } = node.store.stats(now)
@@ -68,7 +68,7 @@ export function statsOf(node: CacheNode, cache?: string): NodeStats {
   }
 }
 
-/** Those that hold something, and those that something is set for. */
+/** Adds empty statistics for caches that are configured but hold no entries. */
 function withSettings(caches: ReadonlyMap<string, CacheStats>, settings: Caches): ReadonlyMap<string, CacheStats> {
   const empty = { entries: 0, replicas: 0, bytes: 0 }
   return new Map([...[...settings.keys()].map((name) => [name, empty] as const), ...caches])
@@ -80,19 +80,21 @@ function listed(caches: ReadonlyMap<string, CacheStats>, name: string | undefine
   return [...caches].sort(([, a], [, b]) => b.bytes - a.bytes).slice(0, listedMax)
 }
 
-/** What a node tells of a cache: as everywhere, entries are those that it coordinates. */
+/**
+ * Converts a cache's store statistics for reporting, where `entries` counts only entries that this node coordinates.
+ */
 function coordinatedOf({ entries, replicas, bytes }: CacheStats): CacheStats {
   return { entries: entries - replicas, replicas, bytes }
 }
 
-/** membersOf counts the members of the fleet by status, as this node sees them. */
+/** Counts the members in this node's view of the fleet by status. */
 export function membersOf({ view }: CacheNode): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()
   for (const { status } of view.values()) counts.set(status, (counts.get(status) ?? 0) + 1)
   return counts
 }
 
-/** processFigures reports what the process takes. */
+/** Returns the CPU time, memory use and start time of the process. */
 export function processFigures(): ProcessFigures {
   const { user, system } = process.cpuUsage()
   const { rss, heapUsed } = process.memoryUsage()
@@ -105,7 +107,7 @@ export function processFigures(): ProcessFigures {
   }
 }
 
-/** explanationOf tells where a key belongs. */
+/** Returns a key's hash, ring token and owners. */
 export function explanationOf(node: CacheNode, cache: string, key: string): Explanation {
   const { ring, view, config } = node
   const token = ring.token(key)
@@ -127,7 +129,7 @@ export function explanationOf(node: CacheNode, cache: string, key: string): Expl
   }
 }
 
-/** ownCopyOf tells what this very node holds of a key, whoever owns it. It does not count as use. */
+/** Returns this node's local copy of a key, even if the node is not an owner. The read does not affect eviction. */
 export function ownCopyOf(node: CacheNode, cache: string, key: string): OwnCopy {
   const { ring, config, store } = node
   const token = ring.token(key)
@@ -140,7 +142,7 @@ export function ownCopyOf(node: CacheNode, cache: string, key: string): OwnCopy 
   return { role, hit: { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, now) } }
 }
 
-/** unreadinessOf tells why the node should get no requests now, if so. */
+/** Returns the reason why the node is not ready for requests, or undefined if it is ready. */
 export function unreadinessOf(node: CacheNode): Unreadiness {
   const answers = node.answers(node.clock.now())
   if (answers !== 'yes') return answers

@@ -1,23 +1,26 @@
-/** Which URLs a node advertises, from where it listens. */
+/** Derives the URLs that a node advertises from its listen address, and warns if their host names do not resolve. */
 import { hostname } from 'node:os'
 import { addressesOf } from '../net/reachability.ts'
 
 const wildcards = new Set(['0.0.0.0', '::', '*'])
 const loopback = /^(127\.|::1$)/
 
-/** isPod tells whether the process runs in Kubernetes, where nobody but the pod itself can resolve its host name. */
+/** Whether the process runs in a Kubernetes pod, whose host name resolves only inside the pod itself. */
 export const isPod = process.env.KUBERNETES_SERVICE_HOST !== undefined
 
 /**
- * advertisedUrl returns the URL at which others reach a listener. Where it listens on all addresses, that is the host name;
- * in a pod, its address.
+ * Returns the URL at which other machines reach a listener. For a wildcard listen address, the URL contains the
+ * machine's host name or, in a Kubernetes pod, the pod's IP address.
  */
 export async function advertisedUrl(scheme: 'http' | 'https', host: string, port: number): Promise<string> {
   const reachable = wildcards.has(host) ? await ownHost() : host
   return `${scheme}://${reachable.includes(':') ? `[${reachable}]` : reachable}:${port}`
 }
 
-/** isLocal tells whether only programs of this machine reach what listens at a host. One that has no address is for the listener to refuse. */
+/**
+ * Returns whether `host` resolves only to loopback addresses. A host that does not resolve also returns true, so that
+ * the attempt to listen reports the error.
+ */
 export async function isLocal(host: string): Promise<boolean> {
   if (wildcards.has(host)) return false
   const addresses = await addressesOf(host)

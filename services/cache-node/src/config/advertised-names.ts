@@ -1,11 +1,11 @@
-/** Looks now and then whether the names in the URLs that a node advertises can be resolved, and says what to set when not. */
+/** Periodically checks that the host names in a node's advertised URLs resolve, and warns if they do not. */
 import { hostname } from 'node:os'
 import type { FastifyBaseLogger } from 'fastify'
 import { addressesOf } from '../net/reachability.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { isPod } from './addresses.ts'
 
-/** A name may be new, and not known everywhere yet: the first look is as late as all others. */
+/** The interval between DNS checks. The first check also waits, because a new name may not have propagated yet. */
 const lookMs = 10_000
 
 export interface AdvertisedNamesOptions {
@@ -16,7 +16,7 @@ export interface AdvertisedNamesOptions {
 }
 
 interface Advertised {
-  /** The variable that sets the URL. */
+  /** The environment variable that sets the URL. */
   readonly variable: 'RINGHOLD_URL' | 'RINGHOLD_PEER_URL'
   readonly url: string
 }
@@ -25,7 +25,7 @@ export class AdvertisedNames {
   readonly #advertised: readonly Advertised[]
   readonly #logger: Pick<FastifyBaseLogger, 'warn'>
   readonly #lookUp: typeof addressesOf
-  /** What is wrong now, in sentences. */
+  /** One message for each advertised URL whose host name failed the latest DNS check. */
   warnings: readonly string[] = []
 
   constructor({ urls, logger, lookUp = addressesOf }: AdvertisedNamesOptions) {
@@ -37,7 +37,7 @@ export class AdvertisedNames {
     this.#lookUp = lookUp
   }
 
-  /** watch looks for as long as the node lives, and returns what ends that. */
+  /** Starts the periodic DNS check, and returns a function that stops it. */
   watch(timer: Pick<SharedTimer, 'every'>): () => void {
     return timer.every(lookMs, () => void this.look())
   }

@@ -1,10 +1,11 @@
 /**
- * What the operator of a node says of single caches:
+ * Parses and applies the per-cache settings in RINGHOLD_CACHES:
  *
  *      { "pages": { "ttlMs": 3600000, "valueBytesMax": 65536, "memoryShare": 0.5 } }
  *
- * Nodes get a new setting one after another. So time to live and largest value are applied by the node that a client talks to, and by
- * no other: what one node has taken, all keep.
+ * Nodes have different settings during a rolling restart. The default TTL and the value size limit are therefore
+ * applied only by the node that receives a write from the client. Once that node has accepted the write, all owners
+ * store it.
  */
 import {
   type CommandView,
@@ -16,22 +17,22 @@ import {
   ttlMsMax,
 } from '@ringhold/sdk/protocol'
 
-/** CacheSettings are those of one cache; what is undefined is as in all others. */
+/** The settings of one cache. Omitted settings take the defaults that apply to all caches. */
 export interface CacheSettings {
-  /** Time to live of what is written without one. */
+  /** The default TTL in milliseconds, for writes that specify none. */
   readonly ttlMs?: number
-  /** Largest value in bytes. */
+  /** The maximum value size in bytes. */
   readonly valueBytesMax?: number
-  /** Share of the memory that other caches cannot take from it. */
+  /** The fraction of the node's memory that is protected from eviction by other caches. */
   readonly memoryShare?: number
 }
 
 export type Caches = ReadonlyMap<string, CacheSettings>
 
-/** memoryShareMax is how much all caches may have for themselves together: the index and all others need some, too. */
+/** The maximum sum of all `memoryShare` settings. The rest is needed for the index and for the other caches. */
 export const memoryShareMax = 0.9
 
-/** Each setting, and what it has to be. */
+/** A validator for each setting, and a description of the valid values for error messages. */
 const fields: Readonly<
   Record<keyof CacheSettings, { readonly isGood: (value: unknown) => boolean; readonly is: string }>
 > = {
@@ -48,7 +49,7 @@ const fields: Readonly<
 }
 const cacheName = /^[a-z0-9][a-z0-9_-]{0,63}$/
 
-/** readCaches reads settings from JSON. Throws RINGHOLD_BAD_CONFIG, naming the field that is wrong. */
+/** Parses per-cache settings from JSON. Throws RINGHOLD_BAD_CONFIG, naming the invalid field. */
 export function readCaches(json: string): Caches {
   let parsed: unknown
   try {
@@ -74,24 +75,27 @@ export function readCaches(json: string): Caches {
   return new Map(Object.entries(parsed as Record<string, CacheSettings>))
 }
 
-/** valueBytesMaxOf is the largest value that a cache takes. */
+/** Returns the maximum value size of a cache, in bytes. */
 export function valueBytesMaxOf(caches: Caches, cache: string): number {
   return caches.get(cache)?.valueBytesMax ?? defaultLimits.valueBytesMax
 }
 
-/** limitsOf is what is taken in at least one cache. */
+/** Returns the protocol limits, with the largest value size that any cache accepts. */
 export function limitsOf(caches: Caches): Limits {
   const names = [...caches.keys(), '']
   return { ...defaultLimits, valueBytesMax: Math.max(...names.map((name) => valueBytesMaxOf(caches, name))) }
 }
 
-/** keepTo applies what is set for its cache to a write that a client has sent, and returns it. Throws RINGHOLD_VALUE_TOO_LARGE. */
+/**
+ * Applies a cache's value size limit and default TTL to a client's write, and returns the modified command. Throws
+ * RINGHOLD_VALUE_TOO_LARGE.
+ */
 export function keepTo(caches: Caches, command: CommandView): CommandView {
   const settings = caches.size === 0 ? undefined : caches.get(command.cache)
   const { type, value, cache } = command
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax
   if (type === 'set' && value.length > valueBytesMax) throw tooLarge(value.length, cache, valueBytesMax)
-  // Without one a lease ends; what deletes has none.
+  // A lease command without a TTL releases the lease, and deletes have no TTL, so neither gets the default.
   if (settings !== undefined && type !== 'lease' && type !== 'delete' && type !== 'take' && !command.neverExpires)
     command.ttlMs ??= settings.ttlMs
   return command

@@ -1,15 +1,15 @@
 /**
- * The certificate of a node with its key, and the authority that it trusts, from files that are read again when they
- * change. Both listeners show it, and connections to other nodes do: who speaks TLS asks for `options` each time.
+ * Holds the node's TLS certificate, private key and trusted CA, and reloads them when the files change. Both listeners
+ * and all outgoing peer connections use them. Read `options` for each new connection instead of caching it.
  */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { WatchedFiles } from './watched-files.ts'
 
-/** CertificateFiles are paths of files in PEM. */
+/** The paths of the PEM files for TLS. */
 export interface CertificateFiles {
   readonly cert: string
   readonly key: string
-  /** Of the authority that others are to have their certificates from. Default: those that Node trusts. */
+  /** The certificate authority (CA) that verifies remote certificates. Default: the CAs that Node.js trusts. */
   readonly ca: string | undefined
 }
 
@@ -18,14 +18,14 @@ export class Certificates {
   #options: SecureContextOptions = {}
   readonly #users = new Set<() => void>()
 
-  /** Throws RINGHOLD_BAD_CONFIG for files that cannot be read, or do not fit together. */
+  /** Throws RINGHOLD_BAD_CONFIG if a file is unreadable or the key does not match the certificate. */
   constructor({ cert, key, ca }: CertificateFiles) {
     this.files = new WatchedFiles({
       paths: { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, ...(ca !== undefined && { RINGHOLD_TLS_CA: ca }) },
       use: (texts) => {
         const { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca } = texts
         const options = { cert, key, ca, minVersion: 'TLSv1.2' } as const
-        // Throws where the key is not that of the certificate: files change one after the other.
+        // Throws if the key does not match the certificate, which happens when only one file has been renewed so far.
         createSecureContext(options)
         this.#options = options
         for (const change of this.#users) change()
@@ -33,12 +33,12 @@ export class Certificates {
     })
   }
 
-  /** options are those of Node for a side of a TLS connection. */
+  /** The current TLS options for Node.js, usable for both servers and clients. */
   get options(): SecureContextOptions {
     return this.#options
   }
 
-  /** onChange has `change` called whenever there are other options. */
+  /** Registers a listener that is called after each certificate reload. */
   onChange(change: () => void): void {
     this.#users.add(change)
   }

@@ -1,4 +1,6 @@
-/** The configuration of a node: environment variables with the prefix RINGHOLD_, checked by one schema. */
+/**
+ * Reads a node's configuration from RINGHOLD_* environment variables. One schema validates them and generates `--help`.
+ */
 import { readFileSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -15,7 +17,7 @@ import { isServiceVariable } from './service-variables.ts'
 const port = { minimum: 0, maximum: 65_535 }
 const namePattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
 
-/** variables says of each variable what it means and what it is when it is not set. */
+/** The schema of the node's environment variables, with their descriptions and defaults. */
 export const variables = Type.Object({
   RINGHOLD_NAME: Type.Optional(
     Type.String({
@@ -151,56 +153,58 @@ const defaults = Object.fromEntries(
   ),
 )
 
-/** variables of other programs of the project; a node that finds them in its environment leaves them alone. */
+/** Variables that belong to other Ringhold programs. The node ignores them instead of rejecting them as unknown. */
 const variablesOfOthers = new Set(['RINGHOLD_ADDRESS_MAP', 'RINGHOLD_NODES', 'RINGHOLD_STATE_DIR', 'RINGHOLD_TOKEN'])
 
-/** TlsConfig is how a node speaks TLS. */
+/** A node's TLS settings. */
 export interface TlsConfig extends CertificateFiles {
-  /** Whether clients must show a certificate; peers must wherever there is an authority. */
+  /** Whether clients must present a certificate (mutual TLS). Peers always must if a CA is configured. */
   readonly isMutual: boolean
-  /** Whether connections without TLS are taken as well. */
+  /** Whether plaintext connections are also accepted. */
   readonly isOptional: boolean
 }
 
-/** NodeConfig is the configuration of a node in the units of the code. */
+/** A node's parsed configuration, with sizes in bytes and times in milliseconds. */
 export interface NodeConfig {
   readonly name: string
   readonly fleet: string
   readonly host: string
   readonly port: number
   readonly peerPort: number
-  /** Advertised URL for clients; undefined: from host and port. */
+  /** The URL advertised to clients. If undefined, it is derived from `host` and `port`. */
   readonly url: string | undefined
-  /** Advertised URL for peers; undefined: from host and peer port. */
+  /** The URL advertised to other nodes. If undefined, it is derived from `host` and `peerPort`. */
   readonly peerUrl: string | undefined
-  /** Peer URLs. */
+  /** The peer URLs of the seed nodes. */
   readonly seeds: readonly string[]
   readonly copies: number
   readonly memoryBytesMax: number
   readonly caches: Caches
-  /** undefined: without TLS. */
+  /** The TLS settings, or undefined if TLS is off. */
   readonly tls: TlsConfig | undefined
-  /** By which nodes prove themselves to each other, newest first; none where they are in a file. */
+  /** The shared secrets with which nodes authenticate each other, newest first. Empty if `secretFile` is used. */
   readonly secrets: readonly string[]
   readonly secretFile: string | undefined
-  /** Whether nodes without a secret are taken. */
+  /** Whether to accept peers that have no secret. */
   readonly isInsecure: boolean
-  /** File of tokens; undefined: no client needs one. */
+  /** The path of the access token file. If undefined, clients need no access token. */
   readonly tokens: string | undefined
-  /** Names under which clients reach the node, beside that of its URL. */
+  /** Host names that clients may use in the `Host` header, in addition to the one in the advertised URL. */
   readonly hosts: readonly string[]
-  /** Most connections of clients from one address; undefined: all that there are. */
+  /** The maximum number of client connections from one IP address. If undefined, only the overall limit applies. */
   readonly connectionsPerAddress: number | undefined
   readonly zone: string
   readonly weight: number
-  /** Where browsers are sent that open the node. */
+  /** The URL of the web console, for browsers that open the node's root URL. */
   readonly consoleUrl: string | undefined
   readonly logLevel: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal' | 'silent'
   readonly joinTimeoutMs: number
   readonly leaveTimeoutMs: number
 }
 
-/** configOf reads the configuration from an environment. Throws RINGHOLD_BAD_CONFIG, naming the first variable that is wrong. */
+/**
+ * Parses the configuration from environment variables. Throws RINGHOLD_BAD_CONFIG, naming the first invalid variable.
+ */
 export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
   const values = checked(ownvariables(environment))
   const tls = tlsOf(values)
@@ -236,13 +240,16 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
   }
 }
 
-/** nameOfHost makes a host name fit to be the name of a node. */
+/** Converts a host name into a valid node name. */
 export function nameOfHost(host: string): string {
   const fit = host.replace(/[^A-Za-z0-9._-]/g, '-').replace(/^[^A-Za-z0-9]+/, '')
   return fit.slice(0, 64) || 'node'
 }
 
-/** Empty ones count as not set: compose files and shells pass them on like that. */
+/**
+ * Returns the node's own variables, and throws on unknown ones. Empty values count as unset, because Compose files and
+ * shells pass unset variables as empty strings.
+ */
 function ownvariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   const own: Record<string, string> = {}
   for (const [name, value] of Object.entries(environment)) {
@@ -254,7 +261,7 @@ function ownvariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   return own
 }
 
-/** Makes numbers of what are to be numbers, and adds the defaults. */
+/** Converts numeric variables to numbers, adds the defaults and validates the result against the schema. */
 function checked(texts: Record<string, string>): Static<typeof variables> {
   const values = Object.entries(texts).map(([name, text]) => {
     const isNumber = 'minimum' in variables.properties[name as VariableName] && !Number.isNaN(Number(text))
@@ -324,7 +331,7 @@ function tlsOf(values: Static<typeof variables>): TlsConfig | undefined {
   throw badConfig('TLS needs both RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY')
 }
 
-/** What the machine has, or what the container may use of it. */
+/** Returns the machine's total memory in bytes, or the container's memory limit if that is lower. */
 function machineBytes(): number {
   const allowed = process.constrainedMemory()
   return allowed > 0 ? Math.min(totalmem(), allowed) : totalmem()

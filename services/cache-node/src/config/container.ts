@@ -1,16 +1,19 @@
-/** A container must have room for the whole process of a node: above its limit the kernel ends it without a word. */
 import { totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { bytesMaxMin } from '../store/byte-store.ts'
 
 const mebibyte = 2 ** 20
 
-/** overheadBytes is what a node takes beside its memory for entries: code, buffers, requests under way (`npm run bench:memory`). */
+/**
+ * The memory that a node needs in addition to RINGHOLD_MEMORY, for code, buffers and in-flight requests. Measured with
+ * `npm run bench:memory`.
+ */
 export const overheadBytes = 160 * mebibyte
 
 /**
- * refuseSmallContainer throws RINGHOLD_BAD_CONFIG when a container may use less than the node will take. `allowedBytes` is
- * its limit by cgroup, version 1 or 2; without one it is 0, or more than the machine has.
+ * Throws RINGHOLD_BAD_CONFIG if the container's memory limit is too low for the node, because the kernel would later
+ * kill the process without warning. `allowedBytes` is the cgroup limit (v1 or v2). Without a limit, it is 0 or exceeds
+ * the machine's memory.
  */
 export function refuseSmallContainer(memoryBytesMax: number, allowedBytes: number, machineBytes = totalmem()): void {
   const neededBytes = memoryBytesMax + overheadBytes

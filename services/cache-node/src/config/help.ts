@@ -1,6 +1,6 @@
 import { variables } from './config.ts'
 
-/** helpText lists the environment variables of a node with their defaults, out of their schema. */
+/** Returns the `--help` text, which lists the node's environment variables and their defaults. */
 export function helpText(): string {
   const entries = Object.entries(variables.properties) as [string, { description?: string; default?: unknown }][]
   const width = Math.max(...entries.map(([name]) => name.length))

@@ -1,6 +1,6 @@
 /**
- * Variables that nobody set for the node: Kubernetes gives each pod some for every Service of its namespace, and Docker
- * for every link. Beside a Service `ringhold`, or `ringhold-peers`, they begin like those of the node.
+ * Matches the names of variables that Kubernetes injects for every Service in the namespace, and Docker for every link.
+ * A Service named `ringhold` or `ringhold-peers` produces variables with the node's own prefix:
  *
  *      RINGHOLD_SERVICE_HOST=10.96.0.7           RINGHOLD_PORT=tcp://10.96.0.7:7001
  *      RINGHOLD_SERVICE_PORT_CLIENT=7001         RINGHOLD_PEERS_PORT_7101_TCP_ADDR=10.96.0.8
@@ -13,13 +13,13 @@ const address = /^(tcp|udp|sctp):\/\//
 const linkName = /^RINGHOLD_(.+_)?NAME$/
 const link = /^\/[^/]+\/[^/]+$/
 
-/** isServiceVariable tells whether a variable has the shape of those that Kubernetes and Docker set. */
+/** Returns whether a variable looks like one injected for a Kubernetes Service or a Docker link. */
 export function isServiceVariable(name: string, value = ''): boolean {
   if (byName.test(name)) return true
   return (addressName.test(name) && address.test(value)) || (linkName.test(name) && link.test(value))
 }
 
-/** serviceVariables names those of an environment. */
+/** Returns the names of the RINGHOLD_* variables that Kubernetes or Docker injected. */
 export function serviceVariables(environment: NodeJS.ProcessEnv): string[] {
   return Object.keys(environment).filter((name) => isServiceVariable(name, environment[name]))
 }

@@ -1,7 +1,7 @@
 /**
- * Files that are read again when they change: certificates, tokens, secrets. Contents are compared, not times: whoever
- * renews a file may replace it, write into it, or turn a link, as Kubernetes does. What cannot be used is told once, and
- * what was read before stays.
+ * Reloads certificate, access token and secret files when they change. It compares contents instead of modification
+ * times, because a file may be replaced, overwritten in place or, as in Kubernetes, swapped through a symlink. Invalid
+ * contents are logged once, and the last valid contents stay in use.
  */
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -9,23 +9,23 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 
-/** How long a change may go unseen. */
+/** How often watched files are checked for changes. */
 export const fileLookMs = 2_000
 
 export interface WatchedFilesOptions {
-  /** By the variables that name them. */
+  /** The file paths, keyed by the environment variable that sets each one. */
   readonly paths: Readonly<Record<string, string>>
-  /** use takes the contents, by the same names; it throws where they are not usable. */
+  /** Applies the file contents, which are keyed like `paths`. Throws if they are invalid. */
   readonly use: (texts: Readonly<Record<string, string>>) => void
 }
 
 export class WatchedFiles {
   readonly #options: WatchedFilesOptions
-  /** The contents that are in use, and those that were refused last. */
+  /** The file contents currently in use, and the contents that were last rejected as invalid. */
   #used: string
   #refused: string | undefined
 
-  /** Reads the files and uses them. Throws RINGHOLD_BAD_CONFIG, naming what is wrong. */
+  /** Reads the files and applies them. Throws RINGHOLD_BAD_CONFIG if a file is unreadable or invalid. */
   constructor(options: WatchedFilesOptions) {
     this.#options = options
     const { paths, use } = options
@@ -46,12 +46,12 @@ export class WatchedFiles {
     this.#used = JSON.stringify(texts)
   }
 
-  /** watch looks for as long as the node lives, and returns what ends that. */
+  /** Starts polling the files, and returns a function that stops the polling. */
   watch(timer: Pick<SharedTimer, 'every'>, logger: Pick<FastifyBaseLogger, 'info' | 'error'>): () => void {
     return timer.every(fileLookMs, () => void this.look(logger))
   }
 
-  /** look reads the files, and uses them if they have changed. */
+  /** Reads the files, and applies their contents if they have changed. */
   async look(logger: Pick<FastifyBaseLogger, 'info' | 'error'>): Promise<void> {
     const { paths, use } = this.#options
     const files = namesOf(paths)
