@@ -1,6 +1,7 @@
 /**
- * Two records of one name at two addresses: is the other one a running process, or only the memory of our own past at
- * another address (a container that moved)? We call there ourselves and let others call; whoever answers has the name.
+ * Resolves a name conflict, in which gossip lists this node's name at another address. The record may belong to a
+ * running process, or to an earlier run of this node, such as a container that moved. The node probes that address
+ * directly and indirectly. A process that replies there keeps the name.
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -8,13 +9,13 @@ import type { Outcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import { sample } from './peers-order.ts'
 
-/** Silence has to repeat itself before a name is taken over. */
+/** How many rounds of probes must go unanswered before this node takes over a conflicting name. */
 const attemptsMax = 2
 
 export interface ContestEvents {
-  /** The other one runs: this node has to end. */
+  /** Called when another running process has this node's name, so this node must shut down. */
   readonly lost: (rival: Member) => void
-  /** Nobody of that name runs there, or it is leaving: the name is ours. */
+  /** Called when the process with the conflicting name is not running or is leaving, so this node keeps the name. */
   readonly won: (rival: Member) => void
 }
 
@@ -32,7 +33,7 @@ export class Contest {
     this.#events = events
   }
 
-  /** running tells whether the matter is open. */
+  /** True while a name conflict is being resolved. */
   get running(): boolean {
     return this.#rival !== undefined
   }

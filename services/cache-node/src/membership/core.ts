@@ -1,6 +1,7 @@
 /**
- * What the parts of one node's membership share: its knowledge, its means, and the moment of the input at hand. The
- * parts hold no clock and no sockets; they read `now` and `awake`, and push effects.
+ * The state that all parts of the membership protocol share: the member list, the broadcast queue, the requests in
+ * flight and the time of the current input. The parts have no clock or sockets of their own. They read `now` and
+ * `awake`, and append to `effects`.
  */
 import type { AwakeClock, Member } from '@ringhold/sdk/membership'
 import type { Effect } from './effect.ts'
@@ -16,13 +17,13 @@ import { Separation } from './separation.ts'
 import type { MembershipSettings } from './settings.ts'
 import type { Suspicion } from './suspicion.ts'
 
-/** Sightings count what a calm fleet does not have; they only rise. */
+/** Counters of failure detector events. They only increase, and they stay constant in a healthy fleet. */
 export interface Sightings {
-  /** Members that came under suspicion, whoever accused them. */
+  /** How many times a member became a suspect, regardless of which node suspected it. */
   suspicions: number
-  /** Members that were alive to this node and then declared dead, by whomever. */
+  /** How many times a live member was declared dead, regardless of which node declared it. */
   deaths: number
-  /** How often this node refuted what others said of it. */
+  /** How many times this node refuted a gossiped record about itself. */
   refutations: number
 }
 
@@ -47,15 +48,15 @@ export class Core {
   readonly health: Health
   readonly exchanges: Exchanges
   readonly effects: Effect[] = []
-  /** What this node saw happen since it started. */
+  /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   readonly sightings: Sightings = { suspicions: 0, deaths: 0, refutations: 0 }
-  /** The node's own heartbeat. */
+  /** This node's own heartbeat counter. */
   heartbeat = 1
-  /** Who sent the message at hand; empty when there is none. */
+  /** The name of the node that sent the message being processed, or an empty string if there is no such message. */
   speaker = ''
-  /** Real time of the input at hand. */
+  /** The real time of the input being processed, in milliseconds. */
   now = 0
-  /** Waking time of the input at hand. */
+  /** The time of the input being processed on the awake clock, which excludes pauses of this process. */
   awake = 0
 
   constructor({ self, fleet, settings, random }: CoreOptions) {
@@ -75,12 +76,12 @@ export class Core {
     return this.roster.self
   }
 
-  /** liveCount is N in all formulas: the members that may run, this node included. */
+  /** The number of members that have neither died nor left, including this node. This is N in all formulas. */
   get liveCount(): number {
     return this.roster.live.size
   }
 
-  /** deadlineMs is how long this node waits for a reply at present. */
+  /** The current timeout for a peer's reply: the probe timeout scaled by the local health multiplier. */
   get deadlineMs(): number {
     return this.settings.probeTimeoutMs * this.health.stretch
   }
@@ -90,7 +91,7 @@ export class Core {
     this.awake = clock.at(now)
   }
 
-  /** send opens an exchange; false when too many are under way. */
+  /** Sends a request to a peer. Returns false, without sending, if too many requests are in flight. */
   send(to: string, message: PeerMessage, done: (outcome: Outcome) => void, deadlineMs = this.deadlineMs): boolean {
     return this.exchanges.send({ to, message, deadlineMs, done }, this.now, this.awake)
   }

@@ -1,12 +1,12 @@
 /**
- * Finds out which members have failed. It collects signs (failed exchanges, still heartbeats, hints, accusations by
- * others), lets an Investigation decide which probes to make, and pronounces its verdicts:
+ * The SWIM failure detector, with Lifeguard's local health multiplier and dynamic suspicion timeout. A failed request,
+ * a stale heartbeat, a hint or another node's suspicion starts a `ProbeRound`, and the detector applies its result:
  *
- *   alive ──investigated, all probes missed──► suspect ──not refuted within suspicionMs──► dead
- *     ▲                                          │
- *     └───── the accused raises its incarnation ─┘
+ *    alive ──all probes of a round failed──► suspect ──not refuted within suspicionMs──► dead
+ *      ▲                                        │
+ *      └─ the suspect increments its incarnation┘
  *
- * A joining or leaving member is on no ring, so it needs no time as a suspect: it is dead, or has left.
+ * A joining or leaving member is not on the ring, so it skips the suspect state and is immediately marked dead or left.
  */
 import { isGone, type Member, type Status } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -16,18 +16,21 @@ import type { MessageBuilder } from './message-builder.ts'
 import { sample } from './peers-order.ts'
 import { Suspicion, suspicionMs } from './suspicion.ts'
 
-/** Heartbeats looked at per tick: all of them each round in small fleets, in turn in large ones. */
+/** How many heartbeats are checked for staleness per tick. Larger fleets are checked round-robin over several ticks. */
 const heartbeatsPerTick = 32
 
-/** How many nodes in all follow up an accusation, or a wrong one, that they hear; in larger fleets each does so with a share of chance. */
+/**
+ * About how many nodes in the fleet react to a gossiped suspicion or death by contacting the member. In larger fleets,
+ * each node reacts with a probability of this number divided by the fleet size.
+ */
 const followersOfHearsay = 10
 
 export interface DetectorEvents {
-  /** Takes a verdict into the view. */
+  /** Applies a status change that this detector decided on to the member list. */
   readonly pronounce: (verdict: Member) => void
-  /** A member shall hear what is said of it, now. */
+  /** Contacts a member immediately, so that it learns that it is suspected or declared dead. */
   readonly tell: (name: string) => void
-  /** An accusation that is known already has a new accuser. */
+  /** Called when another node confirms an existing suspicion. */
   readonly confirmed: (name: string) => void
 }
 
@@ -45,12 +48,12 @@ export class Detector {
     this.#events = events
   }
 
-  /** missed: an exchange with that member failed. */
+  /** Starts a probe round for a member after a request to it has failed. */
   missed(name: string, how: Missed): void {
     this.#investigate(name, how)
   }
 
-  /** hint: someone has reason to think that the member may have failed. */
+  /** Starts a probe round for a member that may have failed, at most once per `hintGapMs`. */
   hint(name: string): void {
     const { awake, settings } = this.#core
     const hintedAt = this.#hintedAt.get(name)
@@ -60,13 +63,16 @@ export class Detector {
     this.#investigate(name)
   }
 
-  /** alive: a sign of life of that incarnation (or a later one) came. */
+  /** Cancels the member's probe round after a sign of life from the probed incarnation or a later one. */
   alive(name: string, incarnation: number): void {
     const investigation = this.#investigations.get(name)
     if (investigation && incarnation >= investigation.incarnation) this.#investigations.delete(name)
   }
 
-  /** spoke: the member itself replied. A suspect that does so has not heard yet that it is one, or would have refuted. */
+  /**
+   * Handles a direct reply from a member. A suspect that replies without refuting has not yet learned of the suspicion,
+   * so it is notified and its timeout restarts.
+   */
   spoke(name: string, incarnation: number): void {
     this.alive(name, incarnation)
     const suspicion = this.#core.suspicions.get(name)
@@ -75,7 +81,10 @@ export class Detector {
     this.#tellNowAndThen(name)
   }
 
-  /** changed: the record of another member changed, by hearsay or by our own verdict. */
+  /**
+   * Updates probe rounds and suspicions after another member's record changed, either through gossip or by this node's
+   * own decision.
+   */
   changed(member: Member, heard: boolean): void {
     const { name, incarnation, status } = member
     const { suspicions, awake } = this.#core
@@ -89,18 +98,21 @@ export class Detector {
     else if (status === 'dead') this.#events.tell(name)
   }
 
-  /** mourned: a member that we held dead is not. It is told, so that it drops what others own by now. */
+  /**
+   * Notifies a member that it was falsely declared dead, so that it gives up the ring tokens that other nodes have
+   * taken over.
+   */
   mourned(name: string): void {
     if (this.#isFollower()) this.#events.tell(name)
   }
 
-  /** accused: others accuse a suspect of that incarnation too. */
+  /** Records which nodes suspect the given incarnation of a member. Each new accuser shortens the suspicion timeout. */
   accused(name: string, incarnation: number, accusers: readonly string[]): void {
     const suspicion = this.#core.suspicions.get(name)
     if (suspicion?.incarnation !== incarnation) return
     let confirmed = false
     for (const accuser of accusers) {
-      // Nobody accuses itself; counting it would only let a forged record shorten the timeout.
+      // A node never suspects itself. Counting such an accusation would let a forged record shorten the timeout.
       if (accuser !== name && suspicion.accuse(accuser)) confirmed = true
     }
     if (confirmed) this.#events.confirmed(name)
@@ -123,7 +135,7 @@ export class Detector {
       const member = roster.get(name)
       if (!member) suspicions.delete(name)
       else if ((heartbeats.progressedAt(name) ?? 0) > suspicion.since) {
-        // Its heart beats, so the news of its suspicion has not reached it.
+        // The suspect's heartbeat is still advancing, so it is running but has not yet learned that it is suspected.
         suspicion.since = awake
         this.#tellNowAndThen(name)
       } else this.#bury(member, 'not refuted in time')
@@ -226,7 +238,7 @@ export class Detector {
 
   #heardFromRelay(outcome: Outcome, name: string): Missed | undefined {
     if (outcome.type !== 'reply' || outcome.message.type !== 'probed') {
-      // The relay itself does not answer: the fault may be ours.
+      // The node that was asked for an indirect probe did not reply either, so the fault may be local.
       this.#core.health.trouble()
       return undefined
     }
@@ -244,7 +256,10 @@ export class Detector {
     if (this.#investigations.get(name) === investigation) this.#investigations.delete(name)
   }
 
-  /** Without probes there is no verdict, neither now nor on what was found so far. */
+  /**
+   * Abandons a probe round because a probe could not be sent. The failures counted so far are discarded, and the
+   * member's status stays unchanged.
+   */
   #giveUp(investigation: Investigation): void {
     this.#core.health.trouble()
     this.#end(investigation)
@@ -259,7 +274,7 @@ export class Detector {
     }
   }
 
-  /** Whoever had announced that it leaves has left, however it ended. */
+  /** Declares a member dead. A member that had announced a graceful leave is marked as left instead. */
   #bury(member: Member, why: string): void {
     this.#pronounce(member, member.status === 'leaving' ? 'left' : 'dead', why)
   }

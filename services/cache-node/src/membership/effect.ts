@@ -1,9 +1,15 @@
-/** What the shell shall do. Effects of one call must be performed in their order. */
+/**
+ * The actions that the membership state machine asks its caller to perform. They must be performed in the order
+ * returned.
+ */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerMessage } from './messages/message.ts'
 
 export type Effect =
-  /** Send the message to the peer at `to` and report by settled(id, …). The core itself judges the deadline; the shell gives up at 4 × it. */
+  /**
+   * Send the message to the peer at `to`, and report the result with `completeExchange()`. The state machine enforces
+   * `deadlineMs` itself; the caller aborts the request after four times that long.
+   */
   | {
       readonly type: 'exchange'
       readonly id: number
@@ -11,23 +17,30 @@ export type Effect =
       readonly message: PeerMessage
       readonly deadlineMs: number
     }
-  /** Look up all addresses of a host, and report them by lookedUp(host, …). */
+  /** Resolve all addresses of a host name, and report them with `lookedUp()`. */
   | { readonly type: 'look-up'; readonly host: string }
-  /** Answer the request that receive() was called with. */
+  /** Send the response to a request that was passed to `receive()`. */
   | { readonly type: 'answer'; readonly requestId: number; readonly message: PeerMessage }
-  /** Something that ring or topology show has changed. */
+  /** The member list changed in a way that affects the ring or the topology. */
   | { readonly type: 'view' }
-  /** The node itself became alive. */
+  /** This node has joined the fleet, and its status is now alive. */
   | { readonly type: 'joined' }
-  /** The node stood still for so long: whatever it was in charge of may be with others. */
+  /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */
   | { readonly type: 'woke'; readonly stoodStillMs: number }
-  /** Peers missed the node for so long, in which the clock that it is given stood still: that is to be added to it. */
+  /**
+   * Peers saw this node down for `ms` while its own clock did not advance, as in a machine suspend. Add `ms` to that
+   * clock.
+   */
   | { readonly type: 'missed'; readonly ms: number }
-  /** Others held the node dead, and may have taken over what it was in charge of. It comes before the refutation leaves. */
+  /**
+   * Other nodes declared this node dead and may have taken over its ring tokens. Emitted before the refutation is sent.
+   */
   | { readonly type: 'declared-dead'; readonly why: string; readonly apartMs: number }
-  /** The node was apart for so long that its entries may be outdated: drop them now, before anything leaves. */
+  /**
+   * The node was partitioned or paused for so long that its entries may be outdated. Drop them before sending anything.
+   */
   | { readonly type: 'drop-entries'; readonly why: string }
-  /** The node must end: its name is taken, or the seeds belong to another fleet. */
+  /** The node must shut down, because another process uses its name or the seeds belong to a different fleet. */
   | { readonly type: 'stop'; readonly error: RingholdError }
   | {
       readonly type: 'log'
@@ -36,7 +49,10 @@ export type Effect =
       readonly fields: Record<string, unknown>
     }
 
-/** Settlement is how an exchange ended, as the shell saw it. 'refused': nothing listens there. 'failed': all else, aborts included. */
+/**
+ * The result of a request to a peer, as the transport saw it. 'refused' means that the connection was refused, and
+ * 'failed' covers all other errors, including aborts.
+ */
 export type Settlement =
   | { readonly type: 'reply'; readonly message: PeerMessage }
   | { readonly type: 'refused' }

@@ -1,8 +1,8 @@
 /**
- * Deaths that proved wrong. A member that refutes a mere suspicion may not know that others had declared it dead in the
- * meantime and took over what it owned: its higher incarnation wins over the death record before it ever hears of that.
- * So whoever held it dead keeps the old record for a while and tells the member in every message, and it drops its
- * entries as if it had heard in time.
+ * Notifies members that were falsely declared dead. A member that refutes a suspicion may never learn that some nodes
+ * had already declared it dead and taken over its ring tokens, because its higher incarnation overrides the death
+ * record first. Each node that had it marked dead therefore keeps that record for a while and includes it in every
+ * message to the member. The member then reacts as if it had received the record in time.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -16,7 +16,10 @@ export class FalseDeaths {
     this.#core = core
   }
 
-  /** note keeps the record of a death that `after` refutes; a new process of the name has nothing to drop. It returns whether it did. */
+  /**
+   * Keeps the death record `before` if `after` shows that the same process is alive, and returns true in that case. A
+   * restarted process has no stale entries, so it needs no notice.
+   */
   note(before: Member | undefined, after: Member): boolean {
     if (before?.status !== 'dead' || before.instance !== after.instance) return false
     const { awake, settings, separation } = this.#core
@@ -25,7 +28,7 @@ export class FalseDeaths {
     return true
   }
 
-  /** of returns what the member of that name should hear of. */
+  /** Returns the death record to include in messages to the given member, if there is one. */
   of(name: string): Rumour | undefined {
     return this.#records.get(name)?.rumour
   }

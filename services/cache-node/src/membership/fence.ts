@@ -1,9 +1,10 @@
 /**
- * The fence keeps a node that stood still (SIGSTOP, a paused VM, a blocked event loop) from serving entries that others
- * may have taken over meanwhile: it falls when too long passed since the last tick, and lifts with the first reply to
- * an exchange that was sent after waking. Replies to earlier ones prove nothing; they may have lain in the sockets.
+ * Keeps a node that was paused (SIGSTOP, a paused VM, a blocked event loop) from serving entries that other nodes may
+ * have taken over. The fence closes when too much time has passed since the last tick. It opens on the first reply to a
+ * request that was sent after the node resumed. Replies to earlier requests prove nothing, because they may have been
+ * waiting in socket buffers.
  *
- * It works on real time, and must be asked with it: callbacks of sockets may run before the first timer does.
+ * Every check takes the current real time, because socket callbacks can run before the first timer after a pause.
  */
 export class Fence {
   readonly #afterMs: number
@@ -15,12 +16,15 @@ export class Fence {
     this.#afterMs = afterMs
   }
 
-  /** isDown tells whether the node must not serve at this moment. */
+  /** Returns true if the node is fenced, which means that it must not serve commands right now. */
   isDown(now: number): boolean {
     return this.#wokeAt !== undefined || now - this.#tickedAt > this.#afterMs
   }
 
-  /** notice is called with every input before anything else; it returns for how long the node stood still when the fence has just come down. */
+  /**
+   * Closes the fence and returns the length of the pause if the last tick was too long ago. Otherwise returns
+   * undefined. Must be called first for every input.
+   */
   notice(now: number): number | undefined {
     const stoodStillMs = now - this.#tickedAt
     if (stoodStillMs <= this.#afterMs) return undefined
@@ -29,7 +33,7 @@ export class Fence {
     return stoodStillMs
   }
 
-  /** fall has it come down though no time seems to have passed. */
+  /** Closes the fence even though the clock shows no pause. */
   fall(now: number): void {
     this.#wokeAt = now
   }
@@ -38,14 +42,17 @@ export class Fence {
     this.#tickedAt = now
   }
 
-  /** replied lifts the fence when that exchange was sent after waking; it returns whether it did. */
+  /**
+   * Opens the fence if the request that got a reply was sent after the node resumed. Returns true if it opened the
+   * fence.
+   */
   replied(sentAt: number): boolean {
     if (this.#wokeAt === undefined || sentAt < this.#wokeAt) return false
     this.#wokeAt = undefined
     return true
   }
 
-  /** lift: nobody is there who could have declared this node dead. */
+  /** Opens the fence unconditionally. Used when the node has no peers that could have declared it dead. */
   lift(): void {
     this.#wokeAt = undefined
   }

@@ -1,8 +1,9 @@
 /**
- * How fit this node itself is to judge others (Lifeguard's local health, Dadgar et al., arXiv 1707.00788).
+ * Tracks whether this node is healthy enough to judge its peers (Lifeguard's local health multiplier, Dadgar et al.,
+ * arXiv 1707.00788).
  *
- * Signs that the fault may be ours (late ticks, relays that do not answer either, being suspected wrongly) raise the
- * score; every gossip round without one lowers it. Timeouts stretch by 1 + score before this node accuses anyone.
+ * Signs of a local problem raise the score: late ticks, unanswered requests for indirect probes, and being falsely
+ * suspected. Each gossip round without such a sign lowers it. Probe and suspicion timeouts are multiplied by 1 + score.
  */
 export class Health {
   readonly #scoreMax: number
@@ -13,7 +14,7 @@ export class Health {
     this.#scoreMax = scoreMax
   }
 
-  /** stretch is what probe and suspicion timeouts are multiplied by: 1 when all is well. */
+  /** The multiplier for probe and suspicion timeouts. It is 1 while this node is healthy. */
   get stretch(): number {
     return 1 + this.#score
   }
@@ -23,7 +24,7 @@ export class Health {
     this.#troubled = true
   }
 
-  /** round is called once a gossip round. */
+  /** Lowers the score unless a local problem occurred since the last call. Called once per gossip round. */
   round(): void {
     if (!this.#troubled) this.#score = Math.max(0, this.#score - 1)
     this.#troubled = false

@@ -1,38 +1,38 @@
 /**
- * The heartbeats of the live members: for each the highest one heard of its present incarnation, and when that came.
- * Merging is by maximum, so order and repetition do not matter. They say nothing for sure; one that stands still for
- * long only leads to a probe.
+ * Tracks the highest heartbeat received for the current incarnation of each live member, and when it arrived.
+ * Heartbeats merge by taking the maximum, so reordered and duplicated messages do no harm. A stale heartbeat does not
+ * prove a failure; it only triggers a probe.
  */
 import type { Pulse } from './messages/message.ts'
 
 interface Beat {
   pulse: Pulse
-  /** Waking time of the last progress. */
+  /** When the heartbeat last advanced, in awake time. */
   at: number
-  /** Where in the log of progress this beat was noted last. */
+  /** The index of this member's most recent entry in the update log. */
   noted: number
 }
 
-/** Weight of a new interval in the running mean. */
+/** The weight of a new sample in the moving average of the heartbeat refresh interval. */
 const meanWeight = 1 / 256
 
 export class Heartbeats {
   readonly #beats = new Map<string, Beat>()
-  /** Beats in the order of their progress; one that has moved on since is skipped. */
+  /** Heartbeats in the order in which they advanced. Readers skip an entry if the same member has a later one. */
   #log: Beat[] = []
   #meanMs: number
 
-  /** `intervalMs` is the first estimate of how often the heartbeat of a member is refreshed. */
+  /** `intervalMs` is the initial estimate of how often a member's heartbeat is refreshed. */
   constructor(intervalMs: number) {
     this.#meanMs = intervalMs
   }
 
-  /** refreshMs is the measured mean time between two refreshes of a member's heartbeat. */
+  /** The measured average time between two updates of a member's heartbeat. */
   get refreshMs(): number {
     return this.#meanMs
   }
 
-  /** begin starts anew for a member that appeared or has a new incarnation. */
+  /** Resets the heartbeat of a member that is new or has a new incarnation. */
   begin(name: string, incarnation: number, at: number): void {
     this.#beats.set(name, { pulse: [name, incarnation, 0], at, noted: -1 })
   }
@@ -41,7 +41,10 @@ export class Heartbeats {
     this.#beats.delete(name)
   }
 
-  /** learn returns true when the heartbeat is progress; those of unknown members and other incarnations are not. */
+  /**
+   * Merges a received heartbeat, and returns true if it is higher than the known one. Heartbeats of unknown members and
+   * of other incarnations are ignored.
+   */
   learn(pulse: Pulse, at: number): boolean {
     const beat = this.#beats.get(pulse[0])
     if (!beat || beat.pulse[1] !== pulse[1] || beat.pulse[2] >= pulse[2]) return false
@@ -54,12 +57,12 @@ export class Heartbeats {
     return true
   }
 
-  /** progressedAt is the waking time of the last progress of a member, or of its appearance. */
+  /** Returns the awake time at which a member's heartbeat last advanced, or at which the member was added. */
   progressedAt(name: string): number | undefined {
     return this.#beats.get(name)?.at
   }
 
-  /** newest yields the heartbeats, those with the latest progress first. */
+  /** Yields the heartbeats, most recently updated first. */
   *newest(): Generator<Pulse> {
     for (let index = this.#log.length - 1; index >= 0; index--) {
       const beat = this.#log[index] as Beat

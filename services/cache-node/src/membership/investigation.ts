@@ -1,17 +1,19 @@
 /**
- * The investigation of one member that may have failed: which probes to make next, and the verdict of what they showed.
+ * Both sides of SWIM probing. `ProbeRound` decides which probes to send to a member that may have failed, and
+ * `IndirectProber` probes a member on behalf of another node.
  *
- *   a failed exchange,        ┌────────┐ missed  ┌───────────────────────────┐ all missed
- *   a still heartbeat, ─────► │ direct │ ──────► │ indirect: through others, │ ─────────► verdict
- *   a hint, hearsay           └────────┘         │ and directly once more    │             │ fewer than missesMin misses:
- *                                 │              └───────────────────────────┘             │ directly once more
- *                                 └── any reply, or a higher heartbeat, ends it at any time ┘
+ *    a failed request,         ┌────────┐ failed  ┌───────────────────────────┐ all failed
+ *    a stale heartbeat, ─────► │ direct │ ──────► │ indirect probes, and one  │ ─────────► result
+ *    a hint, gossip            └────────┘         │ more direct probe         │             │ fewer than missesMin
+ *                                  │              └───────────────────────────┘             │ failures: probe again
+ *                                  └───── any reply or a higher heartbeat ends the round ───┘
  *
- * Verdicts: 'suspect', or at once 'dead' when nothing listens at its address any more and another node saw that too.
+ * The result is 'suspect', or immediately 'dead' if the member's address refuses connections from both this node and
+ * another one.
  */
 export type Missed = 'refused' | 'silent'
 
-/** Step is what the detector shall do next. */
+/** The action that the failure detector takes next in a probe round. */
 export type Step = 'wait' | 'probe' | 'probe-and-ask-relays' | 'suspect' | 'dead'
 
 export class Investigation {
@@ -30,25 +32,28 @@ export class Investigation {
     this.#missesMin = missesMin
   }
 
-  /** begin counts the missed exchange that led to the investigation, if one did. */
+  /** Starts the round with a direct probe. If a failed request triggered the round, it counts as the first failure. */
   begin(cause?: Missed): Step {
     if (cause) this.#count(cause)
     this.#awaited = 1
     return 'probe'
   }
 
-  /** asked notes how many relays were asked: their answers are awaited too. */
+  /** Records that indirect probes were requested, so that the round also waits for their results. */
   asked(relays: number): void {
     this.#awaited += relays
   }
 
-  /** missed is called when a direct probe was refused or not answered in time. */
+  /** Records a direct probe that was refused or timed out, and returns the next step. */
   missed(how: Missed): Step {
     this.#count(how)
     return this.#next()
   }
 
-  /** relayed is called when a relay has tried; undefined when it knows nothing or did not answer itself. */
+  /**
+   * Records the result of an indirect probe, and returns the next step. Pass undefined if the relaying node reported no
+   * failure or did not reply.
+   */
   relayed(how: Missed | undefined): Step {
     if (how) this.#misses++
     if (how === 'refused') this.#refusedToOthers++

@@ -1,27 +1,28 @@
 /**
- * Who belongs to the fleet, as one node sees it: SWIM-style gossip with heartbeats, suspicion and refutation.
+ * One node's view of the fleet's membership, maintained by SWIM-style gossip with heartbeats, suspicion and refutation.
  *
- *     start, tick, receive, settled, disconnected, …          (inputs, with the time)
- *          │
- *          ▼
- *   ┌─ Membership ──────────────────────────────────────────────────────────────────────────┐
- *   │ seeds · contest    finding the fleet; one process per name                            │
- *   │ hearing · record   what messages say, of others and of this node itself               │
- *   │ spread · sync      rounds of gossip and urgent news; whole views, page by page        │
- *   │ detector · relays  probing, suspicion, verdicts; probing for others                   │
- *   │ revisits           calling on the dead, so that splits heal                           │
- *   │ fence · clock      what standing still means for us, and for how we judge others      │
- *   │           all on one Core: roster (the view), heartbeats, rumours, exchanges          │
- *   └───────────────────────────────────────────────────────────────────────────────────────┘
- *          │
- *          ▼
- *     effects: exchange, look-up, answer, view, joined, woke, missed, declared-dead, drop-entries, …   (the shell performs them)
+ *      start, tick, receive, completeExchange, disconnected, …    (inputs, each with the current time)
+ *           │
+ *           ▼
+ *    ┌─ Membership ───────────────────────────────────────────────────────────────────────────┐
+ *    │ seeds · name-conflict          joining the fleet; one process per node name            │
+ *    │ message-handler · own-record   applying gossip about other members and about this node │
+ *    │ dissemination · push-pull      gossip rounds and broadcasts; full state exchange       │
+ *    │ detector · probe               direct and indirect probes, suspicion, declaring dead   │
+ *    │ reconnector · partition        contacting dead members; detecting outdated entries     │
+ *    │ fence                          refusing commands after the process was paused          │
+ *    │        all share one MembershipCore: member list, heartbeats, broadcasts, exchanges    │
+ *    └────────────────────────────────────────────────────────────────────────────────────────┘
+ *           │
+ *           ▼
+ *      effects: exchange, look-up, answer, view, joined, woke, missed, declared-dead, drop-entries, …
  *
- * Guarantees: views merge whatever the order and repetition of messages; only a node itself raises its incarnation, so
- * nothing old revives a dead member; every queue, message and table is bounded; a node that stood still serves nothing
- * before a peer replied. It does not guarantee that two nodes hold the same view at the same time.
+ * Guarantees: views converge even if messages are reordered or duplicated. Only a node itself increments its
+ * incarnation, so an old message cannot revive a dead member. Every queue, message and table is bounded. A node that
+ * was paused serves no commands until a peer has replied. Two nodes are not guaranteed to have the same view at the
+ * same time.
  *
- * It is pure: no clock, no sockets, no randomness but what is passed in.
+ * The class does no I/O. Time and randomness are passed in, and the caller (`Gossiper`) performs the returned effects.
  */
 import { AwakeClock, type Member, type View } from '@ringhold/sdk/membership'
 import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
@@ -49,19 +50,22 @@ export type { Effect, Settlement } from './effect.ts'
 export { messageBytesMax, type PeerMessage } from './messages/message.ts'
 export { parsePeerMessage } from './messages/parse-message.ts'
 
-/** A tick that is late by less than an interval is in time: so many intervals between two ticks count as waking time. */
+/**
+ * At most this many tick intervals between two ticks count as awake time, so a tick that is less than one interval late
+ * is on time.
+ */
 const ticksUnheard = 2
 
 export interface MembershipOptions {
   readonly self: Pick<Member, 'name' | 'urls' | 'zone' | 'weight' | 'instance'>
-  /** Both must be equal in the whole fleet. */
+  /** The fleet name and the replication factor. Both must be the same on every node. */
   readonly fleet: { readonly name: string; readonly copies: number }
-  /** Peer URLs; a host may be a name with many addresses. The node's own may be among them. */
+  /** Peer URLs of the seed nodes. A host name may resolve to many addresses, and the list may include this node. */
   readonly seeds: readonly string[]
-  /** How long to look for somebody else before the node starts the fleet alone. Default: 15,000. */
+  /** How long the node looks for other nodes before it starts a fleet by itself, in milliseconds. Default: 15,000. */
   readonly joinTimeoutMs?: number
   readonly settings?: Partial<MembershipSettings>
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
 }
 
@@ -83,14 +87,20 @@ export class Membership {
   #clock: AwakeClock
   #fence: Fence
   #startedAt = 0
-  /** The views were exchanged with a seed; only a contest for the name may still be open. */
+  /** True once a push/pull with a seed has completed. Only an unresolved name conflict can still delay the join. */
   #met = false
   #stopped = false
   #viewChanged = false
-  /** What answers() says since the last input; in a fleet the fence has the word. */
+  /**
+   * The serving state as of the last input. 'fleet' means that the node has live peers, so the fence decides whether it
+   * serves.
+   */
   #standing: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
 
-  /** Throws a TypeError for settings that contradict each other, and for a name, URL or fleet that peers would not read. */
+  /**
+   * Throws a TypeError if the settings contradict each other, or if peers would reject the node's name, URLs or fleet
+   * as invalid.
+   */
   constructor({ self, fleet, seeds, joinTimeoutMs = 15_000, settings, random }: MembershipOptions) {
     const { name, urls, zone, weight, instance } = self
     const record: Member = { name, urls, incarnation: 1, status: 'joining', zone, weight, instance }
@@ -151,12 +161,12 @@ export class Membership {
     return this.#core.self
   }
 
-  /** What this node saw happen since it started. */
+  /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
   get sightings(): Readonly<Sightings> {
     return this.#core.sightings
   }
 
-  /** What the timeouts of suspicion are multiplied by; 1 unless this node itself is late. */
+  /** The local health multiplier for probe and suspicion timeouts. It is 1 unless this node itself is slow. */
   get stretch(): number {
     return this.#core.health.stretch
   }
@@ -165,13 +175,13 @@ export class Membership {
     return this.#core.roster.view
   }
 
-  /** answers tells whether this node may serve commands at this moment. It is cheap: ask for every request. */
+  /** Returns whether this node may serve commands right now. It is cheap enough to call for every request. */
   answers(now: number): 'yes' | 'joining' | 'fenced' {
     if (this.#standing !== 'fleet') return this.#standing
     return this.#fence.isDown(now) ? 'fenced' : 'yes'
   }
 
-  /** start begins to join by the seeds; without any the node is a fleet of its own at once. */
+  /** Starts joining the fleet through the seeds. Without seeds, the node immediately forms a fleet by itself. */
   start(now: number): Effect[] {
     this.#clock = new AwakeClock(now, ticksUnheard * this.#core.settings.tickIntervalMs)
     this.#fence = new Fence(now, this.#core.settings.fenceAfterMs)
@@ -183,7 +193,7 @@ export class Membership {
     })
   }
 
-  /** tick must be called every tickIntervalMs; all deadlines are judged in it. */
+  /** Checks all deadlines and runs the periodic work. Must be called every `tickIntervalMs`. */
   tick(now: number): Effect[] {
     return this.#handle(now, () => {
       const core = this.#core
@@ -205,7 +215,10 @@ export class Membership {
     })
   }
 
-  /** receive takes a request of a peer in; it leads to exactly one 'answer' effect with that id, at once or later. */
+  /**
+   * Handles a request from a peer. Each request produces exactly one 'answer' effect with its id, either now or from a
+   * later input.
+   */
   receive(requestId: number, message: PeerMessage, now: number): Effect[] {
     if (this.#stopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
     if (message.type !== 'gossip' && message.type !== 'probe') {
@@ -225,7 +238,7 @@ export class Membership {
     })
   }
 
-  /** settled tells how an exchange ended. An id that is not under way changes nothing. */
+  /** Reports the result of an exchange (a request to a peer). An id that is not in flight is ignored. */
   settled(exchangeId: number, settlement: Settlement, now: number): Effect[] {
     return this.#handle(now, () => {
       const sent = this.#core.exchanges.take(exchangeId)
@@ -244,14 +257,17 @@ export class Membership {
     })
   }
 
-  /** lookedUp tells all addresses that a host has now, none when there is no such name; undefined when nobody could tell. */
+  /**
+   * Reports the result of a DNS lookup: all addresses of the host, an empty list if the name does not exist, or
+   * undefined if the lookup failed.
+   */
   lookedUp(host: string, addresses: readonly string[] | undefined, now: number): Effect[] {
     return this.#handle(now, () => this.#seeds.lookedUp(host, addresses))
   }
 
   /**
-   * doubt tells that the machine may have stood still for so long, though `now` does not show it: the node serves nothing
-   * until peers have said whether they missed it.
+   * Reports that the machine may have been suspended for `pausedMs`, although the clock behind `now` did not advance.
+   * The node serves no commands until a peer has replied, which shows whether the fleet saw an outage.
    */
   doubt(stoodStillMs: number, now: number): Effect[] {
     return this.#handle(now, () => {
@@ -261,7 +277,10 @@ export class Membership {
     })
   }
 
-  /** disconnected hints that a warm connection to that peer broke: it is probed at once, unless that was done just now. */
+  /**
+   * Reports that an established connection to a peer broke. The peer is probed immediately, at most once per
+   * `hintGapMs`.
+   */
   disconnected(peerUrl: string, now: number): Effect[] {
     return this.#handle(now, () => {
       const { roster } = this.#core
@@ -269,17 +288,23 @@ export class Membership {
     })
   }
 
-  /** suspectRing hints that the peer computed another ring: views are exchanged at once, unless that was done just now. */
+  /**
+   * Reports that a peer computed a different ring. Starts a push/pull with that peer immediately, unless one was just
+   * started.
+   */
   suspectRing(peerUrl: string, now: number): Effect[] {
     return this.#handle(now, () => this.#sync.hint(peerUrl))
   }
 
-  /** leave announces a planned leave: the node is off the ring, but still answers. Call departed() before the process ends. */
+  /**
+   * Announces a graceful leave: the node is removed from the ring but still serves requests. Call `departed()` before
+   * the process exits.
+   */
   leave(now: number): Effect[] {
     return this.#go(now, 'leaving')
   }
 
-  /** departed says farewell. From then on the node only answers what peers still ask. */
+  /** Announces that the node has left the fleet. From then on it only responds to requests from peers. */
   departed(now: number): Effect[] {
     return this.#go(now, 'left')
   }
@@ -291,7 +316,9 @@ export class Membership {
     })
   }
 
-  /** The frame of every input: note the time, handle it, pass on urgent news, hand over the effects. */
+  /**
+   * Wraps every input: records the time, runs the handler, sends urgent broadcasts and returns the collected effects.
+   */
   #handle(now: number, input: () => void): Effect[] {
     if (this.#stopped) return []
     const core = this.#core
@@ -313,7 +340,7 @@ export class Membership {
     const { self, liveCount } = this.#core
     if (this.#stopped || self.status === 'left') return 'fenced'
     if (self.status === 'joining') return 'joining'
-    // Alone there is nobody who could have declared this node dead.
+    // A node without live peers needs no fence, because no other node can have declared it dead.
     return liveCount > 1 ? 'fleet' : 'yes'
   }
 
@@ -324,7 +351,10 @@ export class Membership {
     this.#spread.wake()
   }
 
-  /** Peers have told whether they missed this node: its clock goes on by that, and what it missed may be too much. */
+  /**
+   * Resolves a possible suspend after a peer has replied. If peers saw an outage, advances this node's clock by its
+   * duration and checks whether the local entries are outdated.
+   */
   #endDoubt(): void {
     const { separation, effects, now } = this.#core
     const ms = separation.missed()
@@ -371,7 +401,10 @@ export class Membership {
     this.#core.effects.push({ type: 'stop', error: new RingholdError(code, { detail }) })
   }
 
-  /** What makes a message one of another fleet; undefined when it is of ours. */
+  /**
+   * Returns an explanation if a message comes from a different fleet (by name or replication factor), and undefined
+   * otherwise.
+   */
   #strangeness({ fleet, copies }: Pick<Gossip, 'fleet' | 'copies'>): string | undefined {
     const ours = this.#core.fleet
     if (fleet !== ours.name) return `This is fleet ${ours.name}, not ${fleet}`

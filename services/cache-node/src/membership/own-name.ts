@@ -1,22 +1,27 @@
-/**
- * What a node makes of a record that bears its own name. Only the node itself may raise its incarnation, and it does so
- * to refute; but the record may also be of its own past, before a restart, or of another process that took its name.
- */
 import { compareMembers, isGone, type Member } from '@ringhold/sdk/membership'
 
 export type Judgement =
-  /** Nothing to do: it loses against what the node says of itself, or the node is going anyway. */
+  /** No action is needed, because the node's own record is newer or the node is leaving anyway. */
   | { readonly type: 'ignore' }
-  /** Take this incarnation. `declaredDead`: others held the node gone while it ran, its entries may be stale. */
+  /**
+   * Refute the record by moving to this incarnation. `declaredDead` means that peers marked the running node dead or
+   * left, so its entries may be stale.
+   */
   | { readonly type: 'refute'; readonly incarnation: number; readonly declaredDead: boolean }
-  /** Others held the node gone in an incarnation that it has left already; its entries may be stale all the same. */
+  /**
+   * Peers marked an earlier incarnation of this process dead or left. No refutation is needed, but its entries may be
+   * stale.
+   */
   | { readonly type: 'was-dead'; readonly incarnation: number }
-  /** Another process may be running under this name: find out. */
+  /** Another process may be running under this node's name, so its address must be probed. */
   | { readonly type: 'contest' }
 
 const ignore: Judgement = { type: 'ignore' }
 
-/** judge decides about a record `heard` of the name of `self`. */
+/**
+ * Decides how a node reacts to a gossiped record with its own name. The record may describe this process, an earlier
+ * run of this node, or another process that uses the same name.
+ */
 export function judge(self: Member, heard: Member): Judgement {
   if (self.status === 'leaving' || self.status === 'left') return ignore
   if (heard.instance === self.instance) {
@@ -28,7 +33,8 @@ export function judge(self: Member, heard: Member): Judgement {
   }
   const past = isGone(heard.status) || heard.urls.peer === self.urls.peer
   if (past) return refuteIfBeaten(self, heard)
-  // One of two processes has to yield, and only that one asks: a joining one to one that runs, else the lower record.
+  // Only the process that would have to give up the name checks the conflict. A joining process yields to one that has
+  // joined. Otherwise, the process with the lower record yields.
   const weJoin = self.status === 'joining'
   const theyJoin = heard.status === 'joining'
   return (weJoin === theyJoin ? lower(self, heard) : weJoin) ? { type: 'contest' } : ignore

@@ -1,18 +1,21 @@
-/** The record of the node itself, which nobody else may change: what it becomes, and what others say of its name. */
+/**
+ * Maintains this node's own member record. It applies local status changes, and refutes gossip that calls the node
+ * suspect or dead. Only the node itself may increment its incarnation.
+ */
 import { compareMembers, type Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
 import { judge } from './own-name.ts'
 
 export interface OwnRecordEvents {
   readonly changed: () => void
-  /** Another process may be running under this name. */
+  /** Called when another process may be running under this node's name. */
   readonly rival: (heard: Member) => void
 }
 
 export class OwnRecord {
   readonly #core: Core
   readonly #events: OwnRecordEvents
-  /** The last incarnation in which others held this node gone. */
+  /** The highest incarnation of this node that peers have marked dead or left. */
   #goneUpTo = 0
 
   constructor(core: Core, events: OwnRecordEvents) {
@@ -28,7 +31,10 @@ export class OwnRecord {
     this.#events.changed()
   }
 
-  /** hear takes in a record of our own name, held gone for `goneMs` by who sent it. */
+  /**
+   * Handles a gossiped record with this node's name. `goneMs` is how long the sender has had the node marked dead or
+   * left.
+   */
   hear(heard: Member, goneMs: number): void {
     const { self, health } = this.#core
     const judgement = judge(self, heard)
@@ -55,7 +61,10 @@ export class OwnRecord {
     if (isNews) this.judgeAgain()
   }
 
-  /** judgeAgain is called when more is known of how long this node was apart. */
+  /**
+   * Emits 'drop-entries' if this node was cut off from the fleet for too long. Called whenever more is known about the
+   * outage.
+   */
   judgeAgain(): void {
     const { separation, effects, self } = this.#core
     const apart = separation.apart
@@ -64,7 +73,7 @@ export class OwnRecord {
     effects.push({ type: 'drop-entries', why: `this node was apart from the others for ${Math.round(apart.ms)} ms` })
   }
 
-  /** Once for each incarnation in which others held this node gone. */
+  /** Emits 'declared-dead', once for each incarnation of this node that peers marked dead or left. */
   #hearOfDeath({ status, incarnation }: Member): void {
     const { self, effects, separation } = this.#core
     if (incarnation <= this.#goneUpTo || self.status === 'joining') return

@@ -1,14 +1,19 @@
-/** Probes members for others that could not reach them, and says what came of it. Only members of our own view, at the address that we know. */
-
 import type { Core } from './core.ts'
 import { missedOf, type Outcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
 
-/** What a relay keeps of the asking node's time for its own probe; the rest is for the way there and back. */
+/**
+ * The fraction of the requester's timeout that an indirect probe may use. The rest is left for the round trip to the
+ * requester.
+ */
 const shareOfDeadline = 0.8
 const deadlineMsMax = 10_000
 
+/**
+ * Probes members on behalf of nodes that could not reach them (SWIM's ping-req), and reports the result. It only probes
+ * members in the local member list, at the address recorded there.
+ */
 export class Relays {
   readonly #core: Core
   readonly #builder: MessageBuilder
@@ -19,7 +24,10 @@ export class Relays {
     this.#builder = builder
   }
 
-  /** handle leads to exactly one answer to that request, now or when the target has replied or not. */
+  /**
+   * Handles a request for an indirect probe. Sends exactly one response, either immediately or when the probe has
+   * succeeded or failed.
+   */
   handle(requestId: number, { target, deadlineMs }: Probe): void {
     const member = this.#core.roster.get(target.name)
     if (member?.urls.peer !== target.peer || this.#underWay >= this.#core.settings.relaysMax) {

@@ -1,6 +1,7 @@
 /**
- * Calls on members that are held dead, for as long as they are remembered: after a split has healed, the first one that
- * answers learns what is said of it, refutes in its reply, and both sides exchange their views.
+ * Periodically contacts dead members while they remain in the member list, so that the two sides of a healed network
+ * partition merge. The first member to reply learns that it was declared dead and refutes that in its reply. The two
+ * nodes then do a push/pull.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -13,7 +14,7 @@ export class Revisits {
   readonly #visitedAt = new Map<string, number>()
   #dueAt = 0
 
-  /** `met` is called when one of them answered. */
+  /** `onReconnected` is called with the peer URL of a dead member that replied. */
   constructor(core: Core, builder: MessageBuilder, met: (peerUrl: string) => void) {
     this.#core = core
     this.#builder = builder

@@ -1,26 +1,29 @@
 /**
- * How long this node was apart from the others, when it learns that they held it dead: it may have missed deletes for so
- * long. Beyond `apartMsMax` its entries are outdated, unless the others are those that were apart.
+ * Estimates how long this node was cut off from the fleet, once it learns that it was declared dead. It may have missed
+ * deletes during that time. After `apartMsMax` its entries are outdated, unless it was on the larger side of a network
+ * partition.
  *
- *      it stood still           so long, whoever else was there
- *      a split                  as long as it has held those dead that now turn out alive; of the two sides the smaller one
- *                               is outdated, and of two equal ones that without the smallest name
+ *       a pause          The outage is the length of the pause, regardless of the other nodes.
+ *       a partition      The outage began when this node marked members dead that now turn out to be alive.
+ *                        The smaller side is outdated. In a tie, the side with the smallest name keeps its entries.
  *
- * The clock of a machine that was suspended may not show that it stood still. Then the others tell how long they held this
- * node dead; a gap between its clocks is no more than a doubt, since one of them may have been set.
+ * The clock of a suspended machine may not show the pause. In that case, peers report how long they had this node
+ * marked dead. A gap between the machine's clocks only indicates a possible suspend, because one of the clocks may have
+ * been adjusted.
  *
- * The sides are told by when this node took their members for dead: a split takes all of the other side within
- * `togetherMs`. Whom it takes for dead only now, at the reunion, since the others did, was on its own side. It is each
- * node's own judgement: a crash at the time of the split may make both sides take themselves for the smaller one.
+ * The node tells the sides apart by when it marked each member dead: a partition takes down the whole other side within
+ * `sameSideWindowMs`. Members that it marks dead only while the partition heals, because the other side had, were on
+ * its own side. Each node decides by itself, so a crash at the time of the partition can make both sides consider
+ * themselves the smaller one.
  */
 import type { Core } from './core.ts'
 
-/** How long after a return what is heard belongs to it. */
+/** How long after the end of an outage incoming gossip is still attributed to that outage. */
 const reunionMs = 60_000
-/** Those that were held dead within so long of each other are one side. */
+/** Members that were marked dead within this time of each other count as the same side of a partition. */
 const togetherMs = 30_000
 
-/** Apart is how long this node was, and whether its entries count as outdated by that. */
+/** How long this node was paused or partitioned, and whether its entries are outdated as a result. */
 export interface Apart {
   readonly ms: number
   readonly isOutdated: boolean
@@ -28,14 +31,19 @@ export interface Apart {
 
 export class Separation {
   readonly #core: Core
-  /** Since when this node has held members dead, whatever others say. */
+  /** When this node marked each dead member as dead, regardless of the times that other nodes report. */
   readonly #heldDeadAt = new Map<string, number>()
-  /** The same of members that are not, and when they came back. */
+  /** For each member that recently came back from the dead state, when it was marked dead and when it came back. */
   readonly #returned = new Map<string, { readonly goneAt: number; readonly at: number }>()
   #still: { readonly ms: number; readonly wokeAt: number } | undefined
-  /** When it last woke, in waking time: what others tell for a while is no news then. */
+  /**
+   * When this node last resumed from a pause, in awake time. Outages that peers report soon afterwards refer to that
+   * same pause.
+   */
   #wokeAwake = Number.NEGATIVE_INFINITY
-  /** For how long the machine may have stood still, and for how long others say that they missed it. */
+  /**
+   * An unconfirmed suspend: how long the machine may have been suspended, and how long peers report that it was down.
+   */
   #doubt: { readonly ms: number; toldMs: number | undefined } | undefined
   #declaredDeadAt: number | undefined
 
@@ -43,18 +51,21 @@ export class Separation {
     this.#core = core
   }
 
-  /** woke notes that this node stood still. */
+  /** Records that this node has just resumed from a pause of the given length. */
   woke(stoodStillMs: number): void {
     this.#still = { ms: stoodStillMs, wokeAt: this.#core.now }
     this.#wokeAwake = this.#core.awake
   }
 
-  /** doubt notes that the machine may have stood still for so long, though its clock does not show it. */
+  /** Records that the machine may have been suspended for `ms`, although the monotonic clock does not show it. */
   doubt(ms: number): void {
     this.#doubt = { ms, toldMs: undefined }
   }
 
-  /** told notes for how long others held this node dead, 0 when they only suspected it; true: no clock of this node shows any of that. */
+  /**
+   * Records how long a peer had this node marked dead, or 0 if it was only suspected. Returns true if this reveals a
+   * long outage that no local clock showed.
+   */
   told(ms: number): boolean {
     if (this.#doubt !== undefined) this.#doubt.toldMs = Math.max(this.#doubt.toldMs ?? 0, ms)
     else if (ms >= this.#core.settings.apartMsMax && !this.#sawSome(ms)) {
@@ -64,7 +75,10 @@ export class Separation {
     return false
   }
 
-  /** missed ends the doubt, once a peer has replied: it returns for how long the machine stood still. */
+  /**
+   * Resolves a possible suspend after a peer has replied. Returns how long the machine was suspended, or 0 if peers saw
+   * no outage.
+   */
   missed(): number {
     const doubt = this.#doubt
     this.#doubt = undefined
@@ -74,30 +88,30 @@ export class Separation {
     return ms
   }
 
-  /** heldDeadMs is for how long this node has held a member dead. */
+  /** Returns how long this node has had the member marked dead, or 0 if it is not dead. */
   heldDeadMs(name: string): number {
     const at = this.#heldDeadAt.get(name)
     return at === undefined ? 0 : Math.floor(this.#core.now - at)
   }
 
-  /** died notes that this node holds a member dead from now on. */
+  /** Records the time at which this node marks a member dead. */
   died(name: string): void {
     this.#heldDeadAt.set(name, this.#core.now)
   }
 
-  /** returned notes that a member which this node held dead is not. */
+  /** Records that a member that this node had marked dead is alive again. */
   returned(name: string): void {
     const goneAt = this.#heldDeadAt.get(name)
     this.#heldDeadAt.delete(name)
     if (goneAt !== undefined) this.#returned.set(name, { goneAt, at: this.#core.now })
   }
 
-  /** declaredDead notes that others held this node dead. */
+  /** Records that other nodes declared this node dead. */
   declaredDead(): void {
     this.#declaredDeadAt = this.#core.now
   }
 
-  /** apart judges by all that is known now; undefined when nobody held this node dead of late. */
+  /** The current estimate of this node's outage, or undefined if it was not declared dead recently. */
   get apart(): Apart | undefined {
     const { now, settings } = this.#core
     if (this.#declaredDeadAt === undefined || now - this.#declaredDeadAt > reunionMs) return undefined
@@ -110,7 +124,7 @@ export class Separation {
     return { ms: Math.max(stillMs, splitMs), isOutdated }
   }
 
-  /** forget is called when the entries were dropped: there is nothing more to judge. */
+  /** Clears the recorded outage. Called after the node has dropped its outdated entries. */
   forget(): void {
     this.#declaredDeadAt = undefined
     this.#still = undefined
@@ -123,14 +137,20 @@ export class Separation {
     for (const name of this.#heldDeadAt.keys()) if (roster.get(name)?.status !== 'dead') this.#heldDeadAt.delete(name)
   }
 
-  /** Whether this node noticed anything of what others tell: it woke just now, or held some of them dead meanwhile. */
+  /**
+   * Returns true if this node noticed the outage that peers report: it resumed from a pause recently, or it had some
+   * peers marked dead during that time.
+   */
   #sawSome(toldMs: number): boolean {
     const { now, awake } = this.#core
     const goneAt = [...this.#heldDeadAt.values(), ...[...this.#returned.values()].map((returned) => returned.goneAt)]
     return awake - this.#wokeAwake <= reunionMs || goneAt.some((at) => at <= now - toldMs / 2)
   }
 
-  /** When the one was held dead that has been so the longest and is not: one that returned, or that speaks right now. */
+  /**
+   * Returns the earliest time at which this node marked a member dead that has since come back or sent the current
+   * message.
+   */
   #othersGoneAt(): number | undefined {
     let earliest = this.#heldDeadAt.get(this.#core.speaker)
     for (const { goneAt } of this.#returned.values()) earliest = Math.min(earliest ?? goneAt, goneAt)

@@ -1,77 +1,145 @@
 /**
- * The knobs of membership. Each says what it does, which way to turn it and what that costs. The defaults suit fleets
- * of 1 to 1,000 nodes within one region: a crash is seen by all in 2.5 s, a frozen process in 7 s.
+ * Tuning parameters of the membership protocol. The defaults suit fleets of 1 to 1,000 nodes within one region: all
+ * nodes detect a crash within 2.5 s and a frozen process within 7 s. In the formulas, N is the number of live members.
  *
- * Times are milliseconds of the node's own waking time (AwakeClock) unless they say otherwise: a node whose event
- * loop stood still does not hold the missing replies against others.
+ * Unless stated otherwise, durations are milliseconds of awake time (see `AwakeClock`), which excludes pauses of this
+ * process. A node whose event loop was blocked therefore does not blame its peers for missing replies.
  */
 export interface MembershipSettings {
-  /** How often the shell calls tick(). Lower: deadlines are met more exactly. Cost: wake-ups while idle. */
+  /** How often `tick()` is called. A lower value makes deadlines more precise, but wakes an idle process more often. */
   readonly tickIntervalMs: number
-  /** How often a node raises its heartbeat and exchanges gossip. Lower: faster detection of silent faults; bytes grow in proportion. */
+  /**
+   * How often a node increments its heartbeat and gossips. A lower value detects unresponsive nodes sooner, and uses
+   * proportionally more bandwidth.
+   */
   readonly gossipIntervalMs: number
-  /** Share by which each gossip interval varies, so that a fleet started at once does not gossip in step. */
+  /**
+   * The fraction by which each gossip interval varies randomly, so that nodes that start together do not gossip in
+   * lockstep.
+   */
   readonly gossipJitter: number
-  /** Peers per gossip round and per forwarded piece of news. Higher: fewer hops (log of N to the base fanout + 1); bytes grow in proportion. */
+  /**
+   * How many peers receive each gossip round and each urgent broadcast. An update needs about log(N) / log(fanout + 1)
+   * hops, so a higher value spreads it faster, and uses proportionally more bandwidth.
+   */
   readonly fanout: number
-  /** Heartbeats of others in one message, newest learned first. Higher: fresher heartbeats in fleets larger than this; about 20 bytes each. */
+  /**
+   * How many heartbeats of other members one message carries, most recently updated first. A higher value keeps
+   * heartbeats fresher in fleets larger than this, at about 20 bytes per heartbeat.
+   */
   readonly heartbeatsPerMessage: number
-  /** A piece of news is passed on rumourRepeats × ceil(log2(N + 1)) times by each node. Higher: fewer nodes missed by chance; one record (about 250 bytes) each. */
+  /**
+   * The retransmit multiplier: each node sends a broadcast rumourRepeats × ceil(log2(N + 1)) times. A higher value
+   * makes it less likely that a node misses an update, at about 250 bytes per transmission.
+   */
   readonly rumourRepeats: number
-  /** Shortest time between two urgent forwards, which carry status news without waiting for the round. Lower: milliseconds faster in bursts, at more messages. */
+  /**
+   * The minimum time between two urgent broadcasts, which send status changes without waiting for the next gossip
+   * round. A lower value spreads a burst of changes a few milliseconds sooner, but sends more messages.
+   */
   readonly urgentGapMs: number
-  /** Deadline of every exchange, × health. Lower: faster detection of silent faults. Below ~3 × the longest retransmission pause (200 ms on Linux) lost packets look like crashes. */
+  /**
+   * The timeout of every request to a peer, scaled by the local health multiplier. A lower value detects unresponsive
+   * nodes sooner. Below about three TCP retransmission timeouts (200 ms each on Linux), packet loss looks like a crash.
+   */
   readonly probeTimeoutMs: number
-  /** Other nodes that are asked to probe when a direct probe failed. Higher: fewer wrong accusations across one bad link; 4 messages each per investigation. */
+  /**
+   * How many nodes are asked for an indirect probe after a direct probe fails. A higher value reduces false suspicions
+   * caused by one bad link, at 4 messages per indirect probe.
+   */
   readonly relayCount: number
-  /** Fewest missed probes (own and relayed) before anyone is suspected. */
+  /** The minimum number of failed probes, direct and indirect, before a member becomes a suspect. */
   readonly missesMin: number
-  /** Suspicion lasts at least this long, × health: the accused's time to refute. Lower: faster verdicts, more wrong ones. */
+  /**
+   * The minimum time that a suspect has to refute, scaled by the local health multiplier. A lower value declares
+   * members dead sooner, with more false positives.
+   */
   readonly suspicionMinMs: number
-  /** Suspicion without confirmation lasts suspicionMaxMs × max(1, log10 N), × health; each further accuser shortens it, down to suspicionMinMs. */
+  /**
+   * An unconfirmed suspicion lasts suspicionMaxMs × max(1, log10 N), scaled by the local health multiplier. Each
+   * confirmation by another node shortens it, down to `suspicionMinMs`.
+   */
   readonly suspicionMaxMs: number
-  /** Further accusers (at most N − 2) that bring a suspicion down to its shortest. At most 3: a record carries four accusers. */
+  /**
+   * How many confirmations by other nodes (at most N − 2) reduce the suspicion timeout to its minimum. Values above 3
+   * act like 3, because a gossiped record lists at most four accusers.
+   */
   readonly suspicionConfirmations: number
   /**
-   * A heartbeat that stands still for max(staleAfterMs × max(1, log2(N) / 3), 8 × the measured refresh interval) leads
-   * to a probe, to nothing else. Lower: finds a silent node sooner in large fleets, at more probes of healthy ones.
+   * A member is probed when its heartbeat has not advanced for max(staleAfterMs × max(1, log2(N) / 3), 8 × the measured
+   * refresh interval). A stale heartbeat has no other consequence. A lower value finds an unresponsive node sooner in
+   * large fleets, but probes healthy nodes more often.
    */
   readonly staleAfterMs: number
-  /** Timeouts stretch up to (1 + healthMax)-fold while this node itself is slow. 0 turns that off. */
+  /**
+   * The maximum local health score. While this node is slow, its timeouts are multiplied by up to 1 + healthMax. 0
+   * disables this.
+   */
   readonly healthMax: number
   /**
-   * Real milliseconds without a tick after which the node answers no commands until a peer replied to it. Must stay
-   * below the shortest time in which others may declare a silent node dead: 2 × probeTimeoutMs + suspicionMinMs.
+   * After this many milliseconds of real time without a tick, the node serves no commands until a peer has replied to
+   * it. Must be less than the shortest time in which peers can declare an unresponsive node dead, which is 2 ×
+   * probeTimeoutMs + suspicionMinMs.
    */
   readonly fenceAfterMs: number
   /**
-   * Real milliseconds that a node may be apart from the others before its entries count as outdated: half the time that
-   * deletes are remembered. Higher: more survives a long split or freeze, until deleted entries come back.
+   * How long a node may be partitioned or paused, in milliseconds of real time, before its entries count as outdated.
+   * This is half the lifetime of a tombstone. A higher value keeps entries through longer outages, at the risk of
+   * resurrecting deleted ones.
    */
   readonly apartMsMax: number
-  /** Real milliseconds that dead and left members are remembered, so that old gossip cannot revive them. */
+  /**
+   * How long members that died or left stay in the member list, in milliseconds of real time, so that old gossip cannot
+   * revive them.
+   */
   readonly rememberMs: number
-  /** How often dead members, and seeds that are not among the live members, are contacted. It bounds the time a healed split needs to merge. */
+  /**
+   * How often the node tries to reconnect to dead members and to seeds that are not live members. This bounds how long
+   * the two sides of a healed partition take to merge.
+   */
   readonly revisitMs: number
-  /** Dead members contacted per second at most; with more than 10 × this many dead the visits come less often than revisitMs. */
+  /**
+   * The maximum number of dead members contacted per second. With more than 10 times this many dead members, each is
+   * contacted less often than every `revisitMs`.
+   */
   readonly revisitsPerSecond: number
-  /** First pause before a seed is looked up and contacted again; it doubles up to revisitMs once the node has joined. */
+  /**
+   * The initial backoff before a seed is resolved and contacted again. Once the node has joined, it doubles up to
+   * `revisitMs`.
+   */
   readonly seedRetryMs: number
-  /** The same pause at its longest while the node is alone. Lower: nodes that started apart meet sooner; a look-up each time. */
+  /**
+   * The maximum backoff between seed retries while the node has no peers. A lower value merges separately started nodes
+   * sooner, at one DNS lookup per retry.
+   */
   readonly aloneRetryMs: number
-  /** How long a joining node waits for others where its seeds lead to nobody but itself. Lower: a first node is ready sooner; more fleets that start in parts. */
+  /**
+   * How long a joining node waits for other nodes when all its seeds resolve to itself. A lower value makes the first
+   * node ready sooner, but makes it more likely that a fleet starts as several separate groups.
+   */
   readonly aloneAfterMs: number
-  /** How often the whole view is exchanged with a random peer, whatever the digests say; × (1 + ceil(log2(N / 32))) above 32 nodes. */
+  /**
+   * How often the node does a push/pull with a random peer even if their digests match. Above 32 nodes, the interval is
+   * multiplied by 1 + ceil(log2(N / 32)).
+   */
   readonly syncIntervalMs: number
-  /** Shortest time between two probes of one member that hints lead to. */
+  /**
+   * The minimum time between two probes of the same member that are triggered by hints, such as a broken connection.
+   */
   readonly hintGapMs: number
-  /** Records in the view, the remembered dead ones included. Records beyond are refused, oldest dead ones forgotten first. */
+  /**
+   * The maximum size of the member list, including dead members. At the limit, the oldest dead members are evicted
+   * first, and then new members are rejected.
+   */
   readonly membersMax: number
-  /** Exchanges under way at once. Rounds are skipped, probes count as missed by us, when there are as many. */
+  /**
+   * The maximum number of concurrent requests to peers. At the limit, gossip rounds are skipped, and a probe that
+   * cannot be sent counts against this node's own health.
+   */
   readonly exchangesMax: number
-  /** Members under investigation at once. */
+  /** The maximum number of members that this node probes concurrently. */
   readonly investigationsMax: number
-  /** Probes made for others at once. */
+  /** The maximum number of concurrent indirect probes that this node runs on behalf of other nodes. */
   readonly relaysMax: number
 }
 
@@ -107,7 +175,7 @@ export const defaultSettings: MembershipSettings = {
   relaysMax: 64,
 }
 
-/** settingsOf fills in the defaults. It throws a TypeError for settings that contradict each other. */
+/** Returns the given settings with defaults filled in. Throws a TypeError if they contradict each other. */
 export function settingsOf(chosen: Partial<MembershipSettings> = {}): MembershipSettings {
   const settings = { ...defaultSettings, ...chosen }
   const declaredDeadMs = 2 * settings.probeTimeoutMs + settings.suspicionMinMs
@@ -117,17 +185,20 @@ export function settingsOf(chosen: Partial<MembershipSettings> = {}): Membership
   return settings
 }
 
-/** rumourBudget is how often a node passes a piece of news on in a fleet of so many live members. */
+/** Returns how many times a node transmits each broadcast in a fleet with the given number of live members. */
 export function rumourBudget(settings: MembershipSettings, members: number): number {
   return settings.rumourRepeats * Math.ceil(Math.log2(members + 1))
 }
 
-/** spreadMs is the time after which news has reached everyone in all likelihood: one gossip interval for each doubling. */
+/**
+ * Returns the time after which a broadcast has very likely reached all members: one gossip interval per doubling of the
+ * fleet size.
+ */
 export function spreadMs(settings: MembershipSettings, members: number): number {
   return settings.gossipIntervalMs * Math.max(2, Math.ceil(Math.log2(members + 1)))
 }
 
-/** syncPauseMs is the time between two unprompted exchanges of the whole view: it grows with the size of the fleet, so that bytes per node do not. */
+/** Returns the interval between periodic push/pulls. It grows with the fleet size to limit the bandwidth per node. */
 export function syncPauseMs(settings: MembershipSettings, members: number): number {
   return settings.syncIntervalMs * (1 + Math.max(0, Math.ceil(Math.log2(members / 32))))
 }

@@ -1,34 +1,36 @@
-/**
- * How long a suspect has to refute. A suspicion that others confirm is soon a verdict, a lone accuser has to wait: the
- * fault may be its own (Lifeguard's confirmation-shortened timeout; the formula is memberlist's).
- *
- *   timeout   max ┤■                 max = suspicionMaxMs × max(1, log10 N)
- *                 │   ■              min = suspicionMinMs
- *                 │       ■          max − (max − min) × log(c + 1) / log(k + 1)
- *             min ┤           ■
- *                 └┬───┬───┬───┬─    c confirmations, of k expected
- *                  0   1   2   3
- */
 import { accusersMax } from './messages/message.ts'
 import type { MembershipSettings } from './settings.ts'
 
 export type SuspicionSettings = Pick<MembershipSettings, 'suspicionMinMs' | 'suspicionMaxMs' | 'suspicionConfirmations'>
 
-/** suspicionMs is the timeout of a suspect with so many accusers in a fleet of so many live members, the suspect included. */
+/**
+ * Returns how long a suspect has to refute before it is declared dead. `members` counts the live members, including the
+ * suspect.
+ *
+ * Confirmations by other nodes shorten the timeout. A single accuser has to wait longest, because the fault may be its
+ * own. This is Lifeguard's dynamic suspicion timeout, with the formula from hashicorp/memberlist:
+ *
+ *    timeout   max ┤■                 max = suspicionMaxMs × max(1, log10 N)
+ *                  │   ■              min = suspicionMinMs
+ *                  │       ■          max − (max − min) × log(c + 1) / log(k + 1)
+ *              min ┤           ■
+ *                  └┬───┬───┬───┬─    c confirmations, of k expected
+ *                   0   1   2   3
+ */
 export function suspicionMs(settings: SuspicionSettings, accusers: number, members: number): number {
   const { suspicionMinMs: min } = settings
   const max = Math.max(min, settings.suspicionMaxMs * Math.max(1, Math.log10(members)))
-  // Neither the suspect nor the first accuser confirms.
+  // The suspect and the first accuser cannot confirm the suspicion, which leaves `members - 2` nodes that can.
   const expected = Math.min(settings.suspicionConfirmations, accusersMax - 1, members - 2)
   if (expected < 1) return min
   const confirmations = Math.min(Math.max(0, accusers - 1), expected)
   return Math.round(max - ((max - min) * Math.log(confirmations + 1)) / Math.log(expected + 1))
 }
 
-/** Suspicion is what a node holds against one incarnation of a suspect. */
+/** The state of a suspicion against one incarnation of a member: when it began and which nodes share it. */
 export class Suspicion {
   readonly incarnation: number
-  /** Waking time of its beginning; moved on when the suspect shows signs of life. */
+  /** When the suspicion began, in awake time. It is reset whenever the suspect shows a sign of life. */
   since: number
   readonly #accusers: string[] = []
 
@@ -41,7 +43,7 @@ export class Suspicion {
     return this.#accusers
   }
 
-  /** accuse returns true when that accuser is a new one and still counts. */
+  /** Adds an accuser. Returns false if that node is already listed or the list is full. */
   accuse(accuser: string): boolean {
     if (this.#accusers.length >= accusersMax || this.#accusers.includes(accuser)) return false
     this.#accusers.push(accuser)
