@@ -1,4 +1,7 @@
-/** The engine of a client: what all its key spaces share, put together, started and stopped in one place. */
+/**
+ * The engine holds the state that all caches of one client share: connections, topology, admission control, deadlines,
+ * the retry budget and near caches. It creates these parts, runs commands with them, and shuts them down.
+ */
 import { availableParallelism } from 'node:os'
 import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
 import { LateDeletes } from './call/late-deletes.ts'
@@ -34,36 +37,39 @@ import { BusyWait } from './tuning/busy-wait.ts'
 import { keepTicksFast } from './tuning/ticks.ts'
 import { KeyedMutex } from './update.ts'
 
-/** Status of a client. 'idle': no call was made yet. 'connecting': no topology was read yet. 'away': no node has served for two seconds. */
+/**
+ * The status of a client. 'idle': no call has been made yet. 'connecting': the client has not fetched a topology yet.
+ * 'away': no node has served a request for two seconds.
+ */
 export type ClientStatus = 'idle' | 'connecting' | 'ready' | 'away' | 'closing' | 'closed'
 
-/** ClientStats are the counters of a client since it was made. */
+/** The current state of a client, and its counters since it was created. */
 export interface ClientStats extends Readonly<Counters> {
   readonly status: ClientStatus
-  /** Checksum of the ring; undefined before the first topology. */
+  /** The checksum of the ring, or undefined before the client has fetched a topology. */
   readonly ring: string | undefined
   readonly inFlight: number
   readonly inFlightBytes: number
-  /** What is left of the retry budget (500 when all is well). */
+  /** The tokens left in the retry budget. A full budget has 500. */
   readonly retryTokens: number
-  /** Fetches of the topology, and how many of them failed. */
+  /** The number of topology fetches, and how many of them failed. */
   readonly refreshes: number
   readonly refreshFailures: number
-  /** Calls whose failure `failOpen` swallowed. */
+  /** The number of calls whose failure was suppressed by `failOpen`. */
   readonly failedOpen: number
-  /** Deletes that wait for a node to take them, after their failure was swallowed. */
+  /** The number of deletes that failed open and are queued for a retry. */
   readonly lateDeletes: number
-  /** What the near caches did. Gets that they answered are not among the requests. */
+  /** The counters of the near caches. Near cache hits are not counted in `requests`. */
   readonly nearCache: NearCacheStats
-  /** By name. */
+  /** Statistics for each node, keyed by node name. */
   readonly nodes: Readonly<Record<string, NodeStats>>
 }
 
-/** Reading is how a caller gets its result. */
+/** Converts the outcome of a command into the result that the caller receives. */
 export interface ResultDecoder<C extends Command, R> {
-  /** Turns the outcome of a command into the result. What it throws is what the call rejects with. */
+  /** Returns the call's result for a command's outcome. If it throws, the call rejects with that error. */
   readonly read: (outcome: OutcomeOf<C>, command: C) => R
-  /** The result where the fleet is away and the client fails open. */
+  /** The result to return if the fleet is unreachable and the call fails open. */
   readonly whenUnreachable: R
 }
 
@@ -87,7 +93,7 @@ export class Engine implements CallDependencies {
   readonly near: NearCaches
   readonly turns = new KeyedMutex()
   readonly #watch: TopologyWatch
-  /** By which nodes know this client on all its connections. */
+  /** A random client ID, which lets a node recognize that several connections belong to the same client. */
   readonly #number = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
   readonly #credentials: Credentials
   #status: ClientStatus = 'idle'
@@ -132,7 +138,10 @@ export class Engine implements CallDependencies {
     return this.#status === 'closed'
   }
 
-  /** connect reads the first topology. Rejects with RINGHOLD_NO_NODES within `connectTimeoutMs`; with `failOpen` it resolves all the same. */
+  /**
+   * Fetches the first topology. Rejects with RINGHOLD_NO_NODES if no seed answers within `connectTimeoutMs`, unless
+   * `failOpen` is set.
+   */
   async connect(): Promise<void> {
     this.begin()
     if (this.fleet.routes) return
@@ -142,12 +151,15 @@ export class Engine implements CallDependencies {
     if (!this.settings.failOpen) throw this.#watch.lastError
   }
 
-  /** refresh reads the topology anew. Resolves also where that fails. */
+  /** Fetches the topology again. The promise resolves even if the fetch fails. */
   refresh(): Promise<void> {
     return this.#watch.refresh()
   }
 
-  /** run brings one command to its end. Throws RINGHOLD_CLOSED. */
+  /**
+   * Executes one command, including retries, and returns its decoded result. Throws RINGHOLD_CLOSED if the client is
+   * closed.
+   */
   run<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
     this.begin()
     return isTraced()
@@ -167,14 +179,20 @@ export class Engine implements CallDependencies {
     })
   }
 
-  /** begin notes that there is a call. Throws RINGHOLD_CLOSED where there cannot be one. */
+  /**
+   * Records the start of a call, which moves an idle client to 'connecting'. Throws RINGHOLD_CLOSED if the client is
+   * closing or closed.
+   */
   begin(): void {
     if (this.#status === 'ready') return
     if (this.#isOver()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     if (this.#status === 'idle') this.#become('connecting')
   }
 
-  /** failOpen answers for a call that failed because the fleet could not do it, or for which nobody waits, and rethrows every other error. */
+  /**
+   * Suppresses a call's error and returns the fallback `answer`, if the error is retryable and `failOpen` is set, or if
+   * the write used `ack: 'none'`. A suppressed error is reported as an `error` event. Every other error is rethrown.
+   */
   failOpen<T>(error: unknown, answer: T, { ack, failOpen }: { readonly ack: Ack; readonly failOpen: boolean }): T {
     const nobodyWaits = ack === 'none'
     if (!(error instanceof RingholdError) || (!nobodyWaits && !(failOpen && error.retryable))) throw error
@@ -200,7 +218,7 @@ export class Engine implements CallDependencies {
     }
   }
 
-  /** close lets calls under way end, for `timeoutMs` at most, and then destroys what is left. */
+  /** Waits up to `timeoutMs` for the calls in flight to finish, and then destroys the client. */
   close(timeoutMs: number): Promise<void> {
     if (this.#isOver()) return this.#closing ?? Promise.resolve()
     this.#become('closing')
@@ -208,7 +226,7 @@ export class Engine implements CallDependencies {
     return this.#closing
   }
 
-  /** destroy drops calls under way: they reject with RINGHOLD_CLOSED. */
+  /** Closes all connections immediately. Calls in flight reject with RINGHOLD_CLOSED. */
   async destroy(): Promise<void> {
     if (this.#status === 'closed') return
     this.#become('closed')
@@ -222,7 +240,7 @@ export class Engine implements CallDependencies {
   #deleteLate(command: DeleteCommand): Promise<unknown> {
     const settings = { timeoutMs: this.settings.timeoutMs, signal: undefined, failOpen: true }
     const call = new Call(this, command, () => undefined)
-    // It stands in no line: those who do wait for it.
+    // Bypass the per-key queue, because the queued calls are waiting for this delete.
     call.skipsQueue = true
     return new Promise((resolve) => call.begin(settings, resolve, resolve))
   }

@@ -1,4 +1,7 @@
-/** What is in a key space. Any node answers for the whole fleet, in plain HTTP: the work is theirs, not the client's. */
+/**
+ * Operations on a whole cache: listing keys, counting, clearing and tag invalidation. The client sends a plain HTTP
+ * request to any one node, and that node runs the operation across the fleet.
+ */
 import { type CallOptions, type CallSettings, strictSettingsOf } from './call-options.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
@@ -7,13 +10,13 @@ import { offAbort, onAbort } from './time/aborts.ts'
 import { clearInterval, setInterval, setTimeout } from './time/timers.ts'
 import type { Connection } from './transport/connection.ts'
 
-/** ListOptions select keys. */
+/** The options of `keys`, `entries`, `count` and `clear`. */
 export interface ListOptions extends CallOptions {
-  /** What the keys begin with. Default: all keys. */
+  /** Selects only the keys that start with this string. Default: all keys. */
   readonly prefix?: string | undefined
 }
 
-/** Space is the key space of a call, and what holds for its calls. */
+/** The cache that a whole-cache operation addresses, with the cache's default call settings. */
 export interface ListingContext {
   readonly engine: Engine
   readonly cache: string
@@ -21,15 +24,15 @@ export interface ListingContext {
 }
 
 const pageKeys = 5_000
-/** Tags of one request: a node reads heads of up to 16 KiB. */
+/** The maximum length of the tag list in one request path. Nodes accept request heads of up to 16 KiB. */
 const pathCharsMax = 8_000
 const pauseMs = 50
-/** How often the ring is looked at while a node has not answered. */
+/** How often the client refreshes the topology while it waits for a node's reply, in milliseconds. */
 const ringLookMs = 250
-/** Counting and clearing take as long as there is much. */
+/** The default timeout of `count` and `clear`. It is long because their duration grows with the size of the cache. */
 const wholeTimeoutMs = 60_000
 
-/** pagesOf returns the keys page by page, each key once. The deadline is that of a page. */
+/** Yields the keys of a cache page by page, each key once. The timeout applies to each page separately. */
 export async function* pagesOf(space: ListingContext, options: ListOptions): AsyncGenerator<string[]> {
   const { prefix, settings } = selectionOf(space, options)
   let cursor: string | undefined
@@ -50,14 +53,17 @@ export async function countOf(space: ListingContext, options: ListOptions): Prom
   return (answer as { count: number } | undefined)?.count ?? 0
 }
 
-/** clear deletes all keys, or those with a prefix; one that is given but empty or undefined is a variable that was not set. */
+/**
+ * Deletes all keys, or those with a prefix. A `prefix` that is present but empty or undefined is rejected, because it
+ * probably comes from an unset variable.
+ */
 export async function clear(space: ListingContext, options: ListOptions): Promise<void> {
   const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
   if ('prefix' in options && !prefix) throw badOption('`prefix` must not be empty; to clear everything, leave it out')
   await ask(space, { method: 'DELETE', path: pathOf(space, 'keys', { prefix }), settings })
 }
 
-/** invalidate deletes all that has one of these tags. */
+/** Deletes every entry that has one of the tags. A long list of tags is split across several requests. */
 export async function invalidate(space: ListingContext, tags: readonly string[], options: CallOptions): Promise<void> {
   const settings = strictSettingsOf(options, space.settings)
   const paths: string[] = []
@@ -104,7 +110,7 @@ async function ask({ engine }: ListingContext, question: ListingRequest): Promis
   }
 }
 
-/** Asks one node after another until one answers. */
+/** Sends the request to one node after another, until a node answers it or the call is aborted. */
 async function askInTurn(engine: Engine, question: ListingRequest, over: AbortSignal): Promise<unknown> {
   let failure = new RingholdError('RINGHOLD_NO_NODES')
   while (!over.aborted) {
@@ -122,7 +128,10 @@ async function askInTurn(engine: Engine, question: ListingRequest, over: AbortSi
   throw new RingholdError('RINGHOLD_TIMEOUT', { cause: failure })
 }
 
-/** Waits for a node as long as it is on the ring: only the fleet can tell one that has much to do from one that is frozen. */
+/**
+ * Sends the request to one node, and waits for the reply as long as the node stays on the ring. The client cannot tell
+ * a busy node from a frozen one, so it relies on the fleet's failure detection.
+ */
 async function askMember(
   engine: Engine,
   node: string,
@@ -146,7 +155,9 @@ async function askMember(
   }
 }
 
-/** A node of an earlier release has no such route. */
+/**
+ * Converts "no such route" errors to RINGHOLD_UNSUPPORTED, because older node versions do not have the listing routes.
+ */
 function refusalOf(error: RingholdError): RingholdError {
   const isUnknown = error.code === 'RINGHOLD_ROUTE_NOT_FOUND' || error.code === 'RINGHOLD_METHOD_NOT_ALLOWED'
   return isUnknown ? new RingholdError('RINGHOLD_UNSUPPORTED', { cause: error }) : error

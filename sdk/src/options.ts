@@ -1,4 +1,7 @@
-/** The options of a client, their defaults and their checks. Everything is checked once, at construction. */
+/**
+ * The options of a client, with their defaults and validation. All options are validated once, when the client is
+ * created.
+ */
 
 import { checkFailOpen, timeoutMsMax } from './call-options.ts'
 import { type Codec, checkCodec } from './codecs/codec.ts'

@@ -1,20 +1,26 @@
-/** What one node holds of a key, whoever owns it: for looking inside a fleet. */
+/**
+ * Reads the copy of a key that one specific node stores, even if that node does not own the key. It is used to inspect
+ * replication.
+ */
 import type { CallSettings } from './call-options.ts'
 import type { Engine, ResultDecoder } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
 import { errorOf, type GetCommand, type Hit, headerNames, keyPath, RingholdError } from './protocol/index.ts'
 
-/** CopyRole is what a node is to a key. A stray is a copy that will be dropped. */
+/** A node's role for a key. 'stray' means that the node no longer owns the key and will drop its copy. */
 export type CopyRole = 'coordinator' | 'replica' | 'stray'
 
 export interface Whose {
   readonly engine: Engine
-  /** The name of the node. */
+  /** The name of the node to read from. */
   readonly node: string
   readonly settings: CallSettings
 }
 
-/** ownCopy reads it as any other hit, and tells what the node is to the key; undefined: it holds nothing. */
+/**
+ * Returns the node's own copy of the entry together with the node's role for the key, or undefined if the node has no
+ * copy.
+ */
 export async function ownCopy<T extends object>(
   { engine, node, settings }: Whose,
   { cache, key }: GetCommand,
@@ -46,7 +52,10 @@ export async function ownCopy<T extends object>(
   return entry && { ...entry, role: role as CopyRole }
 }
 
-/** A node of the first release takes no query here; a bad key or cache has a code of its own. */
+/**
+ * Converts RINGHOLD_BAD_REQUEST to RINGHOLD_UNSUPPORTED, because that is how the oldest node version rejects
+ * `?copy=own`. An invalid key or cache name has a different error code.
+ */
 function refusalOf(error: RingholdError, node: string): RingholdError {
   return error.code === 'RINGHOLD_BAD_REQUEST'
     ? new RingholdError('RINGHOLD_UNSUPPORTED', { node, cause: error })

@@ -1,4 +1,4 @@
-/** What callers get of the outcomes of their commands. */
+/** The result types of the SDK's methods, and the decoders that convert command outcomes into those results. */
 import { type Codec, copyOf, decodeHit } from './codecs/codec.ts'
 import type { CountedSet, WithMinCopies } from './commands.ts'
 import type { ResultDecoder } from './engine.ts'
@@ -22,78 +22,91 @@ import {
   type Version,
 } from './protocol/index.ts'
 
-/** Lookup is what a key has, or why it has nothing. */
+/** The result of `lookup`: the entry, or the reason for the miss. */
 export type Lookup<T> =
   | ({ readonly found: true } & Entry<T>)
   | {
       readonly found: false
       /**
-       * Why the key is missing, as far as the node remembers; undefined: it never was there, or that is forgotten.
-       * 'unreachable': the fleet could not be reached, and the client fails open.
+       * Why the key is missing. It is undefined if the key never existed or the node no longer remembers the reason,
+       * and 'unreachable' if the fleet could not be reached and the call failed open.
        */
       readonly reason: MissReason | 'unreachable' | undefined
     }
 
-/** SetResult is what became of a write. */
+/** The result of `set`. */
 export type SetResult =
   | {
       readonly stored: true
-      /** Whether the key had no value before. After a retry it may have been this very call that stored the first one. */
+      /**
+       * Whether the key had no value before. After a retry, the previous value may have come from this call's own first
+       * attempt.
+       */
       readonly created: boolean
       readonly version: Version
-      /** How many nodes hold the write. */
+      /** The number of nodes that have stored the write. */
       readonly copies: number
     }
   | {
       readonly stored: false
       /**
-       * 'condition': it did not hold. 'unreachable': the fleet could not be reached, and the client fails open, or `ack` is
-       * 'none'. 'accepted': with `ack: 'none'` a node has taken the write, and nobody knows more.
+       * Why the write is not reported as stored. 'condition': `ifAbsent`, `ifPresent` or `ifVersion` did not match.
+       * 'unreachable': the fleet could not be reached, and the call failed open or used `ack: 'none'`. 'accepted': a
+       * node accepted an `ack: 'none'` write, and its outcome is unknown.
        */
       readonly reason: 'condition' | 'unreachable' | 'accepted'
-      /** The version that the key has, where the condition did not hold and there is one. */
+      /** The key's current version, if the write's condition failed and the key has a value. */
       readonly version: Version | undefined
     }
 
-/** Count is what a number has become. */
+/** The result of `increment` and `decrement`. */
 export interface Count {
-  /** As text where a number would not be exact, beyond 2^53. NaN: the fleet could not be reached, and the client fails open. */
+  /**
+   * The counter's new value. It is a string beyond 2^53, where a number would lose precision. It is NaN if the call
+   * failed open or used `ack: 'none'`.
+   */
   readonly value: number | string
-  /** Milliseconds left to live; undefined: no expiry. */
+  /** The remaining TTL in milliseconds, or undefined if the counter does not expire. */
   readonly ttlMs: number | undefined
   /** Whether the key had no value before. */
   readonly created: boolean
 }
 
-/** Entry is a value with what the fleet knows of it. */
+/** A value with its metadata. */
 export interface Entry<T> {
   readonly value: T
   readonly version: Version
-  /** Milliseconds left to live; undefined: no expiry. */
+  /** The remaining TTL in milliseconds, or undefined if the entry does not expire. */
   readonly ttlMs: number | undefined
   readonly contentType: string
-  /** Where it has any. */
+  /** The entry's tags, if it has any. */
   readonly tags?: readonly string[]
-  /** What the node is to the key, where only that one was asked. */
+  /** The node's role for the key. It is present only if the call used the `node` option. */
   readonly role?: CopyRole
 }
 
 const unknownCount: Count = { value: Number.NaN, ttlMs: undefined, created: false }
 
-/** ValueReadings are those that bring values. */
+/** The result decoders that return values, and therefore depend on the cache's codec. */
 export interface ValueDecoders {
-  /** What they get of a hit; undefined: nobody can read it, which was told. */
+  /**
+   * Decodes the value of a hit. If the cache has a codec and decoding fails, it reports the error and returns
+   * undefined.
+   */
   readonly decode: (hit: Hit) => unknown
   readonly value: ResultDecoder<GetCommand, unknown>
   readonly entry: ResultDecoder<GetCommand, Entry<unknown> | undefined>
   readonly lookup: ResultDecoder<GetCommand, Lookup<unknown>>
-  /** What whoever writes anew has to know: what is stale has a version, and no entry. */
+  /** Returns the entry and version that a compare-and-set needs. A stale value yields a version but no entry. */
   readonly present: ResultDecoder<GetCommand, { version?: Version | undefined; entry?: Entry<unknown> | undefined }>
-  /** Of a command that returns the value and changes the entry. */
+  /** Returns the value for commands that both read and modify an entry: `take` and `getAndTouch`. */
   readonly changedValue: ResultDecoder<TouchCommand | TakeCommand, unknown>
 }
 
-/** readingsWith returns those of a key space with a codec: what that cannot read is a miss, and told. */
+/**
+ * Returns the value decoders for a cache. With a codec, a value that cannot be decoded counts as a miss and the error
+ * is reported.
+ */
 export function readingsWith(codec: Codec | undefined, tell: (error: RingholdError) => void): ValueDecoders {
   if (codec === undefined) return plainReadings
   return readingsBy((hit) => {
@@ -141,7 +154,9 @@ function readingsBy(decode: ValueDecoders['decode']): ValueDecoders {
   }
 }
 
-/** One for all: what runs with each call is to stay the same function. */
+/**
+ * The decoders that all caches without a codec share, so that call sites on the hot path always see the same functions.
+ */
 const plainReadings = readingsBy((hit) => decodeHit(hit))
 
 export const bytesReading: ResultDecoder<GetCommand, Entry<Uint8Array> | undefined> = {

@@ -1,11 +1,11 @@
 /**
- * update: a value made of the one before, whoever else writes to the key.
+ * Implements `update`, an atomic read-modify-write built on compare-and-set.
  *
- *      read ─► compute ─► write if unchanged ─► done
- *       ▲                         │
- *       └──── pause, longer ◄─────┘ somebody else has written
+ *       read ─► compute ─► write if unchanged ─► done
+ *        ▲                         │
+ *        └─────── back off ◄───────┘ conflict: another client wrote to the key
  *
- * The calls of one client for one key take turns, so that only the writes of others cost another round.
+ * Within one client, updates of the same key run one at a time, so they never conflict with each other.
  */
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
@@ -24,10 +24,16 @@ export interface UpdateOptions extends Omit<SetOptions, (typeof ownNames)[number
   readonly tags?: readonly string[] | undefined
 }
 
-/** Longest pause before another round, in milliseconds. They begin with 1 and double, and each is a random part of that. */
+/**
+ * The longest backoff after a write conflict, in milliseconds. The backoff starts at 1 ms and doubles, with full
+ * jitter.
+ */
 const pauseMsMax = 100
 
-/** update returns the new value, or undefined where the function returned that, and nothing was written. */
+/**
+ * Atomically replaces a key's value with the result of `compute`, and returns that result. If it is undefined, nothing
+ * is written.
+ */
 export async function update<T>(
   place: CacheContext,
   key: string,
@@ -61,7 +67,10 @@ interface Round<T> {
   readonly key: string
   readonly options: UpdateOptions
   readonly compute: (value: T | undefined) => T | undefined | Promise<T | undefined>
-  /** Whether the function has been called and has not returned: what fails then is not the fleet. */
+  /**
+   * Whether `compute` has been called and has not returned. An error at that point comes from the application, so
+   * `failOpen` must not suppress it.
+   */
   isComputing: boolean
   number: number
 }

@@ -1,14 +1,16 @@
 /**
- * Values as bytes: what is stored comes back as what it was, told apart by the content type.
+ * Converts values to bytes and back. The stored content type determines which JavaScript type a reader gets:
  *
- *      string        text/plain; charset=utf-8                 string
- *      Uint8Array    application/octet-stream                  Uint8Array
- *      Buffer        application/octet-stream; type=buffer     Buffer
- *      anything else application/json                          what JSON makes of it (a Date becomes a string)
- *      with a codec  its own, for objects and BigInt           what the codec makes of it
+ *       written as    content type                              read as
+ *       string        text/plain; charset=utf-8                 string
+ *       Uint8Array    application/octet-stream                  Uint8Array
+ *       Buffer        application/octet-stream; type=buffer     Buffer
+ *       anything else application/json                          parsed JSON (a Date becomes a string)
+ *       with a codec  the codec's, for objects and BigInt       the result of the codec's `decode`
  *
- * Whoever does not know the parameter (RFC 2046 §4.5.1) reads a Buffer as bytes. What curl says unless it is told otherwise is
- * not meant: such a value is a JSON object or list if it is one, else a text, else bytes.
+ * A client that does not know the `type=buffer` parameter (RFC 2046 §4.5.1) reads a Buffer as plain bytes. curl sends a
+ * form content type by default, so that type is not taken literally: such a value is read as a JSON object or array if
+ * possible, otherwise as a string, and otherwise as bytes.
  */
 import { Buffer } from 'node:buffer'
 import { badOption } from '../fleet/fleet.ts'
@@ -30,32 +32,48 @@ export const jsonType = 'application/json'
 const textType = 'text/plain; charset=utf-8'
 const bytesType = 'application/octet-stream'
 const bufferType = 'application/octet-stream; type=buffer'
-/** What `curl -d` says by itself. */
+/** The content type that `curl -d` sends by default. */
 const formType = 'application/x-www-form-urlencoded'
-/** Texts of up to so many code units are sent as texts: three times their length is made room for. */
+/**
+ * Strings of up to this many UTF-16 code units are encoded directly into the send buffer, which reserves three bytes
+ * per unit.
+ */
 const shortTextMax = 1_024
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Encoded is a value as it is stored. A short text stays one, which becomes bytes where they are sent from: without an array of its own. */
+/**
+ * A value in its stored form. A short string stays a string until it is written to the send buffer, which saves an
+ * allocation.
+ */
 export interface Encoded {
   readonly value: Uint8Array | string
   readonly contentType: string
 }
 
 /**
- * Codec turns objects and BigInts into bytes and back. Texts, bytes, numbers, true, false and null need none: anybody reads them, and
- * nodes count with numbers.
+ * Converts objects and BigInts to bytes and back. Strings, bytes, finite numbers, booleans and null bypass the codec,
+ * so that every client can read them and nodes can increment numbers.
  */
 export interface Codec {
-  /** By which readers know what the codec made. One of its own: not that of JSON, of texts or of plain bytes. */
+  /**
+   * The content type that identifies this codec's output. It must have no parameters, and must not be JSON, text or
+   * plain bytes.
+   */
   readonly contentType: string
-  /** What it throws is the reason of RINGHOLD_BAD_VALUE. */
+  /**
+   * Serializes a value. If it throws, the write rejects with RINGHOLD_BAD_VALUE, and the thrown error is the `cause`.
+   */
   readonly encode: (value: unknown) => Uint8Array | string
-  /** Gets bytes of its own. What it throws is emitted as `error`, and the value counts as missing. */
+  /**
+   * Deserializes a value from a private copy of the bytes. If it throws, the client emits `error` and the read counts
+   * as a miss.
+   */
   readonly decode: (bytes: Uint8Array) => unknown
 }
 
-/** EncodeOptions are the content type to store instead of the usual one, the limits to keep, and who encodes objects instead of JSON. */
+/**
+ * The options of `encode`: a content type that overrides the default, a codec that replaces JSON, and the size limits.
+ */
 export interface EncodeOptions {
   readonly contentType?: string | undefined
   readonly codec?: Codec | undefined
@@ -63,29 +81,32 @@ export interface EncodeOptions {
 }
 
 /**
- * encode turns a value into bytes. Throws RINGHOLD_BAD_VALUE for what cannot be stored, RINGHOLD_VALUE_TOO_LARGE and
- * RINGHOLD_BAD_CONTENT. Bytes are not copied.
+ * Converts a value to its stored form, without copying byte arrays. Throws RINGHOLD_BAD_VALUE if the value cannot be
+ * serialized, RINGHOLD_VALUE_TOO_LARGE if it is too large, and RINGHOLD_BAD_CONTENT for an invalid content type.
  */
 export function encode(value: unknown, { contentType, codec, limits = defaultLimits }: EncodeOptions = {}): Encoded {
   if (contentType !== undefined) checkContentType(contentType, limits)
-  // Whoever names a type means one that others know.
+  // An explicit content type bypasses the codec, because the caller wants a format that other clients can read.
   const encoded = codec && !contentType && isForCodec(value) ? encodedBy(codec, value) : encodedOf(value, limits)
   checkSize(encoded, limits)
   return contentType === undefined ? encoded : { value: encoded.value, contentType }
 }
 
-/** checkSize throws RINGHOLD_VALUE_TOO_LARGE for more bytes than the limits allow. */
+/** Throws RINGHOLD_VALUE_TOO_LARGE if an encoded value is larger than `valueBytesMax`. */
 export function checkSize({ value }: Encoded, limits: Limits): void {
   const bytes = bytesAtMost(value, limits)
   if (bytes > limits.valueBytesMax) throw tooLarge(bytes, limits)
 }
 
-/** copyOfEncoded returns what a reader would get of a value that was just encoded. */
+/** Decodes a value that was just encoded, which gives the same result as reading it back from the cache. */
 export function copyOfEncoded({ value, contentType }: Encoded, codec?: Codec): unknown {
   return decode(typeof value === 'string' ? Buffer.from(value) : value, contentType, codec)
 }
 
-/** checkCodec throws RINGHOLD_BAD_OPTION for what is no codec, and for one whose content type says something else. */
+/**
+ * Throws RINGHOLD_BAD_OPTION if the `codec` option is not a codec, or if its content type is built in or has
+ * parameters.
+ */
 export function checkCodec(codec: unknown): asserts codec is Codec | undefined {
   if (codec === undefined) return
   const { contentType, encode, decode } = (codec ?? {}) as Partial<Codec>
@@ -98,7 +119,7 @@ export function checkCodec(codec: unknown): asserts codec is Codec | undefined {
   }
 }
 
-/** Stored is what a key has: bytes from `at` to `end`, and what they are. */
+/** A stored value: the range of `bytes` from `at` to `end`, and its content type. */
 interface Stored {
   readonly bytes: Uint8Array
   readonly at: number
@@ -106,7 +127,7 @@ interface Stored {
   readonly contentType: string
 }
 
-/** decodeHit is decode for the value of a hit. */
+/** Decodes the value of a cache hit. */
 export function decodeHit(hit: Hit, codec?: Codec): unknown {
   if (hit instanceof ReceivedHit) return decodeStored(hit, codec)
   // A hit from the near cache carries its decoded value.
@@ -114,12 +135,15 @@ export function decodeHit(hit: Hit, codec?: Codec): unknown {
   return decoded !== undefined ? decoded : decode(hit.value, hit.contentType, codec)
 }
 
-/** decodeShared is decodeHit for a value that all readers share: of what a codec made they get the bytes, since a Map cannot be frozen. */
+/**
+ * Decodes a hit for the near cache, where all readers share one frozen value. Only text and JSON are decoded. Codec
+ * output is kept as bytes, because a Map cannot be frozen.
+ */
 export function decodeShared(hit: Hit): unknown {
   return /^(text\/|application\/json\b)/i.test(hit.contentType) ? decodeHit(hit) : copyOf(hit.value)
 }
 
-/** decode turns stored bytes back into a value. Throws RINGHOLD_BAD_REPLY where they are not what their type says. */
+/** Converts stored bytes back into a value. Throws RINGHOLD_BAD_REPLY if the bytes do not match their content type. */
 export function decode(bytes: Uint8Array, contentType: string, codec?: Codec): unknown {
   return decodeStored({ bytes, at: 0, end: bytes.length, contentType }, codec)
 }
@@ -127,7 +151,7 @@ export function decode(bytes: Uint8Array, contentType: string, codec?: Codec): u
 function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
   const { contentType } = stored
   try {
-    // What this client writes itself needs no look at the parts of the type.
+    // Fast path: the content types that this SDK writes are compared without being parsed.
     if (contentType === textType) return textOf(stored)
     if (contentType === jsonType) return JSON.parse(textOf(stored))
     if (contentType === bytesType) return copyOf(viewOf(stored))
@@ -153,12 +177,16 @@ function viewOf({ bytes, at, end }: Stored): Uint8Array {
   return bytes.subarray(at, end)
 }
 
-/** copyOf returns bytes of their own, in memory exactly as long: those of a reply are a piece of a larger network buffer. */
+/**
+ * Copies bytes into a new array of exactly that size. The bytes of a reply are only a view of a larger network buffer.
+ */
 export function copyOf(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
 }
 
-/** meantBy reads a text of which nobody said what it is. */
+/**
+ * Guesses the type of an untyped string: returns it parsed if it is a JSON object or array, and unchanged otherwise.
+ */
 function meantBy(text: string): unknown {
   if (!/^\s*[[{]/.test(text)) return text
   try {
@@ -168,7 +196,10 @@ function meantBy(text: string): unknown {
   }
 }
 
-/** Buffer reads several times faster than a strict decoder; what it could not read shows as U+FFFD, and is looked at again. */
+/**
+ * Decodes UTF-8, and throws if it is invalid. `Buffer.toString` is several times faster than a strict TextDecoder, so
+ * the strict decoder runs only if the result contains the replacement character U+FFFD.
+ */
 function textOf(stored: Stored): string {
   const { bytes, at, end } = stored
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -176,7 +207,10 @@ function textOf(stored: Stored): string {
   return text.includes('\ufffd') ? utf8.decode(viewOf(stored)) : text
 }
 
-/** What JSON has no form for, and objects. Undefined, functions and symbols are no values. */
+/**
+ * Returns whether a value goes through the codec: objects, BigInts and non-finite numbers. Undefined, functions and
+ * symbols cannot be stored at all.
+ */
 function isForCodec(value: unknown): boolean {
   if (typeof value === 'number') return !Number.isFinite(value)
   return typeof value === 'bigint' || (typeof value === 'object' && value !== null && !(value instanceof Uint8Array))
@@ -214,14 +248,19 @@ function ofText(text: string): Uint8Array | string {
   return text.length <= shortTextMax ? text : Buffer.from(text)
 }
 
-/** How many bytes a value has. A text that cannot have too many is not counted. */
+/**
+ * Returns an upper bound for a value's size in bytes. A string is measured exactly only if it could exceed the limit.
+ */
 function bytesAtMost(value: Uint8Array | string, { valueBytesMax }: Limits): number {
   if (typeof value !== 'string') return value.byteLength
   const most = value.length * utf8BytesPerUnit
   return most <= valueBytesMax ? most : utf8Length(value)
 }
 
-/** An array whose buffer was transferred away looks like an empty one; only the attempt to use the buffer tells. */
+/**
+ * Returns whether an array's buffer has been detached by a transfer. Such an array looks empty, but using its buffer
+ * throws.
+ */
 function isTransferred(bytes: Uint8Array): boolean {
   if (bytes.length > 0) return false
   try {

@@ -1,13 +1,15 @@
 /**
- * Values as JSON text. JSON leaves out without a word what it cannot express: a promise that nobody awaited becomes {}, an
- * invalid Date null. As a value of their own such things are refused, with what to do instead. Inside of objects and lists the
- * rules of JSON hold, but for what never has a meaning as {}: promises, and collections whose contents JSON does not see.
+ * JSON serialization that rejects silent data loss, and the `typedJson` codec.
+ *
+ * JSON.stringify turns a promise into {} and an invalid Date into null. Such top-level values are rejected, with advice
+ * on what to store instead. Nested values follow the normal JSON rules, except that promises and collections such as
+ * Map and Set are rejected too, because {} is never what the caller meant.
  */
 import { types } from 'node:util'
 import { isWellFormed, RingholdError } from '../protocol/index.ts'
 import type { Codec } from './codec.ts'
 
-/** jsonOf returns the JSON of a value. Throws RINGHOLD_BAD_VALUE where it has none, or one that says nothing of it. */
+/** Serializes a value as JSON. Throws RINGHOLD_BAD_VALUE if that is impossible or would lose the value's content. */
 export function jsonOf(value: unknown): string {
   const loss = lossOf(value)
   if (loss !== undefined) throw badValue(loss)
@@ -18,7 +20,7 @@ export function jsonOf(value: unknown): string {
     throw badValue(`the value has no JSON: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
   }
   if (json === undefined) throw badValue('the value has no JSON')
-  // That of JSON.rawJSON is taken as it is.
+  // JSON.stringify escapes lone surrogates, except in text that comes from JSON.rawJSON.
   if (!isWellFormed(json)) throw badValue('the JSON has a lone surrogate, which UTF-8 cannot express')
   if (json === 'null' && value !== null) throw badValue(`JSON makes null of ${nameOf(value)}: check it, or store null`)
   if (json === '{}' && isEmptied(value as object)) {
@@ -30,7 +32,7 @@ export function jsonOf(value: unknown): string {
 
 const unawaited = 'the value is a promise or a query: await it first'
 
-/** checkAwaited throws RINGHOLD_BAD_VALUE for a promise, or a query that becomes one. */
+/** Throws RINGHOLD_BAD_VALUE for a promise or another thenable, such as a database query that was not awaited. */
 export function checkAwaited(value: unknown): void {
   if (isAwaitable(value)) throw badValue(unawaited)
 }
@@ -39,7 +41,7 @@ export function badValue(detail: string, cause?: unknown): RingholdError {
   return new RingholdError('RINGHOLD_BAD_VALUE', { detail, cause })
 }
 
-/** Methods are those by which objects show what they are. */
+/** The methods that reveal what kind of object a value is (duck typing). */
 interface Methods {
   readonly then?: unknown
   readonly toJSON?: unknown
@@ -47,7 +49,7 @@ interface Methods {
   readonly [Symbol.iterator]?: unknown
 }
 
-/** What is wrong with storing a value, and what to do, where that shows before its JSON is made. */
+/** Returns an error message if a value's type shows that JSON would lose its content, or undefined otherwise. */
 function lossOf(value: unknown): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${value} has no JSON`
   if (typeof value === 'bigint') return 'a BigInt has no JSON: store String(value)'
@@ -74,24 +76,27 @@ function collectionLoss(value: object): string {
   return `JSON does not see what is in ${nameOf(value)}: store [...value] or Object.fromEntries(value)`
 }
 
-/** Whether {} is not all that there is to an object. One whose fields are all undefined is as good as empty. */
+/**
+ * Returns whether an object that serializes to {} has lost content. An object whose fields are all undefined counts as
+ * empty.
+ */
 function isEmptied(value: object): boolean {
   if (typeof (value as Methods).toJSON === 'function') return false
   const fields = Object.values(value)
   return fields.length > 0 ? fields.some((field) => field !== undefined) : !isPlain(value)
 }
 
-/** Whether an object is one of braces, of whatever realm, or one without a prototype. */
+/** Returns whether a value is a plain object from any realm, or an object without a prototype. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** Looks through a value whose JSON has a {} somewhere. */
+/** Throws RINGHOLD_BAD_VALUE if a nested member lost its content. It runs only if the JSON contains `{}`. */
 function checkMembers(value: object): void {
   const holders = [value]
   for (let holder = holders.pop(); holder !== undefined; holder = holders.pop()) {
-    // What has a JSON of its own need not show its members there.
+    // Skip objects with a `toJSON` method, because their members may not appear in the JSON.
     if (typeof (holder as Methods).toJSON === 'function') continue
     for (const [name, member] of Object.entries(holder) as [string, unknown][]) {
       if (typeof member !== 'object' || member === null) continue
