@@ -1,4 +1,4 @@
-/** A command stream is a session over a socket that was upgraded. */
+/** Runs a binary protocol session over an upgraded socket. */
 import type { Duplex } from 'node:stream'
 import type { TurnClock } from '../net/slice.ts'
 import { lendReads } from '../runtime/tuning/lent-reads.ts'
@@ -6,10 +6,13 @@ import type { SessionHandler } from './handler.ts'
 import type { Port } from './session.ts'
 import { Session } from './session.ts'
 
-/** One that is so far behind, by answers to commands that had to wait, is cut off. */
+/**
+ * The connection is closed if this many bytes are unsent. Replies to commands already in flight can pile up despite
+ * backpressure.
+ */
 export const outputBytesMax = 67_108_864
 
-/** Answers of this size are copied rather than given away with their buffer where they have to wait. */
+/** Replies up to this size are copied if they must queue in the socket, so that the writer can reuse its buffer. */
 const copiedBytesMax = 4_096
 
 export interface CommandStreamOptions {
@@ -28,11 +31,11 @@ export class CommandStream implements Port {
   #heardMs: number
   #isPaused = false
   #sentBytes = 0
-  /** Since when the other side has not read, though there is something for it, and how much it had read then. */
+  /** When the client stopped reading its pending output. `#drainedBytes` is the total it had read at the last check. */
   #stuckSinceMs: number | undefined
   #takenBytes = 0
 
-  /** `head` is what came behind the upgrade request already. */
+  /** `head` holds any bytes that arrived after the upgrade request. */
   constructor({ socket, handler, turns, now }: CommandStreamOptions, head: Uint8Array) {
     this.#socket = socket
     this.handler = handler
@@ -50,27 +53,27 @@ export class CommandStream implements Port {
     })
     socket.on('drain', () => this.session.drained())
     socket.on('end', () => this.session.finish())
-    // What is wrong with a socket shows in its close, which always follows.
+    // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})
     socket.on('close', () => this.session.cut())
     this.session.greet()
     if (head.length > 0) this.session.receive(head)
   }
 
-  /** silentMs is for how long nothing has come from the other side. While this side does not read, nothing can. */
+  /** Returns how long the client has sent nothing. Time during which the node has paused reading does not count. */
   silentMs(now: number): number {
     return this.#isPaused ? 0 : now - this.#heardMs
   }
 
-  /** unsentBytes is what lies ready for the other side, beyond what the system has taken. */
+  /** Bytes waiting in the socket's output buffer, which the kernel has not accepted yet. */
   get unsentBytes(): number {
     return this.#socket.writableLength
   }
 
-  /** stuckMs is for how long the other side has not read what was sent. */
+  /** Returns how long the client has not read any of its pending output. */
   stuckMs(now: number): number {
     const { unsentBytes } = this
-    // How much is unsent would not tell: as one answer leaves, the next comes, and often they have the same size.
+    // Measure progress by the bytes drained. The unsent count can stay constant while replies of equal size flow.
     const takenBytes = this.#sentBytes - unsentBytes
     if (unsentBytes === 0 || takenBytes > this.#takenBytes) this.#stuckSinceMs = undefined
     this.#takenBytes = takenBytes

@@ -1,7 +1,7 @@
 /**
- * POST /v1/commands: a session in one request, for paths on which connections cannot be upgraded. The body is what
- * a client would say on a stream, greeting first; so is the reply. It is executed as it comes in, never collected, and
- * bounded like every batch.
+ * POST /v1/commands runs a binary protocol session within one HTTP request, for networks where connections cannot be
+ * upgraded. The request and the reply carry the same frames as a stream, starting with the handshake. Commands execute
+ * as they arrive, without buffering the body, and the batch limits apply.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -22,7 +22,7 @@ import type { Port } from './session.ts'
 import { outputBytes, Session } from './session.ts'
 
 export interface CommandsRouteOptions {
-  /** What the sender of a request may use. */
+  /** Returns the session handler for a request, restricted to its sender's permissions. */
   readonly handlerOf: (request: IncomingMessage) => SessionHandler
 }
 
@@ -45,7 +45,8 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
   })
   app.post('/v1/commands', { schema }, ({ raw: request, headers }, reply) => {
     const handler = handlerOf(request)
-    // One value of the largest size fits besides everything else that a batch may have.
+    // Raise the batch size limit in step with the configured value limit, so that a value of the maximum size still
+    // fits.
     const bodyBytesMax = batchBytesMax + handler.limits.valueBytesMax - defaultLimits.valueBytesMax
     if (Number(headers['content-length'] ?? 0) > bodyBytesMax) throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE')
     const { raw } = reply
@@ -73,18 +74,21 @@ interface ReplyPortOptions {
   readonly request: IncomingMessage
   readonly raw: ServerResponse
   readonly ring: string
-  /** Called when the connection has taken something of what was written. */
+  /** Called each time a write to the connection completes. */
   readonly onSent: () => void
 }
 
-/** The reply as a port: held back until it is whole, or too long for that. */
+/** A session transport that writes to an HTTP response. It buffers the reply until it is complete or too large. */
 class ReplyPort implements Port {
   readonly #request: IncomingMessage
   readonly #raw: ServerResponse
-  /** Of what is written and not sent yet. */
+  /** The completion callbacks of writes that have not been sent yet. */
   readonly #dones = new Set<() => void>()
   readonly #onSent: () => void
-  /** Counted here: while a reply stands in line behind others, Node says `drain` before its own count has fallen, and not again. */
+  /**
+   * The unsent bytes are counted here because Node's count is unreliable for a pipelined response: `drain` is emitted
+   * once, before that count has dropped.
+   */
   #unsentBytes = 0
   #held: Uint8Array[] = []
   #heldBytes = 0
@@ -100,7 +104,7 @@ class ReplyPort implements Port {
 
   send(bytes: Uint8Array, done?: () => void): boolean {
     if (!this.#raw.headersSent) {
-      // A copy: what is held back must not hold back the room that others wait for.
+      // Buffer a copy, so that the pooled buffer is free for other connections.
       if (this.#heldBytes + bytes.length <= outputBytes) {
         this.#held.push(new Uint8Array(bytes))
         this.#heldBytes += bytes.length
@@ -135,7 +139,10 @@ class ReplyPort implements Port {
     cut(this.#raw)
   }
 
-  /** closed says that nothing is sent any more. Node does not call back for what it throws away. */
+  /**
+   * Runs the pending write callbacks after the connection has closed, because Node.js does not call them for discarded
+   * writes.
+   */
   closed(): void {
     this.#held = []
     for (const done of this.#dones) done()

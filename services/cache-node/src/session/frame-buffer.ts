@@ -1,6 +1,6 @@
 /**
- * An intake finds the frames in the chunks of one connection, and gives the memory of each chunk back when it is used up.
- * A chunk that is lent is read where it lies; only what is left of it, where no more may be read now, is copied.
+ * Queues one connection's input chunks for the frame reader, and frees each chunk once it has been consumed. A borrowed
+ * chunk is parsed in place, and only a remainder that cannot be processed yet is copied.
  */
 import type { FrameReader } from '@ringhold/sdk/protocol'
 import { freeRead } from '../runtime/tuning/free.ts'
@@ -8,32 +8,32 @@ import { freeRead } from '../runtime/tuning/free.ts'
 const nothing = new Uint8Array(0)
 
 export class FrameBuffer {
-  /** commands is how many were found so far; whoever takes one counts it. */
+  /** The number of commands read so far. The caller increments it. */
   commands = 0
   readonly #reader: FrameReader
   readonly #chunks: Uint8Array[] = []
-  /** How many of the commands came before the chunk that is being read. */
+  /** The value of `commands` when the current chunk was started. */
   #commandsBefore = 0
-  /** The chunk that is lent: the last one. */
+  /** The borrowed chunk, if any. It is always the most recent one. */
   #lent: Uint8Array | undefined
 
   constructor(reader: FrameReader) {
     this.#reader = reader
   }
 
-  /** receive takes a chunk, for good. */
+  /** Adds a chunk and takes ownership of it. */
   receive(chunk: Uint8Array): void {
-    // Not as a Buffer: its views, one for each key, take several times as long to make.
+    // Use a plain Uint8Array. Each key needs a subarray, and those of a Buffer are several times slower to create.
     this.#add(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))
   }
 
-  /** lend takes a chunk, no Buffer, that is good until keep(). */
+  /** Adds a borrowed chunk, which must stay valid until `keep()` is called. It must not be a Buffer. */
   lend(chunk: Uint8Array): void {
     this.#lent = chunk
     this.#add(chunk)
   }
 
-  /** keep copies what is left of the chunk that is lent. */
+  /** Copies the unread remainder of the borrowed chunk, so that its owner can reuse it. */
   keep(): void {
     const lent = this.#lent
     this.#lent = undefined
@@ -41,7 +41,9 @@ export class FrameBuffer {
     else if (this.#reader.chunk === lent) this.#reader.keepChunk()
   }
 
-  /** next goes to the next frame; false when there is none, or none that there is room for. */
+  /**
+   * Advances to the next frame. Returns false if no complete frame has arrived, or if the reader waits for a buffer.
+   */
   next(): boolean {
     const reader = this.#reader
     while (!reader.next()) {
@@ -54,12 +56,12 @@ export class FrameBuffer {
     return true
   }
 
-  /** hasMore tells whether something has come that is not taken yet. */
+  /** Returns whether any received bytes are still unread. */
   hasMore(): boolean {
     return this.#chunks.length > 0 || this.#reader.unread > 0
   }
 
-  /** clear lets go of what was not read yet, and of what the reader kept. */
+  /** Discards all unread input and releases the reader's buffer. */
   clear(): void {
     this.#chunks.length = 0
     this.#reader.close()

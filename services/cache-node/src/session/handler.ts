@@ -6,15 +6,15 @@ import type { Watches } from '../replication/commands/watches.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
 
-/** SessionHandler is what a session needs of its node. */
+/** The interface through which a session uses its node. */
 export interface SessionHandler {
   /** The name of this node. */
   readonly self: string
   readonly limits: Limits
   readonly pools: BufferPools
   /**
-   * execute runs a command, whose bytes are good until it returns and which was here at `heardAt`, in milliseconds on the
-   * monotonic clock; undefined: it was a hit, and the sink has it.
+   * Executes a command, whose bytes are valid only during the call. `receivedAt` is its arrival time in monotonic
+   * milliseconds. Returns undefined for a hit that was written directly to `sink`.
    */
   readonly execute: (
     command: ByteCommand,
@@ -22,19 +22,18 @@ export interface SessionHandler {
     sink: HitSink,
     heardAt: number,
   ) => CommandResult | DeferredResult | undefined
-  /** ahead finds and prepares for the keys of commands that follow each other closely, before they are executed. */
+  /** Prefetches the store's memory for the keys of consecutive commands before they are executed. */
   readonly ahead: Prefetcher
-  /** Who wants to hear when keys change. */
+  /** The clients' subscriptions to key invalidations. */
   readonly watches: Watches
   /**
-   * trace notes that a command begins which belongs to a trace, and returns what is to be called at its end; undefined: nobody
-   * reads that.
+   * Records the start of a traced command and returns a function to call when it ends. Absent if debug logging is off.
    */
   readonly trace?: ((traceparent: string, command: ByteCommand) => () => void) | undefined
-  /** Whether this node may speak for the fleet now. */
+  /** Returns whether this node may currently serve requests on behalf of the fleet. */
   readonly isServing: () => boolean
-  /** Checksum of the present ring. */
+  /** Returns the checksum of the current ring. */
   readonly ringChecksum: () => string
-  /** Called with what is our own fault. */
+  /** Called with unexpected errors, which indicate a bug in the node. */
   readonly onFault: (error: unknown) => void
 }

@@ -1,4 +1,4 @@
-/** A hit frame takes hits from the store straight into the output of a session: the value is copied once, and nothing is left behind. */
+/** Writes cache hits from the store directly into a session's output, with one copy of the value and no garbage. */
 import {
   CommandView,
   type FrameWriter,
@@ -12,7 +12,7 @@ import type { Watch } from '../replication/commands/watches.ts'
 import { type HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
 
 const nowhere = new Uint8Array(0)
-/** A larger value waits until there is room for it. */
+/** A value larger than this waits for a buffer from the pool. */
 const smallBytesMax = 16_384
 
 export class HitFrame implements HitSink {
@@ -28,12 +28,12 @@ export class HitFrame implements HitSink {
   ttlMs: number | undefined = undefined
   /** The command that the next hit answers. */
   asked = new CommandView()
-  /** Who hears of changes; undefined: nobody does. */
+  /** The session's subscription to invalidations, if it has one. */
   watch: Watch | undefined = undefined
   flags = 0
-  /** The longest value that the client reads. */
+  /** The largest value that the client accepts, in bytes. */
   valueBytesMax = 0
-  /** Whether there was no room for the value: then nothing is written, and the command is to be executed again when there is. */
+  /** Whether no buffer was available for the value. Nothing was written, and the command must be retried later. */
   isPutOff = false
   readonly #writer: FrameWriter
 

@@ -1,11 +1,11 @@
 /**
- * The responder of a session executes its commands and writes what comes of each of them:
+ * Executes a session's commands and writes their replies.
  *
- *      frame ─► execute ─┬─► at once ─► output         a hit goes from the store straight into the output
- *                        ├─► later   ─► output         a forwarded command holds up none behind it
- *                        └─► a large value without room: put off, and what follows waits behind it
+ *      frame ─► execute ─┬─► immediate ─► output    a hit is copied from the store straight into the output
+ *                        ├─► deferred  ─► output    a forwarded command does not block later ones
+ *                        └─► blocked                a large value waits for a buffer, and later commands wait behind it
  *
- * What is wrong with a command is answered to it alone; what is wrong with a frame is thrown.
+ * A failed command gets an error reply and affects no other command. A malformed frame throws.
  */
 import {
   type CommandView,
@@ -27,24 +27,27 @@ import { HitFrame } from './hit-frame.ts'
 
 export interface ResponderOptions {
   readonly handler: SessionHandler
-  /** Where commands are read from, and the names of caches in them. */
+  /** The reader that commands are decoded from. `names` decodes the cache names in them. */
   readonly reader: FrameReader
   readonly names: Names
-  /** Where answers are written to. */
+  /** The writer that replies are encoded into. */
   readonly writer: FrameWriter
-  /** Called when an answer was written in a later turn than its command was read. */
+  /** Called when a reply is written asynchronously, so that the session can schedule a flush. */
   readonly onAnswer: () => void
-  /** Whether the other side takes what it is sent. */
+  /** Returns whether the client is keeping up with its output. */
   readonly hasRoom: () => boolean
-  /** Whether answers leave one by one: otherwise none may wait for a lease, since all others would too. */
+  /** Whether commands may wait for a lease. False if replies are sent together, because one would delay all others. */
   readonly mayWait: boolean
 }
 
-/** Clients without a number get one below 0 for each connection: what they send on it keeps its order. */
+/**
+ * The last ID given to an anonymous client. Each such connection gets its own negative ID, so that its commands stay in
+ * order.
+ */
 let lastNameless = 0
 
 export class Responder {
-  /** How many commands are not answered yet, and how many of them are under way: whoever waits for a lease costs nothing. */
+  /** The number of unanswered commands. `inFlight` excludes lease requests, which cost nothing while they wait. */
   waiting = 0
   underWay = 0
   #handler: SessionHandler
@@ -57,7 +60,7 @@ export class Responder {
   readonly #hit: HitFrame
   readonly #clock = new ClientClock()
   #client = 0
-  /** A get whose value waits for room. */
+  /** A `get` command that is waiting for a buffer for its large value. */
   putOff: CommandView | undefined
   #isOver = false
 
@@ -72,15 +75,15 @@ export class Responder {
     this.#hit = new HitFrame(writer)
   }
 
-  /** greeted takes note of who the client is, and of the longest value that it reads. */
+  /** Records the client's ID and the largest value that it accepts, from its hello frame. */
   greeted({ client, limits }: Hello): void {
     this.#client = client === 0 ? --lastNameless : client
     this.#hit.valueBytesMax = limits.valueBytesMax
   }
 
   /**
-   * respond takes the command in which the reader stands and which was here by `heardAt`; `view` is where it is read to. Throws
-   * where it cannot be read.
+   * Decodes the reader's current frame into `view` and executes the command. `receivedAt` is the time by which it had
+   * arrived. Throws if the frame is malformed.
    */
   respond(view: CommandView, heardAt: number): void {
     const command = view.read(this.#reader, this.#names)
@@ -91,7 +94,7 @@ export class Responder {
     this.#execute(command, heardAt)
   }
 
-  /** trace has the next command noted as a part of a trace. */
+  /** Logs the next command as part of the trace that `traceparent` identifies. */
   trace(traceparent: string): void {
     const handler = this.#handler
     const { trace } = handler
@@ -111,7 +114,7 @@ export class Responder {
     this.#handler = { ...handler, execute }
   }
 
-  /** resume tries again what is put off; false when it still has to wait. */
+  /** Retries the command that is waiting for a buffer, if any. Returns false if it must keep waiting. */
   resume(heardAt: number): boolean {
     const putOff = this.putOff
     if (putOff === undefined) return true
@@ -120,12 +123,15 @@ export class Responder {
     return this.putOff === undefined
   }
 
-  /** confirm answers a client that asks whether it has heard of all changes. It hears nothing where this node cannot tell. */
+  /**
+   * Confirms to a client that it has been sent all invalidations so far. A node that is not serving cannot know that,
+   * and does not reply.
+   */
   confirm(id: number): void {
     if (this.#handler.isServing()) this.#hit.watch?.confirm(id)
   }
 
-  /** close says that nobody takes answers any more. */
+  /** Discards all further replies and closes the session's invalidation stream. */
   close(): void {
     this.#isOver = true
     if (this.#hit.watch !== undefined) this.#handler.watches.close(this.#hit.watch)
@@ -177,7 +183,8 @@ export class Responder {
     if (this.#isOver) return
     const { valueBytesMax } = this.#hit
     if (outcome.type === 'hit' && outcome.value.length > valueBytesMax) {
-      // A coordinator of an older version does not know the limit, and has changed the entry by now.
+      // A coordinator running an older version ignores the client's size limit, so it may already have changed the
+      // entry.
       const error = tooLarge(outcome.value.length, valueBytesMax)
       this.#refuse(id, type === 'get' ? error : withUnknownOutcome(error))
     } else writeOutcome(this.#writer, id, outcome)
@@ -188,30 +195,36 @@ export class Responder {
   }
 }
 
-/** codedError is an error as it may be told; what has no code is our own fault. */
+/**
+ * Returns an error that is safe to send to a client. An error without a code is a bug: it is reported to `onFault` and
+ * replaced with RINGHOLD_INTERNAL.
+ */
 export function codedError(error: unknown, { onFault }: SessionHandler): RingholdError {
   if (error instanceof RingholdError) return error
   onFault(error)
   return new RingholdError('RINGHOLD_INTERNAL')
 }
 
-/**
- * ClientClock makes of what a client says of a write, when it was sent and how long it may be begun from then on, a time on
- * the clock of this node. The two clocks began at different times; how far they are apart shows in the frame that took least.
- * What another took beyond that counts against its time, wherever it lay: in a socket, because the node stood still, as well.
- *
- *      sent ────► heard          the quickest so far: this is how far the clocks are apart
- *      sent ────────────► heard  so this one is late by the difference
- */
-/** Clocks run apart by less than a thousandth: so much slower the quickest may become. */
+/** Clocks drift by less than one part in this many, so the estimated offset may grow at that rate. */
 const driftOf = 1_000
 
+/**
+ * Converts the deadline of a client's write (its send time plus the time left) to this node's clock.
+ *
+ * The fastest frame seen so far gives the offset between the two clocks. Any extra delay of another frame counts
+ * against its deadline, including time spent in a socket while this node was paused.
+ *
+ *      sent ────► received          the fastest so far, which defines the clock offset
+ *      sent ────────────► received  this frame is late by the difference
+ */
 export class ClientClock {
-  /** In whole milliseconds modulo 2^32, as times come; undefined before the first frame. */
+  /**
+   * The node's clock minus the client's, in milliseconds modulo 2^32 as on the wire. Undefined before the first frame.
+   */
   #apart: number | undefined
   #seenAt = 0
 
-  /** dueAt is when it is too late to begin a write that was heard at this time. */
+  /** Returns the time on this node's clock after which the write must not be started. */
   dueAt({ sentMs, leftMs }: Pick<CommandView, 'sentMs' | 'leftMs'>, heardAt: number): number {
     const apart = (Math.trunc(heardAt) - sentMs) | 0
     let lateMs = (apart - (this.#apart ?? apart)) | 0

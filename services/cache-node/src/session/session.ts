@@ -37,22 +37,28 @@ export interface SessionOptions {
   readonly handler: SessionHandler
   readonly port: Port
   readonly turns: TurnClock
-  /** Milliseconds on the monotonic clock. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
-  /** Most commands in the whole session. Default: any number. */
+  /** The most commands that the session accepts in total. Default: unlimited. */
   readonly commandsMax?: number
 }
 
-/** waitingMax is how many commands of a session may wait for another node before no more are read. */
+/** A session stops reading commands while this many of its commands are waiting for another node. */
 export const waitingMax = 256
-/** Answers are sent when they are so many bytes, also before a read is used up, and no more are made while so many are not taken. */
+/**
+ * The high-water mark for a session's output. Replies are flushed when they reach this size, and no more commands are
+ * executed while the client is this far behind.
+ */
 export const outputBytes = 262_144
-/** The same as long as answers take too much memory in the whole process. */
+/** The lower high-water mark that applies while unsent replies use too much memory in the whole process. */
 const outputBytesTight = 65_536
-/** How often the clock is looked at: after so many commands, or bytes of them. */
+/** The session checks its time slice after this many commands or bytes of commands, whichever comes first. */
 const commandsBetweenLooks = 32
 const bytesBetweenLooks = 65_536
-/** After so many looks what is answered is sent, if enough is left: the other side goes on with it while the rest is executed. */
+/**
+ * During a large read, replies are flushed after this many time checks, so that the client can process them while the
+ * remaining commands execute.
+ */
 export const portionLooks = 4
 
 export class Session {
@@ -68,9 +74,9 @@ export class Session {
   #client: Hello | undefined
   #isPaused = false
   #isScheduled = false
-  /** The clock when it was last looked at: whatever is executed until the next look was here by then. */
+  /** The time of the last clock check. It serves as the arrival time of the commands executed until the next check. */
   #lookedAt = 0
-  /** Whether the slice of this turn is used up. */
+  /** Whether the session has used up its time slice for this event-loop iteration. */
   #isLate = false
   #isWorking = false
   #isFinished = false
@@ -101,19 +107,19 @@ export class Session {
     this.#names = names
   }
 
-  /** client is how the other side introduced itself; undefined before it has. */
+  /** The client's hello frame, or undefined before the handshake. */
   get client(): Hello | undefined {
     return this.#client
   }
 
-  /** greet sends the first frame. */
+  /** Sends the node's hello frame, which starts the handshake. */
   greet(): void {
     const { self, limits, ringChecksum } = this.#options.handler
     writeHello(this.#writer, { limits, name: self, ring: ringChecksum() })
     this.#flush()
   }
 
-  /** receive takes a chunk of the other side's bytes, for good: its memory is given back when it is used up. */
+  /** Processes a chunk of input and takes ownership of it. Its memory is freed once it has been consumed. */
   receive(chunk: Uint8Array): void {
     if (this.#isOver) return
     if (this.#room.lent !== undefined) this.#room.progress()
@@ -121,7 +127,7 @@ export class Session {
     this.#work()
   }
 
-  /** receiveLent takes a chunk that is good until it returns. */
+  /** Processes a chunk of input that is valid only during this call. Any unread remainder is copied. */
   receiveLent(chunk: Uint8Array): void {
     if (this.#isOver) return
     if (this.#room.lent !== undefined) this.#room.progress()
@@ -130,37 +136,37 @@ export class Session {
     this.#frameBuffer.keep()
   }
 
-  /** finish says that nothing comes any more; the session ends when all is answered. */
+  /** Signals the end of the input. The session ends once all commands have been answered. */
   finish(): void {
     this.#isFinished = true
     this.#work()
   }
 
-  /** drained says that the other side has taken what was sent. */
+  /** Resumes work after backpressure. Call it when the client has read the pending output. */
   drained(): void {
     this.#work()
   }
 
-  /** refuse ends the session with an error frame. */
+  /** Ends the session with an error frame. */
   refuse(error: RingholdError): void {
     if (!this.#isOver) this.#fail(error)
   }
 
-  /** tellRing passes on that the node has another ring. */
+  /** Notifies the client that the ring has changed, with the new checksum. */
   tellRing(ring: string): void {
     if (this.#isOver) return
     writeRing(this.#writer, ring)
     this.#workSoon()
   }
 
-  /** sayGoodbye asks the other side to send nothing more, and to close when it has its answers. */
+  /** Asks the client to stop sending commands and to close the connection once it has all its replies. */
   sayGoodbye(): void {
     if (this.#isOver) return
     writeSignal(this.#writer, 'goodbye')
     this.#workSoon()
   }
 
-  /** cut ends the session from outside: what still waits is answered to nobody. */
+  /** Ends the session immediately and releases its buffers. Replies to pending commands are discarded. */
   cut(): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -186,7 +192,7 @@ export class Session {
     this.#setPause()
   }
 
-  /** Executes what there is; true when the slice of this turn is used up before. */
+  /** Executes the buffered commands. Returns true if it stopped because the time slice ran out. */
   #takeCommands(): boolean {
     let left = commandsBetweenLooks
     let looks = 0
@@ -217,22 +223,25 @@ export class Session {
     return false
   }
 
-  /** Whether what is left of the read is worth a write of its own, and what is sent now does not only wait behind what was sent before. */
+  /**
+   * Returns whether an early flush pays off: enough input remains, and the replies would not just queue behind earlier
+   * output.
+   */
   #maySendPortion(bytesSinceLook: number): boolean {
     return this.#reader.unread >= bytesSinceLook && !this.#options.port.isFull(0)
   }
 
-  /** Prepares for the frame that is next and those that follow it closely; returns how many these are. */
+  /** Prefetches the store's memory for the keys of the next few frames, and returns the number of frames covered. */
   #lookAhead(): number {
     const { ahead } = this.#options.handler
     const { keysAhead } = ahead
     keysAhead.visit(this.#reader, this.#names)
-    // One alone has no other to wait for the memory with.
+    // Prefetching helps by overlapping the cache misses of several keys, so a single frame gains nothing.
     if (keysAhead.frames > 1) ahead.prepare()
     return keysAhead.frames
   }
 
-  /** Whether what #mayGoOn() said still holds: nothing was sent since. */
+  /** A cheap backpressure check. It is valid only if `#mayGoOn()` returned true and nothing has been sent since. */
   #hasRoom(): boolean {
     return this.#writer.length < outputBytesTight && this.#responder.underWay < waitingMax && !this.#isOver
   }
@@ -274,14 +283,14 @@ export class Session {
     this.#responder.respond(view, this.#lookedAt)
   }
 
-  /** Tries again what waits for room; false when it still does. */
+  /** Retries the read that is waiting for a reply buffer. Returns false if it must keep waiting. */
   #takePutOff(): boolean {
     if (!this.#responder.resume(this.#lookedAt)) return false
     this.#answers.leave()
     return true
   }
 
-  /** A frame that cannot be read: nothing after it can be trusted. */
+  /** Sends an error frame and ends the session, because no input after a malformed frame can be trusted. */
   #fail(error: unknown): void {
     this.#reader.close()
     writeError(this.#writer, 0, codedError(error, this.#options.handler))
@@ -301,7 +310,10 @@ export class Session {
     else this.#writer.take()
   }
 
-  /** Answers that come one by one leave together; what did not fit into the slice of this turn is done in the next. */
+  /**
+   * Schedules work for the next event-loop iteration. This batches replies that complete separately into one write, and
+   * continues work that exceeded the time slice.
+   */
   #workSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -319,7 +331,7 @@ export class Session {
     this.cut()
   }
 
-  /** Whether something has come that is not taken yet. Then it is being waited for what that needs, or for the next turn. */
+  /** Returns whether received input is still unprocessed, because it waits for a buffer or the next time slice. */
   #hasMore(): boolean {
     return this.#responder.putOff !== undefined || this.#frameBuffer.hasMore()
   }
@@ -333,20 +345,22 @@ export class Session {
   }
 }
 
-/** Port is where the bytes of a session go: to a socket (command-stream.ts) or into a reply (commands-route.ts). */
+/** A session's transport: a socket (command-stream.ts) or an HTTP request and its reply (commands-route.ts). */
 export interface Port {
   /**
-   * send passes bytes on, and tells whether they are used up: if not, they must not change any more, and `done` is called
-   * when they are, also where the connection is closed.
+   * Writes bytes to the client and returns whether the caller may reuse them at once. If not, they must stay unchanged
+   * until `done` is called, which also happens when the connection closes.
    */
   send(bytes: Uint8Array, done?: () => void): boolean
-  /** isFull tells whether the other side is more than so many bytes behind. Session.drained() is to be called when it has caught up. */
+  /**
+   * Returns whether more than `bytes` are unsent. The transport calls `Session.drained()` when the client catches up.
+   */
   isFull(bytes: number): boolean
-  /** pause and resume stop and start the chunks. */
+  /** Stops delivering input chunks until `resume` is called. */
   pause(): void
   resume(): void
-  /** end closes the session after what was sent. */
+  /** Closes the transport after the pending output has been sent. */
   end(): void
-  /** destroy cuts it off. Session.cut() follows. */
+  /** Closes the transport immediately. The transport then calls `Session.abort()`. */
   destroy(): void
 }

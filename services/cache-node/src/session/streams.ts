@@ -7,15 +7,15 @@ import { TurnClock } from '../net/slice.ts'
 import { CommandStream } from './command-stream.ts'
 import type { SessionHandler } from './handler.ts'
 
-/** StreamPatience is how long things may take, in milliseconds. */
+/** The timeouts of a stream, in milliseconds. */
 export interface StreamPatience {
-  /** Until the other side has greeted. */
+  /** The time allowed for the client's hello frame to arrive. */
   readonly greetingMs: number
-  /** Without a byte from the other side, which pings four times in this time. */
+  /** How long the client may send nothing. An idle client pings four times in this period. */
   readonly silenceMs: number
-  /** Without the other side taking any of the answers that lie ready for it. */
+  /** How long the client may go without reading any of its pending replies. */
   readonly stuckMs: number
-  /** Between two looks: limits are late by that at most. */
+  /** The interval between timeout checks. A timeout can fire this much later. */
   readonly lookMs: number
 }
 
@@ -26,12 +26,12 @@ export const defaultStreamPatience: StreamPatience = {
   lookMs: 1_000,
 }
 
-/** For how long a stream that is ended may go on. */
+/** The grace period between asking a stream to close and destroying it. */
 const endingMs = 1_000
 
 export interface StreamsOptions {
   readonly patience?: StreamPatience
-  /** Milliseconds on the monotonic clock. Default: performance.now. */
+  /** Returns the monotonic time in milliseconds. Default: performance.now. */
   readonly now?: () => number
 }
 
@@ -48,19 +48,19 @@ export class Streams {
     this.#now = now
   }
 
-  /** size is how many are open. */
+  /** The number of open streams. */
   get size(): number {
     return this.#open.size
   }
 
-  /** unsentBytes is what lies ready for those who have not read it yet. */
+  /** Bytes waiting in the output buffers of all streams. */
   get unsentBytes(): number {
     let bytes = 0
     for (const stream of this.#open) bytes += stream.unsentBytes
     return bytes
   }
 
-  /** add makes a stream of a socket that was upgraded; `head` is what came behind the request already. */
+  /** Starts a stream on an upgraded socket. `head` holds any bytes that arrived after the upgrade request. */
   add(socket: Duplex, head: Uint8Array, handler: SessionHandler): void {
     const stream = new CommandStream({ socket, handler, turns: this.#turns, now: this.#now }, head)
     this.#open.add(stream)
@@ -74,12 +74,12 @@ export class Streams {
     if (this.#isClosing) stream.session.sayGoodbye()
   }
 
-  /** tellRing passes on that the node has another ring. */
+  /** Notifies all connected clients that the ring has changed. */
   tellRing(ring: string): void {
     for (const { session } of this.#open) session.tellRing(ring)
   }
 
-  /** endOf ends the streams with this handler: they have a moment for what is under way, then `ended` is called. */
+  /** Closes all streams that use `handler`, after a grace period for commands in flight, and then calls `ended`. */
   endOf(handler: SessionHandler, ended: () => void): void {
     const ending = [...this.#open].filter((stream) => stream.handler === handler)
     for (const { session } of ending) session.sayGoodbye()
@@ -89,13 +89,13 @@ export class Streams {
     }, endingMs).unref()
   }
 
-  /** sayGoodbye asks everybody to send nothing more, and to close when they have their answers. */
+  /** Asks all clients to stop sending commands and to disconnect once they have their replies. */
   sayGoodbye(): void {
     this.#isClosing = true
     for (const { session } of this.#open) session.sayGoodbye()
   }
 
-  /** destroy closes all that are open. */
+  /** Closes all open streams immediately. */
   destroy(): void {
     for (const stream of this.#open) stream.destroy()
   }

@@ -1,13 +1,13 @@
 /**
- * Upgrading an HTTP/1.1 connection to a stream: of commands on the listener for clients, of what nodes ask each other on
- * the one for peers.
+ * Upgrades HTTP/1.1 connections to a binary protocol: the command protocol on the client listener, and the peer
+ * protocol on the peer listener.
  *
  *      GET /v1/stream HTTP/1.1                      HTTP/1.1 101 Switching Protocols
  *      Connection: Upgrade                  ─►      Connection: Upgrade
  *      Upgrade: ringhold/1                          Upgrade: ringhold/1        then frames, both ways
  *
- * A request that would like another protocol (h2c, as some clients offer it on every request) is answered as if it had
- * not asked, as RFC 9110 §7.8 has it.
+ * A request to upgrade to any other protocol is served as plain HTTP, as RFC 9110 §7.8 allows. Some clients offer h2c
+ * on every request.
  */
 import { type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -19,38 +19,38 @@ import { serve } from '../net/tls-server.ts'
 import type { SessionHandler } from './handler.ts'
 import type { Streams } from './streams.ts'
 
-/** Offer is a protocol that a listener upgrades to. */
+/** A protocol that a listener can upgrade connections to. */
 export interface Offer {
-  /** As the Upgrade header names it. */
+  /** The protocol's name in the Upgrade header. */
   readonly protocol: string
-  /** The only path at which it is offered. */
+  /** The only path at which the upgrade is available. */
   readonly path: string
-  /** welcome says how the connection goes on, or why this request is refused. */
+  /** Accepts an upgrade request, or returns the error with which to reject it. */
   readonly welcome: (request: IncomingMessage) => Welcome | RingholdError
 }
 
-/** Welcome is how a connection goes on that is upgraded. */
+/** Describes how to complete an accepted upgrade. */
 export interface Welcome {
-  /** What the answer says besides. */
+  /** Extra headers for the 101 response. */
   readonly headers?: Readonly<Record<string, string>>
-  /** open takes the connection over; `head` is what came behind the request already. */
+  /** Takes over the socket. `head` holds any bytes that arrived after the upgrade request. */
   readonly open: (socket: Socket, head: Buffer) => void
 }
 
-/** Header fields that belong to the wish for another protocol, by their names in lower case. */
+/** The lowercase names of the headers that make up an upgrade request. */
 const ofUpgrade = new Set(['connection', 'upgrade', 'http2-settings'])
 
-/** Node 26 reads the body of a request that would like another protocol; before, it is what comes first behind the head. */
+/** From Node 26 on, the HTTP parser reads the body of an upgrade request. Earlier versions leave it in the socket. */
 const isBodyRead = Number.parseInt(process.versions.node, 10) >= 26
 
 export interface CommandsOfferOptions {
   readonly streams: Streams
   readonly refusal: (request: IncomingMessage) => RingholdError | undefined
-  /** What the sender of a request may use. */
+  /** Returns the session handler for a request, restricted to its sender's permissions. */
   readonly handlerOf: (request: IncomingMessage) => SessionHandler
 }
 
-/** commandsOffer offers the streams of clients. */
+/** Returns the upgrade offer for the client command protocol at /v1/stream. */
 export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOptions): Offer {
   const welcome: Offer['welcome'] = (request) => {
     const error = refusal(request)
@@ -61,12 +61,12 @@ export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOpti
   return { protocol: upgradeProtocol, path: '/v1/stream', welcome }
 }
 
-/** upgradeTo makes a listener of the node `self` turn connections into streams, of each protocol that it offers. */
+/** Makes a server handle upgrade requests for the offered protocols. `self` is the node's name, for error replies. */
 export function upgradeTo(server: Server, offers: readonly Offer[], self: string): void {
   server.on('upgrade', async (request: IncomingMessage, socket: Socket, head: Buffer) => {
     const onError = () => socket.destroy()
     socket.on('error', onError)
-    // Requests that were pipelined before this one are answered first; Node hands over the connection under their replies.
+    // Node.js hands over the socket while earlier pipelined requests may be unanswered, so wait for their replies.
     await repliesSent(socket)
     if (socket.destroyed) return
     const offer = offerFor(offers, request)
@@ -96,7 +96,7 @@ export function upgradeTo(server: Server, offers: readonly Offer[], self: string
   })
 }
 
-/** In HTTP/1.0 nobody can ask for another protocol (RFC 9110 §7.8). */
+/** Returns the offer that matches a request's Upgrade header. The header is ignored in HTTP/1.0 (RFC 9110 §7.8). */
 function offerFor(offers: readonly Offer[], { headers, httpVersion }: IncomingMessage): Offer | undefined {
   if (httpVersion === '1.0') return undefined
   const wishes = (headers.upgrade ?? '').split(',').map((protocol) => protocol.trim().toLowerCase())
@@ -104,9 +104,10 @@ function offerFor(offers: readonly Offer[], { headers, httpVersion }: IncomingMe
 }
 
 /**
- * Node has taken its parser off the connection, with what came behind the head left over. So the connection begins anew,
- * with this head, which lacks the wish; a client that offers h2c with every request may well send a body. (Node can decline
- * by itself, with `shouldUpgradeCallback`, but then loses what is pipelined behind.)
+ * Serializes a request's head without its upgrade headers, to decline an upgrade.
+ *
+ * Node.js has already detached its parser from the socket, so the request is replayed to a new parser, followed by any
+ * body. Declining with `shouldUpgradeCallback` would be simpler, but loses the requests pipelined after this one.
  */
 function plainHead({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {
   const lines = [`${method} ${url} HTTP/${httpVersion}`]
@@ -119,8 +120,9 @@ function plainHead({ method, url, httpVersion, rawHeaders }: IncomingMessage): B
 }
 
 /**
- * The request has its body, so it is answered as it is; then `next` is called. While the body still comes, `socket` is a
- * wrapper that Node never takes off the connection: that one ends with the reply.
+ * Declines an upgrade on Node 26 or later, where the request already owns its body: serves the request as it is, and
+ * then calls `next`. If the body is still arriving, `socket` is a wrapper that Node.js never detaches, so the
+ * connection closes after the reply.
  */
 function answerWithBody(
   server: Server,
@@ -135,7 +137,7 @@ function answerWithBody(
     response.detachSocket(connection)
     if (response.shouldKeepAlive) next()
     else if (request.complete) connection.destroySoon()
-    // Who still sends is heard out: a reset might reach it before the reply does.
+    // Drain the rest of the body before closing, or a TCP reset could reach the client before the reply.
     else request.resume().once('end', () => connection.destroySoon())
   })
   if (headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
@@ -152,10 +154,10 @@ const schema = {
   replies: { 101: 'The connection now uses the binary protocol.' },
 }
 
-/** GET /v1/stream is for clients that upgrade their connection; who comes without that wish hears what it takes. */
+/** Answers a GET /v1/stream that does not request an upgrade with 426 and the name of the required protocol. */
 export const streamRoute: FastifyPluginCallback = (app, _options, done) => {
   app.get('/v1/stream', { schema }, async ({ raw }, reply) => {
-    // Node does not close a connection of HTTP/1.0 by itself where a reply has a Connection of its own.
+    // Node.js does not close an HTTP/1.0 connection by itself if the reply sets its own Connection header.
     const connection = raw.httpVersion === '1.0' ? 'upgrade, close' : 'upgrade'
     reply.header('upgrade', upgradeProtocol).header('connection', connection)
     throw new RingholdError('RINGHOLD_UPGRADE_REQUIRED')
