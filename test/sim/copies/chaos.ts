@@ -1,14 +1,14 @@
-/** Chaos makes the faults of a plan happen, and ends all of them when it is over. */
+/** Injects the faults of a simulation plan on schedule, and heals all of them when the fault phase ends. */
 import type { Fault } from './plan.ts'
 import { streamOf } from './streams.ts'
 import type { World } from './world.ts'
 
-/** A node that crashed for longer than this stays away. */
+/** A node whose planned downtime is longer than this is not restarted. */
 const awayForGoodMs = 9_000
 
 export class Chaos {
   readonly #world: World
-  /** What undoes the faults that go on. */
+  /** One function per active fault, which ends that fault. */
   readonly #undo = new Set<() => void>()
   readonly #stayAway = new Set<string>()
 
@@ -21,7 +21,10 @@ export class Chaos {
     for (const fault of plan.faults) schedule.after(fault.at, () => this.#happen(fault))
   }
 
-  /** end heals everything; a node that was away for long stays away, unless nobody else is there. */
+  /**
+   * Ends all faults and restarts stopped nodes. Nodes with a long planned downtime stay down, unless the fleet would be
+   * empty.
+   */
   end(): void {
     const world = this.#world
     for (const undo of this.#undo) undo()
@@ -139,7 +142,7 @@ export class Chaos {
     return this.#world.everStarted.filter((name) => !side.some((node) => nameOf(node) === name))
   }
 
-  /** Undoes something when the time has come, or when the chaos is over. */
+  /** Calls `undo` to end a fault after `ms`, or at the end of the fault phase if that comes first. */
   #for(ms: number, undo: () => void): void {
     const once = () => {
       if (!this.#undo.delete(once)) return

@@ -1,17 +1,19 @@
 /**
- * Who coordinates the tokens of the traffic, checked after every event: never two processes the same token, unless they
- * had reason to hold each other gone: a broken link, a freeze, a false verdict, now or a short while ago. Of two who had,
- * one may hand the token to a third, who had none; then the other and the third are two until the other is asked too.
+ * Checks after every event that no token of the workload has two coordinators. Two are tolerated if the nodes recently
+ * had a reason to consider each other dead: a faulty link, a pause, or a false failure detection.
+ *
+ * One of those two nodes may hand the token to a third node that saw no fault. The third node and the remaining one
+ * then both coordinate the token until the remaining one also receives a claim, so this is tolerated too.
  */
 import type { SimNode } from './sim-node.ts'
 
-/** How long after the end of the trouble two may still coordinate the same. */
+/** How long after a fault has ended two nodes may still coordinate the same token. */
 const aftermathMs = 15_000
 
 export interface CoordinationEvents {
   readonly now: () => number
   readonly breach: (text: string) => void
-  /** Called when the rules have exceptions until the fleet is at rest. */
+  /** Called when the strict invariants must be suspended until the fleet converges again. */
   readonly unsettled: (why: string) => void
   readonly isBroken: (a: SimNode, b: SimNode) => boolean
 }
@@ -19,11 +21,14 @@ export interface CoordinationEvents {
 export class Coordination {
   readonly #tokens: readonly number[]
   readonly #coordinators: Set<SimNode>[]
-  /** Until when two may coordinate a token of which one did so beside another that had reason to. */
+  /**
+   * For each token, the nodes that shared its coordination because of a fault, and until when any other node may
+   * coordinate it alongside them.
+   */
   readonly #excusedUntil: Map<SimNode, number>[]
   readonly #events: CoordinationEvents
   readonly #trouble = new Map<string, number>()
-  /** How often a token was coordinated in another's stead. */
+  /** How many times a replica has coordinated a token provisionally after a failover. */
   provisional = 0
 
   constructor(tokens: Iterable<number>, events: CoordinationEvents) {
@@ -33,7 +38,7 @@ export class Coordination {
     this.#events = events
   }
 
-  /** trouble notes that two processes have, or just had, reason to hold each other gone. */
+  /** Records that two nodes have, or have just had, a reason to consider each other dead. */
   trouble(a: string, b: string): void {
     this.#trouble.set(a < b ? `${a} ${b}` : `${b} ${a}`, this.#events.now())
   }
@@ -61,14 +66,14 @@ export class Coordination {
     for (const excused of this.#excusedUntil) excused.delete(node)
   }
 
-  /** otherThan returns who coordinates a token beside a process. */
+  /** Returns a coordinator of the token other than the given node, if there is one. */
   otherThan(node: SimNode, token: number): SimNode | undefined {
     const coordinators = this.#coordinators[this.#tokens.indexOf(token)] ?? []
     for (const coordinator of coordinators) if (coordinator !== node) return coordinator
     return undefined
   }
 
-  /** doubles returns tokens that two processes coordinate now. */
+  /** Returns a description of each token that currently has more than one coordinator. */
   doubles(): string[] {
     const found: string[] = []
     for (const [index, coordinators] of this.#coordinators.entries()) {
@@ -78,7 +83,10 @@ export class Coordination {
     return found
   }
 
-  /** A replica that is one since just now may lack what others hold, and stands in all the same: it must not be relied on. */
+  /**
+   * Records a failover. A node that has only just become a replica may still lack entries when it takes over, so the
+   * strict invariants are suspended in that case.
+   */
   #standsIn(node: SimNode): void {
     const { now, unsettled } = this.#events
     this.provisional++
@@ -88,7 +96,7 @@ export class Coordination {
   #both(a: SimNode, b: SimNode, index: number): void {
     const { now, breach, isBroken } = this.#events
     const pair = a.name < b.name ? `${a.name} ${b.name}` : `${b.name} ${a.name}`
-    // Until they have sorted it out, each may take from the other what it gave it just before.
+    // Until the two nodes agree again, each may take back a token that it has just handed to the other.
     if (isBroken(a, b)) this.#trouble.set(pair, now())
     const troubleAt = this.#trouble.get(pair) ?? Number.NEGATIVE_INFINITY
     const excusedUntil = this.#excusedUntil[index] as Map<SimNode, number>

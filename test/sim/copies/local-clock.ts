@@ -1,17 +1,20 @@
-/** The clocks of one host: a monotonic one and one on the wall, neither of them right, both running at their own rates. */
+/**
+ * The monotonic clock and the wall clock of one simulated host. Both are offset from the simulation's time and drift
+ * away from it.
+ */
 export class LocalClock {
   readonly #startMs: number
   readonly #rate: number
   #wallOffsetMs: number
 
-  /** `rate`: how fast they run; 1 is right. */
+  /** `rate` is the speed of both clocks relative to the simulation's time; 1 means no drift. */
   constructor({ startMs, rate, wallOffsetMs }: { startMs: number; rate: number; wallOffsetMs: number }) {
     this.#startMs = startMs
     this.#rate = rate
     this.#wallOffsetMs = wallOffsetMs
   }
 
-  /** now turns the time of the simulation into that of the monotonic clock. */
+  /** Converts a simulation time to the reading of this host's monotonic clock. */
   now(trueMs: number): number {
     return this.#startMs + trueMs * this.#rate
   }
@@ -20,7 +23,7 @@ export class LocalClock {
     return this.#wallOffsetMs + trueMs * this.#rate
   }
 
-  /** trueMs turns a stretch on these clocks into one of the simulation. */
+  /** Converts a duration on this host's clocks to a duration in simulation time. */
   trueMs(ms: number): number {
     return ms / this.#rate
   }

@@ -1,12 +1,17 @@
 /**
- * `npm run sim:long -- [count] [first seed] [processes]` runs so many seeds, each once, over all cores, and sums up what
- * happened in them. Every tenth plan is a crowded one, and seeds from 20000000 on have tiny limits (plan.ts). Failures are told as they come; interrupted, it sums up what was run until then.
+ * `npm run sim:long -- [count] [first seed] [processes]` runs `count` seeds once each on all cores, and prints a
+ * summary of the events they covered. Every tenth plan is crowded (it has extra faults), and seeds from 20000000 upward
+ * use tiny limits; see plan.ts. Failures are printed as they occur. If interrupted, the script summarizes the runs
+ * completed so far.
  */
 import { availableParallelism } from 'node:os'
 import { runCrew } from './crew.ts'
 import { crowdedFrom, tinyFrom } from './plan.ts'
 
-/** What must have happened at least once in a long run; else the faults miss what they are for. */
+/**
+ * Events that must occur at least once in a long run. If one never does, the faults are not exercising the code they
+ * target.
+ */
 const sometimes = [
   'refutations',
   'provisional coordination',

@@ -1,18 +1,21 @@
 /**
- * The network of a run: requests with one reply each, as over TCP connections that may break.
+ * The simulated network. Each request gets one reply, as over a TCP connection that can break.
  *
- *      request ──latency──► process  up       it serves, and its reply comes back after another latency
- *                           │        down     refused
- *                           │        silent   nothing; nor where the link is cut, or the message lost
- *                           └─ dies meanwhile: failed at once
+ *       request ──latency──► process  up       handles the request; the reply arrives after another delay
+ *                            │        down     the connection is refused
+ *                            │        silent   no response, as with a partitioned link or a lost message
+ *                            └─ dies while handling it: the request fails immediately
  *
- * Each ordered pair of ends has a stream of random numbers of its own.
+ * Each direction of each link has its own random stream.
  */
 import type { Schedule } from '../schedule.ts'
 import type { Plan } from './plan.ts'
 import { between, type Random, type Range, streamOf } from './streams.ts'
 
-/** down: the process ended, its port refuses. silent: the host is gone. frozen: nothing runs, what arrives waits. */
+/**
+ * The state of a simulated process. 'down': it has ended and its port refuses connections. 'silent': its host is
+ * unreachable. 'frozen': it is paused, and incoming messages queue up.
+ */
 export type Condition = 'up' | 'down' | 'silent' | 'frozen'
 
 export interface End {
@@ -21,7 +24,7 @@ export interface End {
 
 export interface Server extends End {
   readonly condition: Condition
-  /** Called when the process ends. */
+  /** Callbacks that fail the requests in flight when the process ends. */
   readonly broken: Set<() => void>
 }
 
@@ -33,11 +36,14 @@ export type Sent<Reply> =
 export interface Exchange<Reply> {
   readonly from: End
   readonly to: Server | undefined
-  /** What the other end does with the request. */
+  /** Handles the request on the receiving side. */
   readonly serve: (reply: (reply: Reply) => void) => void
-  /** Called once, or twice with a reply that came twice; never when all is silent. */
+  /**
+   * Receives the result of the request. It is called twice if the reply is duplicated, and never if there is no
+   * response.
+   */
   readonly settled: (sent: Sent<Reply>) => void
-  /** Whether request and reply may come twice. */
+  /** Whether the network may deliver the request or its reply twice. */
   readonly mayRepeat?: boolean
 }
 
@@ -49,11 +55,11 @@ interface Link {
 }
 
 export class Network {
-  /** Ordered pairs of names, as `from>to`, between which nothing passes. */
+  /** The blocked links, keyed by `from>to`, with the number of faults that block each one. */
   readonly cuts = new Map<string, number>()
   loss = 0
   resets = 0
-  /** Nodes whose links are slow. */
+  /** The latency range of each node whose links are currently slow. */
   readonly slow = new Map<string, Range>()
   messages = 0
   readonly #schedule: Schedule
@@ -77,7 +83,7 @@ export class Network {
     else this.cuts.delete(pair)
   }
 
-  /** isBroken tells whether two ends cannot rely on their links now. */
+  /** Returns true if the link between two endpoints is currently blocked, lossy or slow in either direction. */
   isBroken(a: string, b: string): boolean {
     return (
       this.loss > 0 ||

@@ -1,41 +1,52 @@
 /**
- * The plan of a run: the size of the fleet, the traffic and every fault, as plain data drawn from one seed. A plan can be
- * printed, shrunk and run again. Each seed draws first which faults it has and how strong they are ("swarm testing",
- * Groce et al. 2012): runs with few kinds of faults go deeper than runs with a little of everything.
+ * Generates the plan of a simulation run from one seed: the fleet size, the workload and every fault. A plan is plain
+ * data, so it can be printed, shrunk and replayed.
+ *
+ * Each seed first chooses which kinds of fault it uses and how severe they are ("swarm testing", Groce et al. 2012).
+ * Runs with only a few kinds of fault reach deeper states than runs with a little of everything.
  */
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { between, oneOf, type Random, type Range, streamOf, wholeBetween } from './streams.ts'
 
-/** Fault is something that goes wrong, at a time of the chaos; nodes are numbers from 1. `ms` is how long it lasts. */
+/**
+ * A fault to inject. `at` is its start time within the fault phase, and `ms` is its duration. Nodes are numbered from
+ * 1.
+ */
 export type Fault = { readonly at: number } & (
   | { readonly type: 'crash'; readonly node: number; readonly ms: number }
-  /** The host is gone: nothing refuses, nothing answers. */
+  /** The host disappears, so connections are neither refused nor answered. */
   | { readonly type: 'unplug'; readonly node: number; readonly ms: number }
   | { readonly type: 'freeze'; readonly node: number; readonly ms: number }
   | { readonly type: 'leave'; readonly node: number; readonly ms: number }
   | { readonly type: 'join'; readonly nodes: readonly number[] }
-  /** `side` cannot reach the rest; one way: the rest still reaches it. */
+  /**
+   * A network partition: the nodes in `side` cannot reach the others. With `ways: 'one'`, the others can still reach
+   * them.
+   */
   | { readonly type: 'split'; readonly side: readonly number[]; readonly ways: 'one' | 'both'; readonly ms: number }
-  /** Two groups that only `middle` reaches both of. */
+  /** A partial partition: only the node `middle` can reach both groups. */
   | { readonly type: 'bridge'; readonly middle: number; readonly side: readonly number[]; readonly ms: number }
   | { readonly type: 'flap'; readonly node: number; readonly times: number; readonly periodMs: number }
   | { readonly type: 'lose'; readonly share: number; readonly ms: number }
   | { readonly type: 'slow'; readonly node: number; readonly latencyMs: Range; readonly ms: number }
-  /** Requests are executed and their replies are lost. */
+  /** Connection resets: a fraction of the requests are executed, but their replies are lost. */
   | { readonly type: 'reset'; readonly share: number; readonly ms: number }
   | { readonly type: 'jump-clock'; readonly node: number; readonly byMs: number }
   | { readonly type: 'replay-gossip'; readonly node: number }
-  /** This client hears of no new ring. */
+  /** The client stops receiving topology updates and keeps using its old ring. */
   | { readonly type: 'old-ring'; readonly client: number; readonly ms: number }
   | { readonly type: 'cut-client'; readonly client: number; readonly node: number; readonly ms: number }
-  /** Large values, more than the stores can hold. */
+  /** Memory pressure: clients write more large values than the stores can hold. */
   | { readonly type: 'squeeze'; readonly ms: number }
 )
 
-/** TinyLimits are the memory of every store, its budgets for deletion records, and the limits of the replication engine. */
+/**
+ * Very small limits for each node: the store's memory, its budgets for deletion records, and the replication engine's
+ * limits.
+ */
 export interface TinyLimits {
-  /** The memory of each store, in segments of 4 KiB. */
+  /** The memory limit of each store in bytes. The store divides it into segments of 4 KiB. */
   readonly bytesMax: number
   readonly budgets: Omit<DeletionBudgets, 'graceMs'>
   readonly settings: Partial<ReplicationSettings>
@@ -43,48 +54,54 @@ export interface TinyLimits {
 
 export interface Plan {
   readonly seed: number
-  /** Nodes that run from the beginning. */
+  /** The number of nodes that run from the start. */
   readonly nodes: number
   readonly copies: number
-  /** How many of them each process is told of. */
+  /** How many of the initial nodes are configured as seed addresses. */
   readonly seedsKnown: number
   readonly keys: number
   readonly clients: number
-  /** Mean pause between two operations of the whole fleet. */
+  /** The mean interval between two operations of the main workload, across all clients. */
   readonly gapMs: number
   readonly latencyMs: Range
-  /** Whether messages of one link keep their order. */
+  /** Whether each network link delivers its messages in order. */
   readonly ordered: boolean
-  /** Share of requests and replies between nodes that come twice. */
+  /** The fraction of peer requests and replies that are delivered twice. */
   readonly duplicates: number
-  /** Share of writes that expire. */
+  /** The fraction of writes that have a TTL. */
   readonly expiring: number
   readonly tombstoneGraceMs: number
-  /** Whether tags are invalidated, and a cache is cleared. */
+  /** Whether to run the workload that invalidates tags and clears a cache. */
   readonly clears?: boolean
-  /** Whether values are loaded under leases, taken and listed. */
+  /** Whether to run the workload that exercises leases, `take` and key scans. */
   readonly hasTickets?: boolean
-  /** Whether the last client is a plain caller of HTTP: it asks any node, once, and hangs up when its time is over. */
+  /**
+   * Whether the last client acts as a plain HTTP client: it sends each request once to a random node, and disconnects
+   * on timeout.
+   */
   readonly hasPlainCaller?: boolean
-  /** Limits so small that a run crosses them many times. Default: those of sim-settings.ts. */
+  /** Limits so small that a run reaches them many times. If absent, the limits in sim-settings.ts apply. */
   readonly limits?: TinyLimits
   readonly chaosMs: number
   readonly faults: readonly Fault[]
 }
 
-/** nodesMax is the highest number of a node. */
+/** The highest node number that a plan can use. */
 export const nodesMax = 9
 
 /**
- * Seeds from here on draw crowded plans, with two or three times as many faults: more of them meet, and some in ways that a
- * plan of one draw hardly ever shows.
+ * Seeds from this one upward generate crowded plans, which have two or three times as many faults. More faults then
+ * overlap, in combinations that ordinary plans rarely produce.
  */
 export const crowdedFrom = 1_000_000
 
-/** Seeds from here on draw plans with tiny limits. Every tenth of them is crowded. */
+/** Seeds from this one upward generate plans with tiny limits. Every tenth of these plans is also crowded. */
 export const tinyFrom = 20_000_000
 
-/** Long enough for all to hold the others dead, and have told them so as long as they do. */
+/**
+ * When the long partition ends. By then both sides have declared each other dead and have stopped sending death
+ * notices.
+ */
 const partedUntilMs = 16_000
 
 export const kinds: readonly Fault['type'][] = [
@@ -109,12 +126,15 @@ export const kinds: readonly Fault['type'][] = [
   'squeeze',
 ]
 
-/** breaksLinks tells whether a fault lets two nodes stop hearing of each other though both run. */
+/** Returns true if the fault can make two running nodes lose contact with each other. */
 export function breaksLinks({ type }: Fault): boolean {
   return ['unplug', 'freeze', 'split', 'bridge', 'flap', 'lose', 'slow', 'reset'].includes(type)
 }
 
-/** planOf draws the plan of a seed. Every third seed has no fault that breaks links: there the rules have no exceptions. */
+/**
+ * Generates the plan for a seed. Every third seed draws no random faults that break links, so that the strict
+ * invariants apply.
+ */
 export function planOf(seed: number): Plan {
   const random = streamOf(seed, 'plan')
   const isTiny = seed >= tinyFrom
@@ -128,7 +148,8 @@ export function planOf(seed: number): Plan {
       faults.push(...faultsOf(crowd, { allowed, nodes, chaosMs }))
     }
   }
-  // The one whom all are told of leaves for good, and the rest is split for long: only they themselves find together again.
+  // In some plans the only seed node leaves permanently and the other nodes suffer a long partition. They must then
+  // reconnect without a seed node.
   const isSeedGone = nodes > 2 && random() < 0.1
   if (isSeedGone) faults.push(...partedWithoutSeed(seed, nodes))
   const isSqueezed = faults.some(({ type }) => type === 'squeeze')
@@ -164,7 +185,7 @@ function tinyLimitsOf(random: Random): TinyLimits {
   return {
     bytesMax: oneOf(random, [256, 384, 512]) * 1_024,
     budgets: {
-      // A tombstone takes about 48 bytes, and the version of an expired entry 22.
+      // A tombstone takes about 48 bytes, and the recorded version of an expired entry takes about 22.
       tombstoneBytesMax: oneOf(random, [200, 500, 1_500]),
       tagRecordsMax: oneOf(random, [16, 32, 128]),
       expiredVersionBytesMax: oneOf(random, [176, 704, 1_000_000]),
@@ -189,7 +210,7 @@ interface Frame {
   readonly chaosMs: number
 }
 
-/** One draw: up to seven faults of up to four kinds. */
+/** Generates up to seven faults of up to four kinds. */
 function faultsOf(random: Random, { allowed, nodes, chaosMs }: Frame): Fault[] {
   const chosen = Array.from({ length: wholeBetween(random, [1, 4]) }, () => oneOf(random, allowed))
   const count = wholeBetween(random, [1, 7])
@@ -211,7 +232,7 @@ function partedWithoutSeed(seed: number, nodes: number): Fault[] {
   ]
 }
 
-/** Long enough to be declared dead, or short. */
+/** Returns a random fault duration, from very short to long enough for a node to be declared dead. */
 function pause(random: Random): number {
   return Math.round(
     between(

@@ -1,15 +1,15 @@
-/** What a fleet at rest looks like, when all faults are over: the rules of which each is looked at for all nodes and keys. */
+/** Convergence checks: the conditions that every node and every key must meet once all faults have ended. */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { Held, History } from './history.ts'
 import type { SimNode } from './sim-node.ts'
 import type { World } from './world.ts'
 
-/** Copies that expire this soon may be gone in one place and not yet in the other. */
+/** Copies that expire within this time are ignored, because they may already be gone on one node but not on another. */
 const expiryToleranceMs = 1_500
 
 const countsOf = new WeakMap<Ring, Map<string, number>>()
 
-/** unrest returns what is not yet at rest, in words; undefined when all is. */
+/** Returns a description of the first way in which the fleet has not converged, or undefined if it has. */
 export function unrest(world: World): string | undefined {
   return unrestOfFleet(world) ?? unrestOfCopies(world)
 }
@@ -38,7 +38,7 @@ function unrestOfFleet({ running, coordination, oracle, now }: World): string | 
   return double === undefined ? undefined : `two coordinators of token ${double}`
 }
 
-/** Whether some node evicted what others still hold. */
+/** Returns true if one node has evicted a version of the key that another node still holds. */
 function isKnownToDiffer({ holders, evictedUpTo }: History, now: number): boolean {
   for (const { version, expiresAt } of holders.values()) {
     if (version <= evictedUpTo && expiresAt > now) return true
@@ -56,7 +56,7 @@ function unrestOfCopies(world: World): string | undefined {
 
 function unrestOfKey({ running, now }: World, history: History): string | undefined {
   const { key, holders, excusedUpTo } = history
-  // Once a node has dropped deletion records of a token, owners need not hold the same tombstones.
+  // Once a node has dropped deletion records of a token, the token's owners need not hold the same tombstones.
   const hasFloor = running.some(({ store }) => store.floors.dropped(key.token) > 0)
   const lasting = [...holders].filter(
     ([, { type, expiresAt }]) => expiresAt > now + expiryToleranceMs && (type === 'entry' || !hasFloor),
@@ -65,7 +65,7 @@ function unrestOfKey({ running, now }: World, history: History): string | undefi
   if (top === 0) return undefined
   const owners = running[0]?.ring.owners(key.token) ?? []
   if (isKnownToDiffer(history, now)) {
-    // A tombstone is not evicted, but goes by itself.
+    // Consider only entries, because tombstones are never evicted and expire on their own.
     const names = lasting.filter(([, { type }]) => type === 'entry').map(([{ name }]) => name)
     if (names.includes(owners[0] as string) || !names.some((name) => owners.includes(name))) return undefined
     return `${names.join(', ')} hold ${key.name} at ${top}, which ${owners[0]} coordinates and has evicted`
@@ -80,13 +80,17 @@ function unrestOfKey({ running, now }: World, history: History): string | undefi
   return undefined
 }
 
-/** lost returns what should be there at rest and is not, in words. */
+/**
+ * Describes the first acknowledged write or delete that the converged fleet has lost. Returns undefined if there is
+ * none.
+ */
 export function lost({ oracle, running, now }: World): string | undefined {
   for (const history of oracle.histories) {
     const { promise, holders, key } = history
     if (promise === undefined || history.isGone(promise.version, now + expiryToleranceMs)) continue
     const owners = running[0]?.ring.owners(key.token) ?? []
-    // Where evictions leave owners uneven for a while there may be strays at rest, which nobody reads.
+    // While evictions leave the owners with different entries, stray copies may remain on other nodes. Ignore them,
+    // because no read reaches them.
     const isRead = ([{ name }]: [SimNode, Held]) => owners.includes(name) || !isKnownToDiffer(history, now)
     const tops = [...holders].filter(isRead).flatMap(([, held]) => (held.expiresAt > now ? [held] : []))
     const top = Math.max(0, ...tops.map(({ version }) => version))
@@ -100,7 +104,7 @@ export function lost({ oracle, running, now }: World): string | undefined {
   return undefined
 }
 
-/** What each member coordinates; the same ring is asked often. */
+/** Returns the number of tokens that each member coordinates. The result is cached per ring. */
 function tokensOf(ring: Ring): Map<string, number> {
   let counts = countsOf.get(ring)
   if (counts === undefined) {

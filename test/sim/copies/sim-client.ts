@@ -1,6 +1,6 @@
 /**
- * A client of the simulation: the router and the breakers of the SDK, performed in virtual time as sdk/src/executor.ts
- * and topology-watch.ts do it with promises.
+ * A simulated client. It drives the SDK's real router and circuit breakers in virtual time, where the SDK itself drives
+ * them with promises.
  */
 import type { ByteCommand, Command, Outcome } from '@ringhold/sdk/protocol'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -23,7 +23,9 @@ import type { Answer } from './sim-node.ts'
 import { oneOf, type Random, streamOf } from './streams.ts'
 import type { World } from './world.ts'
 
-/** What a call comes to; 'unknown': it may have been executed. */
+/**
+ * The result of a client call. For a failed call, `executed: 'unknown'` means that the command may have been executed.
+ */
 export type Ending = Outcome | { readonly type: 'failed'; readonly executed: 'no' | 'unknown' }
 
 export const callTimeoutMs = 2_500
@@ -36,7 +38,7 @@ interface Call extends Omit<RoutedCall, 'attempts'> {
   attempts: RoutedCall['attempts']
   readonly command: ByteCommand
   readonly isRepeatable: boolean
-  /** Of a write, among those of its client. */
+  /** The call's sequence number within its client, which is part of a write's idempotency key. */
   readonly sequence: number
   readonly until: number
   readonly end: (ending: Ending) => void
@@ -46,7 +48,7 @@ interface Call extends Omit<RoutedCall, 'attempts'> {
 
 export class SimClient implements End {
   readonly name: string
-  /** Hears of no new ring while this holds. */
+  /** While true, the client ignores topology updates. */
   isDeaf = false
   readonly #world: World
   readonly #random: Random
@@ -74,7 +76,7 @@ export class SimClient implements End {
     const until = this.#world.now + callTimeoutMs
     const call: Call = {
       key,
-      // Nodes know it again.
+      // Every call is safe to retry, because nodes deduplicate retried writes.
       isRepeatable: true,
       sequence: ++this.#sequence,
       attempts: noAttempts,
@@ -114,7 +116,7 @@ export class SimClient implements End {
     })
   }
 
-  /** refresh asks a node for the ring, some other one when it does not answer. */
+  /** Fetches the ring from a node, and tries another node if the first one does not respond. */
   refresh(preferred?: string): void {
     if (this.#isFetching || this.isDeaf) return
     this.#isFetching = true
@@ -193,7 +195,7 @@ export class SimClient implements End {
         this.#failed(call, ring, failure)
       },
     })
-    // Silence counts against the node as a deadline that passed does.
+    // If the node has not replied by the call's deadline, its circuit breaker counts a failure.
     world.schedule.at(call.until, () => {
       if (call.isOver === false) this.#breaker(node).failed(begunMs, world.now)
     })

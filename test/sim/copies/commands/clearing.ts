@@ -1,6 +1,7 @@
 /**
- * Clearing: clients store values with tags, touch them, invalidate tags and clear their cache through all faults. What was written
- * before an invalidation began is never read after that was acknowledged, while no link was broken since the fleet was at rest.
+ * The invalidation workload: clients write tagged values, touch them, invalidate tags and clear the cache while faults
+ * occur. A value written before an invalidation started must not be readable after the invalidation is acknowledged.
+ * This is checked as long as no link has failed since the fleet last converged.
  */
 import type { ByteCommand } from '@ringhold/sdk/protocol'
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
@@ -13,17 +14,17 @@ const cache = 'tagged'
 const contentType = 'text/plain'
 const names = Array.from({ length: 12 }, (_, at) => `tagged-${at}`)
 const tags = ['list', 'shop', 'home']
-/** So many operations of the other traffic come on each of these. */
+/** The number of main-workload operations per operation of this workload. */
 const operationsPerOne = 3
 
-/** Times are in the order of events. */
+/** A tagged write. Its `endedAt` is a position in the order of events, not a clock time. */
 interface Written {
   readonly tags: readonly string[]
   endedAt: number
 }
 
 interface Invalidation {
-  /** undefined: the whole cache. */
+  /** The invalidated tag, or undefined if the whole cache was cleared. */
   readonly tag: string | undefined
   readonly begunAt: number
   endedAt: number
@@ -42,7 +43,10 @@ export class Clearing {
     this.#random = streamOf(world.plan.seed, 'clearing')
   }
 
-  /** start begins anew: what was invalidated while links were broken need not have reached everybody. */
+  /**
+   * Starts the workload and forgets earlier invalidations, because those made during link failures may not have reached
+   * every node.
+   */
   start(): void {
     const { schedule, plan } = this.#world
     if (!plan.clears) return
@@ -60,7 +64,7 @@ export class Clearing {
     this.#isOn = false
   }
 
-  /** check reads everything. */
+  /** Reads every key of this workload and checks that no invalidated value is returned. */
   check(): void {
     if (this.#world.plan.clears) for (const name of names) this.#read(name)
   }

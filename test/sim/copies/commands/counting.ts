@@ -1,6 +1,7 @@
 /**
- * Counting: clients count numbers up through all faults. A number is never higher than it was asked to be, for a command counts
- * once however often it was sent; and never lower than it was acknowledged to be, where nothing went that may take a write along.
+ * The counter workload: clients increment counters while faults occur. A counter must never exceed the number of
+ * increments requested, because a retried command executes only once. It must not fall below the number of acknowledged
+ * increments, unless the plan has a fault that can lose writes.
  */
 import { cacheName } from '../keys.ts'
 import type { Fault } from '../plan.ts'
@@ -9,13 +10,13 @@ import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
 const names = ['count-1', 'count-2', 'count-3', 'count-4']
-/** So many operations of the other traffic come on each increment. */
+/** The number of main-workload operations per increment. */
 const operationsPerIncrement = 5
-/** Through these everything acknowledged is kept. */
+/** The kinds of fault that never lose an acknowledged write. */
 const gentle: ReadonlySet<Fault['type']> = new Set(['leave', 'join', 'reset', 'old-ring', 'replay-gossip'])
 
 interface Count {
-  /** Without those that their clients know not to have been executed. */
+  /** The number of increments requested, excluding those that the client knows were not executed. */
   asked: number
   acknowledged: number
 }
@@ -47,9 +48,9 @@ export class Counting {
   }
 
   /**
-   * ended is called when a process has said farewell, and when it ends. Where nobody was there to take over what it held, a
-   * number that nobody else has may begin anew, as any value may be missing then; an answer that is still on its way says
-   * nothing of the new one.
+   * Called when a node announces that it has left, and again when its process ends. If no node remained to take over
+   * its data, a counter that only this node held may restart from zero. Acknowledgements still in flight then do not
+   * count toward the restarted counter.
    */
   ended(node: SimNode): void {
     if (!node.isLeaving || node.ring.members.length > 0) return
@@ -61,7 +62,7 @@ export class Counting {
     }
   }
 
-  /** check reads every number. */
+  /** Reads every counter and compares it with the numbers of requested and acknowledged increments. */
   check(): void {
     const { plan, oracle, clients } = this.#world
     const isGentle = plan.faults.every(({ type }) => gentle.has(type))
@@ -86,7 +87,7 @@ export class Counting {
   }
 }
 
-/** What a process holds of a number; 0: nothing. */
+/** Returns the version of a counter in a node's store, or 0 if the node does not hold it. */
 function versionAt({ store, ring, localNow }: SimNode, name: string): number {
   const key = Buffer.from(name)
   return store.version({ token: ring.tokenOfBytes(key), cache: cacheName, key }, localNow) ?? 0

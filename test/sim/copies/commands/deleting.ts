@@ -14,13 +14,15 @@ import type { SimNode } from '../sim-node.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
-/** These keys share their tokens with those of the other traffic, and so their floors. */
+/** This workload's keys share ring tokens, and therefore version floors, with the keys of the main workload. */
 const firstKey = 200
 const keyCount = 400
-/** The mean pause between two operations. */
+/** The mean interval between two operations of this workload. */
 const gapMs = 25
 
-/** Promise is an acknowledgement: how many copies it reported, and how many processes had been lost before it began. */
+/**
+ * An acknowledged operation: how many copies it reported, and how many node processes had been lost before it started.
+ */
 interface Promised {
   readonly copies: number
   readonly lossesBefore: number
@@ -38,7 +40,7 @@ export class Deleting {
   readonly #random: Random
   readonly #written: Written[] = []
   #nextKey = 0
-  /** Processes that ended with data that no other process took over. */
+  /** The number of node processes that ended without handing their data over to other nodes. */
   #losses = 0
   #wasAlwaysStrict = true
   #isOn = false
@@ -102,7 +104,7 @@ export class Deleting {
     written.isDoomed = true
     this.#call(key, { type: 'delete', cache, key: key.bytes }, (ending) => {
       if (ending.type !== 'deleted' && ending.type !== 'absent') return
-      // In a partition, a delete can get a lower version than a write on the other side, which then wins.
+      // During a network partition, a delete can get a lower version than a write on the other side, which then wins.
       const { version = 0, copies = 1 } = ending
       if (version > written.version) written.deleted = { how: `deleted at ${version}`, copies, lossesBefore }
     })
@@ -117,7 +119,10 @@ export class Deleting {
     })
   }
 
-  /** `done` gets the clock of the node that was asked at the start, and the size of its ring at the end. */
+  /**
+   * Invalidates tags through a random node. On success, `done` receives that node's logical clock from before the
+   * request and its number of ring members after it.
+   */
   #invalidate(tags: readonly string[], done: (at: { clock: number; members: number }) => void): void {
     const { running, network, clients } = this.#world
     if (running.length === 0) return
@@ -152,7 +157,10 @@ export class Deleting {
     })
   }
 
-  /** Returns whether fewer processes have been lost since an acknowledgement than it reported copies. */
+  /**
+   * Returns true if an acknowledged operation must have survived, because fewer nodes have been lost since then than it
+   * had copies.
+   */
   #isOwed({ copies, lossesBefore }: Promised): boolean {
     return this.#losses - lossesBefore < Math.min(copies, this.#world.plan.copies)
   }

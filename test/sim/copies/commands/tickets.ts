@@ -1,11 +1,12 @@
 /**
- * Tickets: each is a key of its own that is loaded under a lease, touched, and then taken by two clients at once, or kept.
+ * The ticket workload exercises leases, `take` and key scans. Each ticket is a new key that is loaded under a lease and
+ * touched. Then it is either kept or taken by two clients concurrently.
  *
- *      lease ─┬─► fill ─► get-and-touch ─┬─► take, take      one has it, and the other does not
- *             │                          └─► kept            each list of keys has it once
- *             └─► delete ─► fill                             is refused
+ *       lease ─┬─► fill ─► get-and-touch ─┬─► take, take      exactly one client gets the value
+ *              │                          └─► kept            every scan returns the key exactly once
+ *              └─► delete ─► fill                             the fill is rejected
  *
- * They go through all faults, and are judged as long as nothing has happened that may lose a write.
+ * The workload runs during all faults, but its results are checked only until a fault occurs that can lose a write.
  */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
 import type { ScanPage } from '#node/replication/commands/scan.js'
@@ -18,10 +19,10 @@ import type { World } from '../world.ts'
 const cache = 'tickets'
 const gapMs = 150
 const keysOfPage = 5
-/** Longer than any run. */
+/** A TTL longer than any simulation run, so that tickets never expire. */
 const ttlMs = 3_600_000
 
-/** Listing is one way through all keys. */
+/** The state of one complete, paginated scan of the keys. */
 interface Listing {
   readonly wanted: readonly string[]
   readonly found: string[]
@@ -59,7 +60,7 @@ export class Tickets {
     this.#isOn = false
   }
 
-  /** ended is called when a process has said farewell, and when it ends. */
+  /** Called when a node announces that it has left, and again when its process ends. */
   ended({ membership, ring }: SimNode): void {
     this.#mayBeLost ||= membership.self.status !== 'left' || ring.members.length === 0
   }
@@ -93,7 +94,10 @@ export class Tickets {
     })
   }
 
-  /** Asks any node for the next page. Of two answers to one place the first counts. */
+  /**
+   * Requests the next page of the scan from a random node. If two replies arrive for the same cursor, only the first is
+   * used.
+   */
   #list(): void {
     const { running, network, clients } = this.#world
     if (running.length === 0) return
@@ -125,7 +129,7 @@ export class Tickets {
     if (!isRight) oracle.breach(`${what}: ${wrong}`)
   }
 
-  /** A ticket is given up with the first of its calls that fails. */
+  /** Sends one of a ticket's commands. If it fails, the ticket's remaining steps are skipped. */
   #call(command: ByteCommand, next: (ending: Ending) => void): void {
     if (!this.#isOn) return
     oneOf(this.#random, this.#world.clients).call(Buffer.from(command.key).toString(), command, (ending) => {
