@@ -1,13 +1,13 @@
 /**
- * getOrSet: a value from the cache, or from its source where the cache has none.
+ * Implements `getOrSet`: read-through caching with stale-while-revalidate and protection against cache stampedes.
  *
- *      |◄─────── ttlMs ───────►|◄── staleMs ──►|
- *      |        served         | served, and   | loaded, and everybody waits
- *      |                       | loaded anew   |
- *      |                       |◄──── staleIfErrorMs ────►|  served where the load fails
+ *       |◄─────── ttlMs ───────►|◄── staleMs ──►|
+ *       |        served         | served while  | callers wait for the load
+ *       |                       | it reloads    |
+ *       |                       |◄──── staleIfErrorMs ────►|  served if the load fails
  *
- * Of all callers in a process that miss one key, one loads. What is stored is only what nobody overtook: the key must still be as
- * it was read. Where the cache cannot be reached, the source is asked, and nothing is stored.
+ * Callers in one process that miss the same key share one load (singleflight). The result is stored only if the key has
+ * not changed since it was read. If the fleet is unreachable, the value is loaded and returned without being stored.
  */
 import {
   type CacheSettings,
@@ -53,7 +53,7 @@ export interface LoadOptions extends Omit<CallOptions, 'failOpen'> {
    * reloads it. Default: 0.
    */
   readonly staleMs?: number | undefined
-  /** Milliseconds after `ttlMs` in which the old value is served if the load fails. Default: 0. */
+  /** For this many milliseconds after `ttlMs`, the stale value is returned if the load fails. Default: 0. */
   readonly staleIfErrorMs?: number | undefined
   /** The timeout for a load in milliseconds, after which its signal is aborted. Default: 30,000. */
   readonly loadTimeoutMs?: number | undefined
@@ -67,18 +67,18 @@ export interface LoadOptions extends Omit<CallOptions, 'failOpen'> {
    * together. Default: 0.
    */
   readonly jitter?: number | undefined
-  /** Tags of a loaded value, as for set. */
+  /** The tags to store with a loaded value, as in `set`. */
   readonly tags?: readonly string[] | undefined
 }
 
-/** WrapOptions are those of getOrSet, and the key for the arguments of a call. */
+/** The options of `wrap`: those of `getOrSet`, plus a function that derives the cache key from the arguments. */
 export interface WrapOptions<Args extends unknown[]> extends LoadOptions {
   readonly key: (...args: Args) => string
 }
 
-/** LoadContext is what a load gets. */
+/** The argument that `getOrSet` passes to the load function. */
 export interface LoadContext {
-  /** Aborted when `loadTimeoutMs` is over. */
+  /** Aborted when the load exceeds `loadTimeoutMs`. */
   readonly signal: AbortSignal
 }
 
@@ -106,16 +106,16 @@ interface LoadSettings {
   readonly tags: readonly string[] | undefined
 }
 
-/** Held is what the cache has of a key. */
+/** The entry that `getOrSet` found in the cache, which may be stale. */
 interface CachedValue {
   readonly version: Version
-  /** undefined: it cannot be read, and is as good as none. */
+  /** The decoded value, or undefined if it cannot be decoded, which counts as a miss. */
   readonly value: { readonly is: unknown } | undefined
-  /** Milliseconds for which it is fresh; 0 and less: it has been stale for so long. */
+  /** Milliseconds until the value becomes stale. If it is 0 or negative, the value has been stale for that long. */
   readonly freshMs: number
 }
 
-/** getOrSet returns what a key has, or loads and stores it. */
+/** Returns the cached value of a key. On a miss, it loads the value, stores it and returns it. */
 export async function getOrSet<T>(
   place: CacheContext,
   key: string,
@@ -132,7 +132,7 @@ export async function getOrSet<T>(
   }
 }
 
-/** Another client has stored a value, or the key was deleted: what there is has to be read again. */
+/** Signals that the key must be read again, because another client stored or deleted its value. */
 const elsewhere = Symbol('elsewhere')
 
 interface Search<T> {
@@ -143,7 +143,10 @@ interface Search<T> {
   readonly settings: LoadSettings
 }
 
-/** Others may load until `untilMs`; whoever still misses the value then does it himself. */
+/**
+ * Reads the key once, and loads it on a miss. It waits for another client's load until `untilMs`, and then loads the
+ * value itself.
+ */
 async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | typeof elsewhere> {
   const { place, command, settings } = search
   const { loads } = place.engine
@@ -172,13 +175,15 @@ async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | type
 
 interface Beginning {
   readonly held: CachedValue | undefined | 'unreachable'
-  /** Whether the old value can stand in for one that cannot be loaded. */
+  /** Whether the stale value can be served if the load fails. */
   readonly isSpare: boolean
   readonly progress: Progress
   readonly untilMs: number
 }
 
-/** Loads and stores a value, for all who wait for it in this process. */
+/**
+ * Acquires a lease, loads the value and stores it, on behalf of all callers in this process that are waiting for it.
+ */
 async function loadOnce<T>(
   { place, key, command, load, settings }: Search<T>,
   { held, isSpare, progress, untilMs }: Beginning,
@@ -207,7 +212,10 @@ async function loadOnce<T>(
   }
 }
 
-/** Reads what there is. Whatever the fleet cannot do is no reason to fail: there is the source. */
+/**
+ * Reads the key from the cache. A cache failure is emitted as `error` and returned as 'unreachable', because the value
+ * can still be loaded from its source.
+ */
 async function read(
   { engine, near, readings }: CacheContext,
   command: GetCommand,
@@ -247,7 +255,10 @@ interface Filling {
   readonly condition: Condition
 }
 
-/** Stores what was loaded if the key is still as it was read, and tells whether it did. That it cannot is told, and no reason to fail. */
+/**
+ * Stores a loaded value if the key has not changed since it was read, and returns whether it was stored. A failure is
+ * emitted as `error` instead of being thrown.
+ */
 async function store(
   { engine, target }: CacheContext,
   { command, loaded, held, settings, condition }: Filling,
@@ -277,7 +288,9 @@ function encodedOf(value: unknown, codec: Codec | undefined): Encoded | undefine
   return value === undefined ? undefined : encode(value, { limits: noLimits, codec })
 }
 
-/** A value that is too large for the cache is still one for the application. */
+/**
+ * Limits without a maximum value size. A loaded value that is too large to cache is still returned to the application.
+ */
 const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 
 function loadInTime<T>(engine: Engine, load: (context: LoadContext) => T | Promise<T>, timeoutMs: number): Promise<T> {

@@ -1,12 +1,13 @@
 /**
- * A lease lets one client load what all lack. The node that coordinates the key gives it; the others wait until the value is there.
+ * Leases prevent a cache stampede across processes. The key's coordinator grants the lease to one client, which loads
+ * the value while the other clients wait.
  *
- *      ask ─┬─► given ──► load, prolonged meanwhile ──► store under the lease, or end it
- *           ├─► changed: somebody has stored a value, or deleted one: read again
- *           └─► none: loaded without one, by a fleet that knows no leases, or where there is nothing to wait for
+ *       acquire ─┬─► granted ──► load, renewing the lease ──► store under the lease, or release it
+ *                ├─► changed: the key was written or deleted, so read it again
+ *                └─► none: load without a lease, because the fleet does not support leases or waiting would not help
  *
- * What is stored under a lease is refused when the key was written to or deleted since. A client that ends without a word keeps its
- * lease for 2 seconds.
+ * A write under a lease is rejected if the key has been written or deleted since the lease was granted. If a client
+ * crashes, its lease expires after 2 seconds.
  */
 import type { CallSettings } from '../call-options.ts'
 import type { Engine, ResultDecoder } from '../engine.ts'
@@ -15,7 +16,10 @@ import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
 
 const leaseMs = 2_000
 const prolongEveryMs = 500
-/** How long a node lets others wait at a time, and the pause where it does not. */
+/**
+ * How long a node holds a lease request while another client has the lease, and the backoff if the node answers at
+ * once.
+ */
 const waitMs = 500
 const pauseMs = 50
 
@@ -27,11 +31,11 @@ const reading: ResultDecoder<LeaseCommand, Answer> = {
   whenUnreachable: 'none',
 }
 
-/** Asked is a key, as the client has seen it. */
+/** A request for a key's lease. `seen` is the state in which the client last read the key. */
 export interface LeaseRequest {
   readonly command: GetCommand
   readonly seen: Condition
-  /** How long a node may take to answer. */
+  /** The timeout for each lease command, in milliseconds. */
   readonly timeoutMs: number
 }
 
@@ -50,7 +54,10 @@ export class Lease {
     this.#timer = setInterval(() => void this.#prolong(), prolongEveryMs).unref()
   }
 
-  /** ask waits for a lease until `untilMs` at most. */
+  /**
+   * Acquires the lease for a key, waiting until `untilMs` at the latest. Returns 'changed' if the key changed
+   * meanwhile, and 'none' if the caller must load without a lease.
+   */
   static async ask(
     engine: Engine,
     { command, seen, timeoutMs }: LeaseRequest,
@@ -68,12 +75,12 @@ export class Lease {
     return 'none'
   }
 
-  /** stored says that the value is there, which ends the lease. */
+  /** Stops renewing the lease after the value was stored. The write has already ended the lease on the node. */
   stored(): void {
     clearInterval(this.#timer)
   }
 
-  /** end gives it up: whoever waits has to load for himself. */
+  /** Releases the lease without storing a value, so that a waiting client can load it. */
   end(): void {
     clearInterval(this.#timer)
     void tell(this.#engine, { ...this.#command, ttlMs: undefined }, this.#timeoutMs)
@@ -85,7 +92,7 @@ export class Lease {
   }
 }
 
-/** A node that does not know leases, and a fleet that is away, are as good as none. */
+/** Sends a lease command. Any failure, such as an unreachable fleet or a node without lease support, yields 'none'. */
 function tell(engine: Engine, command: LeaseCommand, timeoutMs: number): Promise<Answer> {
   const call: CallSettings = { timeoutMs, signal: undefined, failOpen: false }
   return new Promise<Answer>((resolve) => resolve(engine.run(command, call, reading))).catch(() => 'none')

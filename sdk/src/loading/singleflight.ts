@@ -1,49 +1,50 @@
 /**
- * Loads under way, one for each key: whoever misses the same key meanwhile waits for the same load.
+ * Singleflight: each key has at most one load in flight, and all callers that miss the key meanwhile share its result.
  *
- *      reader 1   ── read: miss ── load ──────── stored ─┐
- *      reader 2        ── read: miss ── waits ───────────┤
- *      reader 3             ── read ──── miss, too late ─┘   began before the load had ended: it gets that result
+ *       reader 1   ── read: miss ── load ──────── stored ─┐
+ *       reader 2        ── read: miss ── waits ───────────┤
+ *       reader 3             ── read ──── late miss ──────┘   its read began before the load ended, so it shares the result
  *
- * A write to the key overtakes its load: what was loaded is handed to those who wait, but not stored, since it may be older.
+ * A write to the key supersedes its load. The waiting callers still get the loaded value, but it is not stored, because
+ * it may be older than the write.
  */
 import type { GetCommand } from '../protocol/index.ts'
 
-/** Progress of a load, for the one who loads. */
+/** The state of a load, which the loading code checks before it stores the result. */
 export interface Progress {
-  /** Whether the key was written to since it began. */
+  /** Whether the key has been written since the load began. */
   isOvertaken: boolean
 }
 
 interface Load extends Progress {
   readonly result: Promise<unknown>
-  /** Of what is loaded. */
+  /** The tags that the loaded value will be stored with. */
   readonly tags: readonly string[]
-  /** When it ended, in the order of beginnings and ends. */
+  /** The logical time at which the load ended, or Infinity while it is in flight. */
   endedAt: number
 }
 
-/** Those who read one key or load it. They are forgotten with the last of them. */
+/** Tracks the callers that are reading or loading one key. The record is removed when the last of them leaves. */
 interface Readers {
   readonly id: string
   count: number
   load: Load | undefined
 }
 
-/** Reader is one who reads a key, and may have to load it. */
+/** One `getOrSet` call that is reading a key and may have to load it. */
 export interface Reader {
   readonly readers: Readers
   readonly begunAt: number
 }
 
-/** KeyOfCache is what a command says of its place. */
+/** The fields of a command that identify its key. */
 type KeyOfCache = Pick<GetCommand, 'cache' | 'key'>
 
 export class Loads {
   readonly #keys = new Map<string, Readers>()
   #order = 0
 
-  /** enter notes a reader, who must leave in the end. */
+  /** Registers a reader of a key. The caller must call `leave` when it has finished. */
   enter(key: KeyOfCache): Reader {
     const id = idOf(key)
     const readers = this.#keys.get(id) ?? { id, count: 0, load: undefined }
@@ -56,7 +57,7 @@ export class Loads {
     if (--readers.count === 0) this.#keys.delete(readers.id)
   }
 
-  /** load returns the result of the load that a reader waits for: the present one, or a new one. */
+  /** Returns the result of the key's current load, or starts a new load if there is none that the reader can share. */
   load<T>(
     { readers, begunAt }: Reader,
     begin: (progress: Progress) => Promise<T>,
@@ -66,7 +67,8 @@ export class Loads {
     if (present !== undefined && present.endedAt > begunAt) return present.result as Promise<T>
     const progress = { isOvertaken: false, endedAt: Number.POSITIVE_INFINITY }
     readers.count++
-    // Not before it is known: the load itself may write to the key.
+    // Start the load in a microtask, after it has been registered, because the load function may itself write to the
+    // key.
     const result = Promise.resolve(progress).then(begin)
     const end = () => {
       progress.endedAt = ++this.#order
@@ -77,7 +79,10 @@ export class Loads {
     return result
   }
 
-  /** overtakeAll notes that a whole cache is cleared, or a part of it, or all that has one of these tags. */
+  /**
+   * Prevents the loads in flight for a cache from being stored, because it is being cleared. With `tags`, only loads
+   * that have one of those tags are affected.
+   */
   overtakeAll(cache: string, tags?: readonly string[]): void {
     for (const readers of this.#keys.values()) {
       if (!readers.id.startsWith(`${cache}/`) || readers.load === undefined) continue
@@ -87,9 +92,9 @@ export class Loads {
     }
   }
 
-  /** overtake notes that a key is written to or deleted. */
+  /** Prevents the load in flight for a key from being stored, because the key is being written or deleted. */
   overtake(key: KeyOfCache): void {
-    // Nearly always nothing is loaded while something is written.
+    // Fast path: usually no load is in flight, so avoid building the ID.
     const readers = this.#keys.size === 0 ? undefined : this.#keys.get(idOf(key))
     if (readers?.load === undefined) return
     readers.load.isOvertaken = true
@@ -97,7 +102,7 @@ export class Loads {
   }
 }
 
-/** No cache name has a slash. */
+/** Returns a unique ID for a key in a cache. It is unambiguous because cache names cannot contain a slash. */
 function idOf({ cache, key }: KeyOfCache): string {
   return `${cache}/${key}`
 }

@@ -1,10 +1,11 @@
 /**
- * A near cache keeps values of one key space in this process, so that reading them again asks nobody:
+ * A near cache keeps the values of one cache in this process, so that repeated reads need no network round trip
+ * (client-side caching):
  *
- *      get ─┬─► near, and nothing was heard of the key since ─► the value
- *           └─► asked, with the version that is here ─┬─► unchanged ─► the value that is here
- *                                                     ├─► another   ─► kept, if the node tells of changes
- *                                                     └─► none      ─► forgotten
+ *       get ─┬─► cached, and not invalidated since ─► return the cached value
+ *            └─► fetch, sending the cached version ─┬─► unchanged ─► return the cached value
+ *                                                   ├─► new value ─► cache it, if the node will send invalidations
+ *                                                   └─► miss      ─► remove the entry
  */
 import { LRUCache } from 'lru-cache'
 import type { CallSettings } from '../call-options.ts'
@@ -34,14 +35,14 @@ export interface NearCacheOptions {
   readonly ttlMs?: number | undefined
 }
 
-/** Those that have been filled in. */
+/** The options of a near cache, with defaults applied. */
 export type NearCacheSettings = Readonly<Record<keyof NearCacheOptions, number>>
 
-/** What an entry takes besides its key and value. */
+/** The estimated overhead of a near cache entry in bytes, in addition to its key and value. */
 const entryBytes = 256
 const expired: Miss = { type: 'miss', reason: 'expired' }
 
-/** Runner is who asks the fleet. */
+/** The part of the engine that a near cache uses to send gets to the fleet. */
 interface Runner {
   begin(): void
   run<R>(command: GetCommand, settings: CallSettings, reading: ResultDecoder<GetCommand, R>): Promise<R>
@@ -54,11 +55,11 @@ export interface NearCacheDependencies {
 
 export class NearCache {
   readonly settings: NearCacheSettings
-  /** Whatever was asked for before this moment, in the order of all near caches, is in doubt. */
+  /** The logical time at which the cache was last cleared. Entries that were requested earlier must be revalidated. */
   doubtedAt = 0
   hits = 0
   misses = 0
-  /** How many of the misses brought no value, since the one that was here is still right. */
+  /** The number of misses that transferred no value, because the node confirmed the cached version. */
   unchanged = 0
   readonly #dependencies: NearCacheDependencies
   readonly #entries: LRUCache<string, KeptHit>
@@ -77,7 +78,7 @@ export class NearCache {
     return this.#entries.calculatedSize
   }
 
-  /** find returns what is here of a key, if it may be served without asking. */
+  /** Returns the cached entry for a key, if it can be served without revalidation. */
   find(key: string): KeptHit | undefined {
     const kept = this.#entries.get(key)
     if (kept === undefined || !this.#isRight(kept, now())) return undefined
@@ -85,7 +86,7 @@ export class NearCache {
     return kept
   }
 
-  /** read answers a get from here, or asks the fleet. */
+  /** Serves a get from the near cache if possible, and otherwise fetches the key from the fleet. */
   read<R>(
     runner: Runner,
     command: GetCommand,
@@ -99,7 +100,7 @@ export class NearCache {
     return Promise.resolve(reading.read(kept, command))
   }
 
-  /** ask asks the fleet, and keeps what comes. */
+  /** Fetches a key from the fleet and caches the reply. */
   #ask<R>(
     runner: Runner,
     command: GetCommand,
@@ -109,7 +110,10 @@ export class NearCache {
     return runner.run(this.question(command), settings, this.keeping(reading))
   }
 
-  /** question is the get by which the fleet is asked, with what is known of its key. */
+  /**
+   * Returns a get command that also subscribes to invalidations of the key, and carries the cached version if there is
+   * one.
+   */
   question(command: GetCommand): GetCommand {
     const askedMs = now()
     const kept = this.#entries.peek(command.key)
@@ -119,7 +123,7 @@ export class NearCache {
     return { ...command, isWhole: true, watch }
   }
 
-  /** keeping reads the answers to questions, and keeps them. */
+  /** Wraps a result decoder so that each reply updates the near cache before it is decoded. */
   keeping<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
     return {
       read: (outcome, command) => read(this.#taken(outcome, command.key, command.watch as Question), command),
@@ -137,7 +141,7 @@ export class NearCache {
     )
   }
 
-  /** Keeps what was answered, and returns what callers get of it. */
+  /** Updates the near cache from a node's reply, and returns the hit or miss that the caller should see. */
   #taken(outcome: Hit | Miss, key: string, { kept, heardBy, asked }: Question): Hit | Miss {
     if (!(outcome instanceof ReceivedHit)) {
       this.#entries.delete(key)
@@ -146,13 +150,13 @@ export class NearCache {
     const { hit, isMissing } = keptOf(outcome)
     const isFresh = !isMissing && (hit.ttlMs === undefined || hit.ttlMs > 0)
     const present = outcome.isKnown ? kept : isFresh ? this.#keptOf(hit, key) : undefined
-    // Whoever wants what is stale asks again, and gets it whole.
+    // The value has gone stale. Drop it, so that a caller that accepts stale values fetches it in full.
     if (outcome.isKnown && !isFresh) this.#entries.delete(key)
     if (present === undefined) return outcome
     if (!isFresh) return expired
     if (outcome.isKnown) this.unchanged++
     if (!outcome.isWatched || heardBy === undefined) {
-      // A reply that no node watches is not kept, but the caller still needs its time to live.
+      // The node will not send invalidations for this reply, so it is not cached. The caller still needs its TTL.
       if (!outcome.isKnown) present.expiresMs = asked.askedMs + (hit.ttlMs ?? Number.POSITIVE_INFINITY)
       return present
     }
@@ -165,7 +169,10 @@ export class NearCache {
     return present
   }
 
-  /** Undefined for what cannot be read: whoever reads it is told so. */
+  /**
+   * Creates a near cache entry from a hit. Returns undefined if the value cannot be decoded; the caller's own decoder
+   * then reports the error.
+   */
   #keptOf(hit: Hit, key: string): KeptHit | undefined {
     const { decode, all } = this.#dependencies
     try {
@@ -176,7 +183,7 @@ export class NearCache {
   }
 }
 
-/** Question is a get on its way, with what is known of its key. */
+/** The state of a near cache get in flight: the entry that is being revalidated, and when the request was sent. */
 class Question implements Watching {
   readonly kept: KeptHit | undefined
   readonly asked: { readonly askedMs: number; readonly order: number }

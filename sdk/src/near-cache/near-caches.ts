@@ -1,45 +1,55 @@
 /**
- * All near caches of a client, and what it has heard of changed keys. Whatever is asked and whatever is heard has its place in one order:
+ * Holds all near caches of a client, and records the invalidations that the client receives. A logical clock orders
+ * requests and invalidations:
  *
- *      ask ──► heard of a change ──► answer        the answer may be older than the change: it is not trusted
- *              heard of a change ──► ask ──► answer                  it is, until the next change
+ *       request ──► invalidation ──► reply      the reply may predate the change, so the next read revalidates it
+ *       invalidation ──► request ──► reply      the reply is served until the next invalidation
  */
 import { checkTtlMs, RingholdError } from '../protocol/index.ts'
 import { NearCache, type NearCacheDependencies, type NearCacheOptions, type NearCacheSettings } from './near-cache.ts'
 
-/** NearCacheStats are the counters of all near caches of a client. */
+/** The counters of all near caches of a client, added together. */
 export interface NearCacheStats {
-  /** Gets that were answered here, and those that were not. */
+  /** The number of gets that a near cache served (`hits`), and the number that went to a node (`misses`). */
   readonly hits: number
   readonly misses: number
-  /** How many of the misses brought no value over the network, since the one that was here is still right. */
+  /** The number of misses that transferred no value, because the node confirmed the cached version. */
   readonly unchanged: number
   readonly entries: number
   readonly bytes: number
 }
 
-/** Changes are remembered by so many places: of keys that share one, a change of one has the others asked for again. */
+/**
+ * The number of slots in the change table. Keys share slots by hash, so a change to one key makes the others in its
+ * slot revalidate.
+ */
 const places = 65_536
 const bytesMaxUsual = 67_108_864
 const bytesMaxMax = 2 ** 40
 const ttlMsUsual = 60_000
 
 export class NearCaches {
-  /** How much was heard so far. */
+  /** The logical clock, which advances with every invalidation. */
   order = 0
-  /** When the last change was heard of, by place; undefined as long as there is no near cache. */
+  /**
+   * The change table: the logical time of the last invalidation in each slot. It is allocated with the first near
+   * cache.
+   */
   #heard: Float64Array | undefined
   readonly #caches = new Map<string, NearCache>()
   readonly #hashOf: (key: string) => number
   readonly #dependencies: NearCacheDependencies
 
-  /** `hashOf` is the hash by which nodes tell of a key. */
+  /** `hashOf` must be the hash function by which nodes identify keys in invalidation messages. */
   constructor(hashOf: (key: string) => number, decode: NearCacheDependencies['decode']) {
     this.#hashOf = hashOf
     this.#dependencies = { decode, all: this }
   }
 
-  /** open returns the near cache of a key space; undefined: it is to have none. Throws RINGHOLD_BAD_OPTION. */
+  /**
+   * Returns the near cache for a named cache, creating it if necessary, or undefined if `options` is undefined. Throws
+   * RINGHOLD_BAD_OPTION if the options are invalid or differ from those of the existing near cache.
+   */
   open(name: string, options: NearCacheOptions | undefined): NearCache | undefined {
     if (options === undefined) return undefined
     const settings = nearCacheSettingsOf(options)
@@ -55,38 +65,41 @@ export class NearCaches {
     return near
   }
 
-  /** next is the present moment in the order. */
+  /** Advances the logical clock and returns the new time. */
   next(): number {
     return ++this.order
   }
 
-  /** wrote says that this client writes to a key, or has done so. */
+  /** Invalidates a key that this client is writing or has just written. */
   wrote(key: string): void {
     if (this.#heard !== undefined) this.#heard[this.placeOf(key)] = this.next()
   }
 
-  /** changed says that a key of this hash was written to. */
+  /** Invalidates the keys with this hash, after a node has reported a change. */
   changed(hash: number): void {
     if (this.#heard !== undefined) this.#heard[hash & (places - 1)] = this.next()
   }
 
-  /** placeOf is where changes of a key are noted. */
+  /** Returns a key's slot in the change table. */
   placeOf(key: string): number {
     return this.#hashOf(key) & (places - 1)
   }
 
-  /** heardAt is when a change was noted at a place. */
+  /** Returns the logical time of the last invalidation in a slot of the change table. */
   heardAt(place: number): number {
     return (this.#heard as Float64Array)[place] as number
   }
 
-  /** cleared says that many entries of a key space were deleted. */
+  /** Invalidates the whole near cache of a named cache, after a clear or a tag invalidation. */
   cleared(name: string): void {
     const near = this.#caches.get(name)
     if (near !== undefined) near.doubtedAt = this.next()
   }
 
-  /** clearing says that this client deletes many entries of a key space, until `done`: what is read meanwhile may be of before. */
+  /**
+   * Invalidates a near cache both before and after this client's clear or tag invalidation, because a read during that
+   * operation may still return an old value.
+   */
   async clearing(name: string, done: Promise<void>): Promise<void> {
     this.cleared(name)
     try {

@@ -1,11 +1,12 @@
+/** Helpers for AbortSignal: shared abort listeners, and running application code with a timeout. */
 import type { Engine } from '../engine.ts'
 import { RingholdError } from '../protocol/index.ts'
 import { Alarm } from './deadlines.ts'
 import { now } from './timers.ts'
 
 /**
- * One listener for each AbortSignal, however many calls share it. The signal of a whole request or process is shared by
- * hundreds, and Node warns of a leak from the eleventh listener on.
+ * The callbacks for each AbortSignal, which share a single event listener. Hundreds of calls may use the same signal,
+ * and Node.js prints a leak warning for more than ten listeners.
  */
 const audiences = new WeakMap<AbortSignal, Audience>()
 
@@ -15,7 +16,7 @@ class Audience extends Set<() => void> {
   }
 }
 
-/** onAbort has `hear` called when the signal is aborted, but not for the past. */
+/** Registers a callback for a signal's abort. The callback is not called if the signal is already aborted. */
 export function onAbort(signal: AbortSignal, hear: () => void): void {
   const present = audiences.get(signal)
   if (present) {
@@ -27,7 +28,7 @@ export function onAbort(signal: AbortSignal, hear: () => void): void {
   signal.addEventListener('abort', audience)
 }
 
-/** offAbort ends that. With the last of those who hear the listener goes. */
+/** Removes a callback that `onAbort` registered. The signal's event listener is removed with the last callback. */
 export function offAbort(signal: AbortSignal, hear: () => void): void {
   const audience = audiences.get(signal)
   if (!audience?.delete(hear) || audience.size > 0) return

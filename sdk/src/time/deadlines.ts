@@ -1,34 +1,41 @@
 /**
- * Deadlines of many calls on one timer, in one list for each length of time. All in a list have as much time, so that who came
- * first is due first: to add and to remove one are a few assignments, and the timer looks at the first of each list only.
+ * Tracks the deadlines of many calls with a single timer. Each timeout duration has its own doubly linked list, so
+ * every list is sorted by due time. Adding and removing take constant time, and the timer only checks the head of each
+ * list.
  *
- *      2,000 ms    first ⇄ … ⇄ last
- *         50 ms    first ⇄ last
+ *       2,000 ms    first ⇄ … ⇄ last
+ *          50 ms    first ⇄ last
  *
- * A deadline is met up to 10 ms late, never early. The timer runs only while there are deadlines, and keeps the process alive as
- * long: a call under way is work to finish. What is due is ended in the check phase of the event loop, after the sockets were
- * read: where the process itself stood still, answers that arrived meanwhile win over their deadlines. And of a longer time that
- * it stood still only a part counts, since it could neither ask nor hear then.
+ * A deadline fires up to 10 ms late, and never early. The timer runs only while there are deadlines, and keeps the
+ * process alive until the calls in flight have finished. Deadlines fire in the event loop's check phase, after sockets
+ * have been read, so replies that arrived during a stall win over their timeouts. Only part of a long stall counts
+ * towards a timeout, because the process could neither send nor receive during it.
  */
 import { AwakeClock } from '../membership/awake-clock.ts'
 import { clearInterval, now, setImmediate, setInterval } from './timers.ts'
 
 const tickMs = 10
-/** So much between two turns of the event loop is not standing still: a busy process has its calls end when they should. */
+/**
+ * A gap of up to this many milliseconds between event-loop iterations counts in full, so calls in a busy process still
+ * time out on schedule.
+ */
 const stillMs = 250
 
-/** Timed is what ends when its time is up, unless it is removed before. */
+/** An item with a deadline. It expires when the deadline passes, unless it is removed first. */
 export interface Timed {
-  /** When that is, in waking time. */
+  /** The deadline in milliseconds, on a clock that excludes event-loop stalls. */
   dueMs: number
-  /** Its neighbours; undefined while it is in no list. */
+  /** The item's neighbors in the linked list, or undefined while it is not in a list. */
   earlier: Timed | undefined
   later: Timed | undefined
-  /** expire is called once when the time has come. */
+  /** Called once when the deadline passes. */
   expire(): void
 }
 
-/** The ends of a list meet in the list itself, so that no place in it is special. */
+/**
+ * A circular linked list of items with the same timeout. The list object is its own sentinel node, so the ends need no
+ * special cases.
+ */
 class List implements Timed {
   readonly timeoutMs: number
   readonly dueMs = Number.POSITIVE_INFINITY
@@ -42,7 +49,7 @@ class List implements Timed {
   expire(): void {}
 }
 
-/** Alarm is something to do when its time has come. */
+/** A callback with a deadline. */
 export class Alarm implements Timed {
   dueMs = 0
   earlier: Timed | undefined = undefined
@@ -56,12 +63,12 @@ export class Alarm implements Timed {
 
 export class Deadlines {
   readonly #lists = new Map<number, List>()
-  /** The one that something was added to last: nearly all calls of a client have as much time. */
+  /** The most recently used list. It saves a map lookup, because nearly all calls of a client have the same timeout. */
   #last: List | undefined
   #clock = new AwakeClock(now(), stillMs)
   #timer: NodeJS.Timeout | undefined
 
-  /** add has something expire `timeoutMs` after `begunMs`, a time of now(). */
+  /** Schedules an item to expire `timeoutMs` after `begunMs`, which is a timestamp from `now()`. */
   add(timed: Timed, timeoutMs: number, begunMs: number): void {
     const list = this.#last?.timeoutMs === timeoutMs ? this.#last : this.#listOf(timeoutMs, begunMs)
     timed.dueMs = this.#clock.at(begunMs) + timeoutMs
@@ -72,7 +79,7 @@ export class Deadlines {
     list.earlier = timed
   }
 
-  /** remove takes something out; what is in no list any more stays out. */
+  /** Cancels an item's deadline. It does nothing if the item has already expired or been removed. */
   remove(timed: Timed): void {
     const { earlier, later } = timed
     if (earlier === undefined || later === undefined) return
@@ -82,7 +89,7 @@ export class Deadlines {
     timed.later = undefined
   }
 
-  /** expireAll ends everything now. */
+  /** Expires all items immediately. */
   expireAll(): void {
     for (const list of this.#lists.values()) this.#expireUntil(list, Number.POSITIVE_INFINITY)
   }
@@ -109,7 +116,8 @@ export class Deadlines {
       this.#expireUntil(list, wakingMs)
       if (list.later !== list) continue
       this.#lists.delete(list.timeoutMs)
-      // What expires next may add something: to a list that is not looked at any more it would be lost.
+      // Forget the deleted list. Otherwise an expiry callback could add an item to it, and that item would never
+      // expire.
       if (this.#last === list) this.#last = undefined
     }
     if (this.#lists.size > 0) return
@@ -118,7 +126,8 @@ export class Deadlines {
   }
 
   #expireUntil(list: List, wakingMs: number): void {
-    // What began meanwhile is not due: an expiry that begins a call would otherwise never come to an end.
+    // Stop at the current last item. Otherwise an expiry callback that starts a new call could keep this loop running
+    // forever.
     const { earlier: last } = list
     while (list.later !== list && list.later.dueMs <= wakingMs) {
       const first = list.later

@@ -1,6 +1,6 @@
 /**
- * Clock and timers as they are when this module is loaded. Tests of applications fake those of their process (Jest, sinon,
- * node:test), while sockets stay real: a call would wait for a time that never comes.
+ * The real clock and timers, captured when this module loads. Application tests often fake timers (Jest, sinon,
+ * node:test) while sockets stay real, and a call that used the fake timers would hang.
  */
 
 import { performance } from 'node:perf_hooks'
@@ -8,12 +8,12 @@ import timers from 'node:timers'
 
 export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
 
-/** now is the time of performance.now(). */
+/** Returns `performance.now()`, even if a test has replaced that function. */
 export const now: () => number = performance.now.bind(performance)
 
 const settled = Promise.resolve()
 
-/** soon runs a task in a microtask of its own. */
+/** Runs a task in a separate microtask. */
 export function soon(task: () => void): void {
   void settled.then(task)
 }

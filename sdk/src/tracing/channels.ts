@@ -1,42 +1,48 @@
 /**
- * What observers of an application hear of its cache, by node:diagnostics_channel: tracers, loggers, tests. Names and keys, never
- * values. As long as nobody listens it costs a look at a property.
+ * Publishes the client's activity on node:diagnostics_channel, for tracers, loggers and tests. Messages contain cache
+ * names and keys, but never values. Without subscribers, the only cost is a property check.
  *
- *      ringhold:command       a tracing channel: start, asyncEnd and error of each call     CommandTrace
- *      ringhold:retry         a command is sent again                                       RetryTrace
- *      ringhold:ring          the ring changed                                              what the event `ring` brings
- *      ringhold:near-cache    a value came from the near cache                              KeyTrace
+ *       ringhold:command       a tracing channel: start, asyncEnd and error of each call     CommandTrace
+ *       ringhold:retry         a command is retried                                          RetryTrace
+ *       ringhold:ring          the ring changed                                              as in the `ring` event
+ *       ringhold:near-cache    a near cache served a value                                   KeyTrace
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Command } from '../protocol/index.ts'
 
-/** KeyTrace says which key it is about. */
+/** The cache and key that a diagnostics message refers to. */
 export interface KeyTrace {
   readonly cache: string
   readonly key: string
 }
 
-/** CommandTrace is a call. The tracing channel adds `error` where it fails. */
+/**
+ * The message that describes a call on the `ringhold:command` channel. The tracing channel adds `error` if the call
+ * fails.
+ */
 export interface CommandTrace {
   readonly command: Command['type']
   readonly cache: string
-  /** One, or those of a multi-key call. */
+  /** The call's key, or all keys of a multi-key call. */
   readonly keys: readonly string[]
-  /** W3C Trace Context. Whoever sets it while hearing of the start has the nodes log their part of the call with it. */
+  /**
+   * A W3C Trace Context header. If a subscriber sets it during the `start` event, nodes log their part of the call with
+   * it.
+   */
   traceparent?: string
 }
 
-/** RetryTrace is a command that is sent again, and the code of what went wrong. */
+/** The message that describes a retried command, with the error code that caused the retry. */
 export interface RetryTrace extends KeyTrace {
   readonly command: Command['type']
   readonly code: string | undefined
 }
 
-/** Commands under way that belong to a trace. */
+/** The `traceparent` of each traced command in flight. */
 const traceparents = new WeakMap<object, string>()
 let isInjected = false
 
-/** traceparentOf returns to which trace a command belongs. Until a tracer has said so of one, it costs a look at a variable. */
+/** Returns a command's `traceparent`, if it has one. The map lookup is skipped until a tracer has set the first one. */
 export function traceparentOf(command: object): string | undefined {
   return isInjected ? traceparents.get(command) : undefined
 }
@@ -48,12 +54,12 @@ export const retryChannel = channel('ringhold:retry')
 export const ringChannel = channel('ringhold:ring')
 export const nearCacheChannel = channel('ringhold:near-cache')
 
-/** isTraced tells whether somebody listens to calls. */
+/** Returns whether the `ringhold:command` channel has subscribers. */
 export function isTraced(): boolean {
   return start.hasSubscribers || asyncEnd.hasSubscribers || error.hasSubscribers
 }
 
-/** traced runs a call, and tells who listens of it. */
+/** Runs a call and publishes its start, end and error on the `ringhold:command` channel. */
 export function traced<R>(list: readonly Command[], run: () => Promise<R>): Promise<R> {
   const [first] = list
   if (first === undefined) return run()
@@ -68,7 +74,7 @@ export function traced<R>(list: readonly Command[], run: () => Promise<R>): Prom
     result = run()
     await result
   }
-  // The caller gets the failure from the call itself.
+  // Ignore the rejection here, because the caller receives it through the returned promise.
   commands.tracePromise(withoutValue, trace).catch(() => undefined)
   return result as unknown as Promise<R>
 }
