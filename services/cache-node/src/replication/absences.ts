@@ -1,12 +1,12 @@
 /** Tracks the members that were declared dead but may still return with their entries, as after a partition. */
 import type { ReplicationContext } from './context.ts'
 
-/** How long after a dead member's return the two sides count as merging. */
+/** How long the two sides of a partition count as merging after a dead member returns. */
 const mergeWindowMs = 60_000
 
 export class AbsentMembers {
   readonly #context: ReplicationContext
-  /** Of each dead member: its process, and when this node first saw it dead. */
+  /** For each dead member, the id of its process and the time when this node first saw it as dead. */
   readonly #dead = new Map<string, { readonly instance: string; readonly since: number }>()
   #returnedAt = Number.NEGATIVE_INFINITY
 
@@ -14,14 +14,17 @@ export class AbsentMembers {
     this.#context = context
   }
 
-  /** Whether a member is dead, and has not been for so long that it would discard its entries on returning. */
+  /**
+   * Whether any member is dead and could still return with its entries. A member that stays away for longer than the
+   * tombstone grace period discards them.
+   */
   get isAnyAbsent(): boolean {
     const { now, settings } = this.#context
     for (const { since } of this.#dead.values()) if (now - since < settings.tombstoneGraceMs) return true
     return false
   }
 
-  /** Whether a process that this node held dead has returned recently. */
+  /** Whether a process that this node had declared dead returned recently, as happens when a partition heals. */
   get isMerging(): boolean {
     return this.#context.now - this.#returnedAt < mergeWindowMs
   }

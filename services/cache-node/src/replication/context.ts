@@ -1,6 +1,7 @@
 /**
- * What the parts of one node's copies share: its store, its clocks, its ring and view, the means to ask peers, and the
- * moment of the input at hand. The parts hold no clock and no sockets; they read `now`, and push effects.
+ * The state that all components of the replication engine share: the store, the hybrid logical clock, the ring, the
+ * membership view, and requests to peers. The components do no I/O. They read the current time from `now` and append
+ * their output to `effects`.
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -24,11 +25,11 @@ export interface ReplicationContextOptions {
   readonly store: ReplicatedStore
   readonly clock: HybridClock
   readonly settings: ReplicationSettings
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
 }
 
-/** A reading that takes no value: whether an entry is there, and its version. */
+/** A read target without a buffer, used to look up an entry's version without copying its value. */
 const versionOnly: ReadTarget = {
   target: new Uint8Array(0),
   at: 0,
@@ -52,15 +53,18 @@ export class ReplicationContext {
   readonly leases = new Leases()
   readonly watches: Watches
   readonly dedup: DedupTable
-  /** How often the ring has changed. One may come back, and what was asked under it before is worth nothing then. */
+  /**
+   * The number of ring changes so far. A checksum is not enough to detect outdated replies, because an earlier ring can
+   * recur.
+   */
   ringChanges = 0
   #ring: Ring
-  /** The one before; without members: this node was on none. */
+  /** The ring before the last change. It has no members if this is the node's first ring. */
   previousRing: Ring
   view: View = new Map()
-  /** Present incarnation of this node. */
+  /** This node's current incarnation number. */
   incarnation = 0
-  /** Of the input at hand: the monotonic clock, and the wall clock in milliseconds since 1970. */
+  /** The time of the input being processed. `now` is monotonic, and `wallMs` is Unix time in milliseconds. */
   now = 0
   wallMs = 0
   #forwarder: { readonly client: number; sequence: number } | undefined
@@ -78,7 +82,7 @@ export class ReplicationContext {
     this.watches = new Watches(seed)
   }
 
-  /** Of this node, as membership last told. */
+  /** This node's ring, as of the last membership change. */
   get ring(): Ring {
     return this.#ring
   }
@@ -90,7 +94,7 @@ export class ReplicationContext {
     this.#ring = ring
   }
 
-  /** takeEffects hands over what the parts have asked for: from here on it counts as sent. */
+  /** Removes and returns the queued effects. The requests among them count as sent from now on. */
   takeEffects(): ReplicationEffect[] {
     this.rpc.markSent()
     return this.effects.splice(0)
@@ -101,9 +105,9 @@ export class ReplicationContext {
   }
 
   /**
-   * peers are the members that may hold entries or coordinate tokens, without this node: all that are not dead and have not
-   * left. Joining ones do not yet; but of nodes that start together each sees the others join, and whom it does not ask might
-   * do the same alone.
+   * The names of the other members that may hold entries or coordinate tokens, which is all that are neither dead nor
+   * have left. Joining members are included because nodes that start together see each other as joining, and two of
+   * them could otherwise claim the same token.
    */
   get peers(): string[] {
     const names: string[] = []
@@ -118,31 +122,40 @@ export class ReplicationContext {
     return status === undefined || status === 'dead' || status === 'left' || status === 'joining'
   }
 
-  /** hear takes note of a version, or of a clock, that came from elsewhere. */
+  /** Advances the hybrid logical clock past a version or timestamp received from another node. */
   observeVersion(version: Version): void {
     this.clock.accept(version)
   }
 
-  /** identity is what this node gives to writes of its own clients that another node is to execute. No other has its number. */
+  /**
+   * The client id and sequence counter from which this node makes idempotency keys for the writes that it forwards. The
+   * client id is unique in the fleet.
+   */
   get forwarder(): { readonly client: number; sequence: number } {
     this.#forwarder ??= { client: this.clock.next(this.wallMs), sequence: 0 }
     return this.#forwarder
   }
 
-  /** changed says that a key that this node coordinates was written to or deleted. */
+  /** Notifies leases and watchers that a key coordinated by this node was written or deleted. */
   keyChanged(place: KeyLocation): void {
     this.leases.changed(place)
     this.watches.changed(place)
   }
 
-  /** present is the version of the entry that a place has; undefined: none, or a tombstone. 'kept': also where only getOrSet sees it. */
+  /**
+   * Returns the version of a key's entry, or undefined if the key is missing or deleted. With 'kept', a stale entry
+   * that only `getOrSet` may serve also counts.
+   */
   currentVersion(place: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
     versionOnly.isWhole = which === 'kept'
     const found = this.store.readInto(place.token, rangeOf(place), this.now, versionOnly)
     return found === 'hit' ? versionOnly.version : undefined
   }
 
-  /** lastVersion is the highest that the place had here, as far as that is remembered. */
+  /**
+   * Returns the highest version that this node remembers for a key, including versions that expired or were evicted or
+   * invalidated.
+   */
   lastVersion(place: KeyLocation): Version {
     const { store, now } = this
     const gone = Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 1) - 1)
@@ -154,7 +167,7 @@ export class ReplicationContext {
     )
   }
 
-  /** ask sends a request; `settled` is called exactly once, at the deadline ('failed') at the latest. */
+  /** Sends a request to a peer. `onResult` is called exactly once, with 'failed' if the request times out. */
   sendRequest(to: string, request: PeerRequest, onResult: (outcome: RpcResult) => void, timeoutMs?: number): void {
     this.rpc.send({ to, request, onResult, timeoutMs: timeoutMs ?? this.settings.requestTimeoutMs })
   }

@@ -1,8 +1,10 @@
-/** What the shell shall do, in this order. */
+/** An action that the replication engine asks the I/O layer to perform. Effects must be performed in order. */
 import type { PeerEnvelope, PeerReply, PeerRequest } from './wire/messages.ts'
 
 export type ReplicationEffect =
-  /** Send this to the member of that name, and report by settled(id, …). The core judges the deadline itself. */
+  /**
+   * Send a request to the named member, and pass the result to `requestCompleted()`. The engine enforces the timeout.
+   */
   | {
       readonly type: 'ask'
       readonly id: number
@@ -10,11 +12,11 @@ export type ReplicationEffect =
       readonly envelope: PeerEnvelope
       readonly request: PeerRequest
     }
-  /** Answer the request that receive() was called with. */
+  /** Send the reply to a request that was passed to `receive()`. */
   | { readonly type: 'answer'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
-  /** The member has another ring than this node: exchange views with it. */
+  /** Exchange membership views with this member, because its ring differs from the local one. */
   | { readonly type: 'suspect-ring'; readonly member: string }
-  /** Entries were deleted at once: all of a cache, or those with a tag. */
+  /** Report that a whole cache, or all entries with a tag, were invalidated. */
   | { readonly type: 'cut'; readonly cache: string; readonly isOfTag: boolean }
   | {
       readonly type: 'log'

@@ -1,14 +1,15 @@
 /**
- * Copies: one node's part in keeping the entries of a fleet, as a pure state machine over the parts beside it.
+ * The replication engine executes commands and keeps this node's entries consistent with those of its peers.
  *
- *      execute ─┬─► read                                       one array read says whether this node may
- *               ├─► Writes ─► Replicas ─► peers                replicate, apply, acknowledge
- *               └─► Routing ─► peers, Waiting                  what cannot be done here and now
- *      receive ─► Claims, PeerRequestHandler, the store          what peers ask
- *      settled ─► whoever asked                                what peers answered
- *      viewChanged ─► Claims ─► Sync ─► Repair, Strays         who coordinates what, and moving what goes with it
+ *      execute ─┬─► store                                   reads of tokens that this node coordinates
+ *               ├─► Writes ─► Replicas ─► peers             writes: replicate, apply, acknowledge
+ *               └─► Routing ─► peers, WaitingCommands       commands that must be forwarded or must wait
+ *      receive ─► Claims, PeerRequestHandler, store         requests from peers
+ *      requestCompleted ─► PeerRpc                          replies from peers
+ *      viewChanged ─► Claims ─► TokenSync ─► Repair, Strays token ownership and rebalancing
  *
- * It holds no clock and no sockets: each input says when it happens, and returns what the shell is to do.
+ * The engine is a state machine without timers or sockets. Each input carries the current time and returns effects for
+ * the I/O layer to perform.
  */
 import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
@@ -54,7 +55,7 @@ import type { ReplicationStatus } from './status.ts'
 import { TokenSet } from './token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord, RpcResult, TokenDigest } from './wire/messages.ts'
 
-/** Moment is when an input happens: on the monotonic clock, and in milliseconds since 1970 on the wall clock. */
+/** The time of an input to the engine. `now` is monotonic, and `wallMs` is Unix time in milliseconds. */
 export interface Moment {
   readonly now: number
   readonly wallMs: number
@@ -68,24 +69,24 @@ export interface ReplicationEngineOptions {
   readonly limits: Limits
   readonly counters: Counters
   readonly settings?: Partial<ReplicationSettings>
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly answers: (now: number) => Readiness
-  /** Where values lie that wait for replicas. Default: in memory that is left to the garbage collector. */
+  /** Allocates buffers for the values of writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: ValueMemory
 }
 
-/** ViewChange is what membership told, and the ring that follows from it. */
+/** A new membership view and the ring computed from it. */
 export interface ViewChange {
   readonly view: View
   readonly ring: Ring
-  /** Of this node. */
+  /** This node's incarnation number. */
   readonly incarnation: number
   /** Whether others may have held this node dead until it took this incarnation. Default: true. */
   readonly mayHaveBeenDead?: boolean
 }
 
-/** So many copies are worth their messages. */
+/** Once this many records are buffered for replicas, they are sent without waiting for more. */
 const bufferedRecordsMax = 64
 
 export class ReplicationEngine {
@@ -104,12 +105,12 @@ export class ReplicationEngine {
   readonly #routing: Routing
   readonly #scan: Scan
   #areRolesStale = false
-  /** Whether the view changed in this input. */
+  /** Whether the input being processed changed the membership view. */
   #hasViewChanged = false
-  /** Copies that commands had left for takeEffects when this input began. */
+  /** The number of records that were already buffered for replicas when the current input began. */
   #bufferedBefore = 0
 
-  /** `parts` makes what moves and compares entries; only tests give another. */
+  /** `parts` creates the rebalancing and anti-entropy components. Only tests override it. */
   constructor(options: ReplicationEngineOptions, parts: typeof dataParts = dataParts) {
     const { self, fleet, store, clock, counters, random, answers, limits, memory = heapMemory } = options
     const settings = { ...defaultReplicationSettings, ...options.settings }
@@ -158,20 +159,22 @@ export class ReplicationEngine {
     })
   }
 
-  /** watches are those who want to hear when keys change that this node coordinates. */
+  /** The subscriptions to changes of the keys that this node coordinates. */
   get watches(): Watches {
     return this.#context.watches
   }
 
-  /** ring is the one that commands are routed by. */
+  /** The ring by which commands are currently routed. */
   get ring(): Ring {
     return this.#context.ring
   }
 
   /**
-   * execute runs a command. Returns the outcome where it is known at once, HIT_IN_SINK for a hit that went to the sink,
-   * or undefined: then `done` is told, once, in a later input. Throws what refuses the command. Take the effects
-   * afterwards, of one command or of all of a turn. With a sink, the bytes of the command are good until this returns.
+   * Executes a command. Returns its result if that is known immediately, or HIT_IN_SINK if a hit was written to `sink`.
+   * Otherwise returns undefined and calls `done` once, during a later input. Throws if the command is refused.
+   *
+   * Call `takeEffects()` afterwards; once per event-loop iteration is enough. If a sink is given, the command's bytes
+   * only need to stay valid until this method returns.
    */
   execute(
     input: ByteCommand,
@@ -196,30 +199,38 @@ export class ReplicationEngine {
     return this.#routing.start(newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context))
   }
 
-  /** scan finds the next keys of a cache in the whole fleet; `done` is called once, perhaps at once. Take the effects afterwards. */
+  /**
+   * Fetches the next page of a cache's keys from the whole fleet. `done` is called once, possibly synchronously. Call
+   * `takeEffects()` afterwards.
+   */
   scan(request: ScanRequest, moment: Moment, done: (page: ScanPage | RingholdError) => void): void {
     this.#begin(moment)
     this.#scan.page(request, done)
   }
 
-  /** cut deletes everything in a cache, or all entries with a tag, on all nodes; `done` is called once. Take the effects afterwards. */
+  /**
+   * Invalidates a whole cache, or all entries with a tag, on every node. `done` is called once. Call `takeEffects()`
+   * afterwards.
+   */
   invalidate(request: InvalidationRequest, moment: Moment, done: (error?: RingholdError) => void): void {
     this.#begin(moment)
     if (this.#answers(moment.now) === 'yes') this.#invalidator.cut(request, done)
     else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#context.self, retryAfterMs: 1_000 }))
   }
 
-  /** receive takes a request of a peer; the answer is among the effects, of this input or of a later one. */
+  /** Handles a request from a peer. The reply is returned as an effect, either by this call or by a later input. */
   receive(requestId: number, envelope: PeerEnvelope, request: PeerRequest, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#context.observeVersion(envelope.clock)
-    // Who claims a token must not be stood in for because it was out of reach a moment ago.
+    // The sender is evidently reachable again, so its tokens must not fail over because of an earlier connection error.
     this.#routing.noteContact(envelope.from)
     this.#serve(requestId, envelope, request)
     return this.#end()
   }
 
-  /** settled says how a request ended that was an effect. Ids that are not known, or no more, change nothing. */
+  /**
+   * Handles the reply to a request that this node sent, or its failure. Unknown and timed-out request ids are ignored.
+   */
   requestCompleted(id: number, outcome: RpcResult & { envelope?: PeerEnvelope }, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     if (outcome.envelope !== undefined) {
@@ -231,7 +242,7 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** isAtRest tells whether nothing is under way: until that changes, restIntervalMs is soon enough for the next tick. */
+  /** Whether the engine has no work in progress. While it is idle, one tick per `idleTickIntervalMs` is enough. */
   get isIdle(): boolean {
     const { sync, evictions } = this.#data
     const hasNoRequests = this.#context.rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
@@ -240,7 +251,10 @@ export class ReplicationEngine {
     return hasNoRequests && hasNoLeases && isSettled && evictions.isQuiet && this.#invalidator.isQuiet
   }
 
-  /** tick is to be called every tickIntervalMs, at rest every restIntervalMs. */
+  /**
+   * Runs timeouts and background work. Call it every `tickIntervalMs`, or every `idleTickIntervalMs` while the engine
+   * is idle.
+   */
   tick(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#context.clock.advance(moment.now, moment.wallMs)
@@ -254,7 +268,7 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** viewChanged takes what membership told; the ring is computed by the caller. */
+  /** Applies a membership change. The caller computes the ring from the new view. */
   viewChanged({ view, ring, incarnation, mayHaveBeenDead = true }: ViewChange, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     const context = this.#context
@@ -283,7 +297,10 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** woke says that the node stood still: all that it coordinates is claimed anew, and nothing in flight is acknowledged. */
+  /**
+   * Handles the end of a process pause. Other nodes may have taken over in the meantime, so this node claims its tokens
+   * again and does not acknowledge the writes that were in flight.
+   */
   woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#ownership.epoch++
@@ -292,7 +309,7 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** dropEverything empties the store: the node was away for so long that it may have missed deletes. */
+  /** Empties the store. Called when the node was away for so long that it may have missed deletes. */
   dropEverything(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#ownership.epoch++
@@ -305,33 +322,45 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /** Says whether a member runs a version without version floors. The store keeps more tombstones while one does. */
+  /**
+   * Records whether any member runs a Ringhold version without version floors. The store keeps more tombstones while
+   * one does.
+   */
   setHasPeersWithoutFloors(hasAny: boolean): void {
     this.#context.store.keepMoreTombstones(hasAny)
   }
 
-  /** Whether there are effects to take. */
+  /** Whether `takeEffects()` has anything to return. */
   get hasEffects(): boolean {
     return this.#context.effects.length > 0 || this.#replicas.buffered > 0
   }
 
-  /** Whether these are only a few copies, which may as well wait for more if their writes are answered. */
+  /**
+   * Whether the only pending output is a few replicated records. If their writes are already acknowledged, the caller
+   * may delay sending them to form a larger batch.
+   */
   get canDeferFlush(): boolean {
     return this.#context.effects.length === 0 && this.#replicas.buffered < bufferedRecordsMax
   }
 
-  /** takeEffects hands over what execute caused. Once a turn is enough: the writes of a turn leave together. */
+  /**
+   * Returns the effects of the commands executed so far. Calling it once per event-loop iteration batches that
+   * iteration's writes.
+   */
   takeEffects(): ReplicationEffect[] {
     this.#replicas.flush()
     return this.#context.takeEffects()
   }
 
-  /** ownershipOf tells what this node is to a token. */
+  /** Returns this node's ownership state for a ring token. */
   ownershipOf(token: number): TokenState {
     return this.#ownership.state(token)
   }
 
-  /** status is to be read at once. What takes a look at all tokens is counted only if it is read. */
+  /**
+   * The current replication statistics. Fields that require a pass over all tokens are computed on access, so read the
+   * result immediately.
+   */
   get status(): ReplicationStatus {
     const { sync, repair, strays } = this.#data
     const entries = () => this.#entries()
@@ -362,7 +391,10 @@ export class ReplicationEngine {
     }
   }
 
-  /** Whether this node may execute commands on the token now, and has what there is of it. */
+  /**
+   * Returns whether this node can execute commands for a token right now: it is serving, coordinates the token and has
+   * all of its entries.
+   */
   #isReady(token: number): boolean {
     return (
       this.#ownership.holds(token) && this.#data.sync.isSettled(token) && this.#answers(this.#context.now) === 'yes'
@@ -375,7 +407,7 @@ export class ReplicationEngine {
     this.#bufferedBefore = this.#replicas.buffered
   }
 
-  /** Goes on with what can go on now, and hands over the effects of the input. */
+  /** Resumes the waiting commands that the current input has unblocked, and returns the input's effects. */
   #end(): ReplicationEffect[] {
     const ownership = this.#ownership
     for (;;) {
@@ -444,7 +476,7 @@ export class ReplicationEngine {
       const place = { token: context.ring.tokenOfBytes(key), cache, key }
       const { token } = place
       context.observeVersion(version)
-      // Repair brings it later if it still exists.
+      // If the entry still exists, anti-entropy repair will deliver it later.
       if (context.floors.isTooLate(place, record)) return 'full'
       const change = changeOf(record, context.now)
       let type: OutcomeType = 'replaced'
@@ -457,9 +489,10 @@ export class ReplicationEngine {
         applied = context.store.apply(place, change, context.now)
       }
       if (applied === 'too-large' || applied === 'full') return applied
-      // Whoever coordinates the key has found room for the name.
+      // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as
+      // full.
       if (applied === 'caches') return 'full'
-      // A hint or a retry may bring a write a second time. Its first outcome stands.
+      // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
       const isNew = idempotencyKey !== undefined && (applied !== 'stale' || context.dedup.find(idempotencyKey) === 0)
       if (isNew) context.dedup.add(idempotencyKey, token, version, type)
       if (applied !== 'stale' && this.#ownership.state(token) === 'held') {
@@ -469,7 +502,7 @@ export class ReplicationEngine {
       }
       return 'held'
     })
-    // Whoever writes what this node coordinates took it for unreachable.
+    // The sender wrote to tokens that this node coordinates, so it must have failed them over. Take them back.
     if (contested !== undefined) this.#claims.handleReclaim(contested, from)
     return results
   }
@@ -478,7 +511,11 @@ export class ReplicationEngine {
     return this.#ownership.tokensInState('held', 'provisional')
   }
 
-  /** Who stands in for another and is an owner no more leaves it to the next, who would do so beside it. Who is new does not. */
+  /**
+   * Releases failed-over tokens that this node no longer owns after a ring change, if one of their earlier replicas
+   * remains. That replica will take over, and both nodes would otherwise coordinate the token. A newly added owner
+   * would not take over.
+   */
   #releaseProvisional(before: Ring): void {
     const { ring, self } = this.#context
     for (const token of this.#ownership.tokensInState('provisional')) {
@@ -494,7 +531,7 @@ export class ReplicationEngine {
     for (const token of this.#held()) this.#ownership.set(token, 'none')
   }
 
-  /** Eviction is the coordinator's: the store must know what that is. */
+  /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
   #updateStoreRoles(): void {
     this.#areRolesStale = false
     const { ring, self, store } = this.#context
@@ -518,16 +555,26 @@ export class ReplicationEngine {
   }
 }
 
-/** Its caller has given it up by now, and perhaps written something else since. */
+/**
+ * Returns the error for a command whose deadline has passed. It must not run, because the client may have written a
+ * newer value since.
+ */
 function expiredError(node: string): RingholdError {
-  return new RingholdError('RINGHOLD_TIMEOUT', { detail: `it came to ${node} too late`, node, executed: 'no' })
+  return new RingholdError('RINGHOLD_TIMEOUT', {
+    detail: `the command reached ${node} after its deadline`,
+    node,
+    executed: 'no',
+  })
 }
 
 function tokensIn(digests: readonly TokenDigest[]): number[] {
   return digests.map(({ token }) => token)
 }
 
-/** Field by field: what follows a spread is defined by the engine's runtime at each call, which took longer than forwarding. */
+/**
+ * Creates a PendingCommand. The fields are listed one by one because V8 adds fields after a spread on a slow path,
+ * which cost more than forwarding the command.
+ */
 function newPendingCommand(
   { command, token, origin, done, dueAt }: Pick<PendingCommand, 'command' | 'token' | 'origin' | 'done' | 'dueAt'>,
   { now, settings }: Pick<ReplicationContext, 'now' | 'settings'>,

@@ -22,7 +22,7 @@ const lowestFloor = 1
 
 export class FloorExchange {
   readonly #context: ReplicationContext
-  /** Tokens whose coordinator crashed before the copy here was complete, and which this node has yet to claim. */
+  /** Tokens that this node has yet to claim, and whose coordinator crashed before the local copy was complete. */
   readonly #orphans = new TokenSet()
 
   constructor(context: ReplicationContext) {
@@ -65,7 +65,7 @@ export class FloorExchange {
     return floor === undefined ? store.digest(token) : store.entriesDigest(token)
   }
 
-  /** Returns whether a digest stands for what this node holds now. */
+  /** Returns whether a peer's digest of a token matches this node's current entries. */
   matches(theirs: TokenDigest): boolean {
     const { entries, low, high } = this.counterpart(theirs)
     return entries === theirs.entries && low === theirs.low && high === theirs.high
@@ -76,12 +76,18 @@ export class FloorExchange {
     if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor })
   }
 
-  /** Takes over that deletion records are missing. This node must hold every entry that the peer holds. */
+  /**
+   * Adopts a peer's version floor, which stands for deletion records that were dropped. This node must already hold
+   * every entry that the peer holds.
+   */
   adopt({ token, dropped, ttlMs }: TokenFloor): void {
     if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs)
   }
 
-  /** The same for a coordinator that has also deleted what the peer's floor covers, so it is complete up to that. */
+  /**
+   * Adopts a peer's version floor and marks the local copy as complete up to it. Used by a coordinator that has also
+   * deleted the entries that the floor covers.
+   */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
     this.#context.store.floors.raiseCeiling(floor.token, floor.version)

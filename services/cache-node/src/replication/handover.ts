@@ -1,11 +1,11 @@
-/** Handover: when a node that leaves may go. */
 import type { View } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
 import type { ReplicationStatus } from './status.ts'
 
 /**
- * isHandedOver tells whether others coordinate and hold what a leaving node did; or nobody is left who could take over. A
- * member that is joining will: it is on no ring yet, but claims as soon as it is, and comes up empty if nobody waited.
+ * Returns whether a leaving node may shut down: other nodes have taken over all its tokens and entries, or no member is
+ * left to take them. A joining member counts as a successor, because it will claim tokens as soon as it is on the ring
+ * and would otherwise start empty.
  */
 export function isHandedOver(
   self: string,
@@ -15,7 +15,7 @@ export function isHandedOver(
   for (const { name, status } of view.values()) {
     if (name === self || !(isOnRing(status) || status === 'joining')) continue
     const { held, claiming, provisional } = replication.tokens
-    // Strays are counted only once nothing else is left: that takes a look at all tokens, and the node still serves.
+    // Count strays last, because that takes a pass over all tokens while the node is still serving.
     return held + claiming + provisional === 0 && replication.strayTokens === 0
   }
   return true

@@ -1,19 +1,22 @@
 /**
- * HitSink: where a face wants the value of a hit, so that it goes from the memory of the store straight to where it
- * leaves the node. An outcome has a copy of its own instead, which may be kept.
+ * A destination for the value of a cache hit, which lets the store copy the value straight into a connection's output
+ * buffer. Without a sink, the result holds its own copy of the value.
  */
 import type { ReadTarget } from '../store/store.ts'
 
 export interface HitSink extends ReadTarget {
-  /** The time of the read on the monotonic clock; the core sets it. */
+  /** The monotonic time of the read, set by the replication engine. */
   now: number
-  /** Whether there was no room for the value: then the command is to be executed again when there is. */
+  /** Whether the output buffer had no space for the value. The command must then be executed again once it has. */
   readonly isPutOff: boolean
-  /** onFound is called when everything about the hit is known but its bytes, which then go where this puts `target` and `at`. */
+  /**
+   * Called when the metadata of a hit is known, before its value is copied. It must set `target` and `at` to the
+   * value's destination.
+   */
   onFound(): void
 }
 
-/** ttlMsLeft is rounded up: a value that can still be read has time left. */
+/** Returns the remaining TTL in milliseconds, rounded up so that a readable value never reports 0. */
 export function ttlMsLeft(expiresAt: number | undefined, now: number): number | undefined {
   return expiresAt === undefined ? undefined : Math.ceil(expiresAt - now)
 }

@@ -1,9 +1,9 @@
-/** What a key is called in a Map, and about how many bytes it and what hangs on it take in a message. */
 import type { KeyReference, ReplicatedRecord } from './wire/messages.ts'
 
-/** What version, times and lengths take. */
+/** The approximate bytes that a record's version, TTL and length fields take in a peer message. */
 const overheadBytes = 32
 
+/** Estimates the bytes that a key and its metadata take in a peer message. */
 export function keyReferenceBytes({ cache, key }: KeyReference): number {
   return overheadBytes + cache.length + key.length
 }
@@ -17,6 +17,7 @@ export function isSameKey({ cache, key }: KeyReference, other: KeyReference): bo
   return cache === other.cache && key.length === otherKey.length && key.every((byte, at) => byte === otherKey[at])
 }
 
+/** Returns a string that identifies a cache and key, for use as a Map key. */
 export function keyReferenceText({ cache, key }: KeyReference): string {
   let text = `${cache}/`
   for (const byte of key) text += String.fromCharCode(byte)

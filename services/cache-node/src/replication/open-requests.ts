@@ -1,12 +1,12 @@
 /**
- * Open requests by their numbers, which count up. The newest lie in a ring; only what is still open when its place comes round
- * again goes into a Map.
+ * A table of in-flight requests, indexed by their increasing ids. Recent requests are stored in a ring buffer. A
+ * request moves to a Map only if it is still open when its slot is reused.
  *
- * A Map for all of them would be built anew every few requests, and each table that it leaves behind keeps the next one alive,
- * with all that is in it, until a full collection: every write would end up in the old generation.
+ * With a single Map, V8 would rebuild the hash table every few requests. Each discarded table keeps its successor and
+ * that table's contents alive until a full garbage collection, so every write would be promoted to the old generation.
  */
 
-/** ringSize is how many places the ring has. */
+/** The number of slots in the ring buffer of open requests. Must be a power of two. */
 export const ringBufferSize = 64
 
 export class OpenRequests<Request> {
@@ -15,7 +15,7 @@ export class OpenRequests<Request> {
   readonly #newest = new Array<Request | undefined>(ringBufferSize).fill(undefined)
   readonly #older = new Map<number, Request>()
 
-  /** add takes a request under a number that is not open. */
+  /** Adds a request. Its id must not be in use. */
   add(number: number, request: Request): void {
     const at = number & (ringBufferSize - 1)
     const before = this.#newest[at]
@@ -25,7 +25,7 @@ export class OpenRequests<Request> {
     this.size++
   }
 
-  /** take closes a request and returns it; undefined: it is not open. */
+  /** Removes and returns the request with this id, or returns undefined if it is not open. */
   take(number: number): Request | undefined {
     const at = number & (ringBufferSize - 1)
     const isNew = this.#numbers[at] === number
@@ -37,7 +37,7 @@ export class OpenRequests<Request> {
     return request
   }
 
-  /** numbers lists those that are open and wanted, the lowest first. */
+  /** Returns the ids of the open requests that match `isWanted`, in ascending order. */
   numbers(isWanted: (request: Request, number: number) => boolean = () => true): number[] {
     const numbers: number[] = []
     if (this.size === 0) return numbers

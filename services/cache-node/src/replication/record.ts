@@ -1,11 +1,17 @@
-/** Copies as they travel, and changes as the store knows them. Times to live are what remains; deadlines are of this node's clock. */
+/**
+ * Converts between the records that nodes replicate and the changes that the store applies, and estimates record sizes.
+ * A record carries its remaining TTL, whereas a change has a deadline on the local monotonic clock.
+ */
 
 import type { Change, KeyLocation } from '../store/store.ts'
 import type { IdempotencyKey } from './dedup/dedup-table.ts'
 import { ttlMsLeft } from './hit-sink.ts'
 import type { ReplicatedRecord } from './wire/messages.ts'
 
-/** copyOf makes a copy for the way; undefined when its time is over. The bytes are not copied. `identity`: of the write that made it. */
+/**
+ * Converts a store change into a record for peers, without copying its bytes. Returns undefined if the change has
+ * expired. `idempotencyKey` identifies the write that made the change.
+ */
 export function recordOf(
   { cache, key }: KeyLocation,
   change: Change,
@@ -23,7 +29,7 @@ export function recordOf(
   return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity: idempotencyKey }
 }
 
-/** changeOf makes of a copy that arrived what the store can apply. */
+/** Converts a record received from a peer into a change that the store can apply. */
 export function changeOf(record: ReplicatedRecord, now: number): Change {
   const { version } = record
   if (record.type === 'tombstone') return { type: 'tombstone', version, keptUntil: now + record.ttlMs }

@@ -1,16 +1,16 @@
-/**
- * Estimates how long peers take to reply, so that timeouts and background work adapt to load. With fixed timeouts, a busy
- * fleet would discard replies that are merely late and repeat the requests, which makes it busier (congestion collapse).
- */
-
 /** A reply is quick if it takes this long at most, or a few round trips of replicated writes if those take longer. */
 const quickMs = 20
 const quickRoundTrips = 3
-/** The weight of the latest round trip in their moving average. */
+/** The weight of the latest sample in the moving average of round-trip times. */
 const latestWeight = 1 / 8
 /** The effect of a late reply on timeouts halves in this time. */
 const halfLifeMs = 5_000
 
+/**
+ * Estimates how long peers take to reply, so that timeouts and background work adapt to load. With fixed timeouts, a
+ * busy fleet would discard replies that are merely late and repeat the requests, which makes it busier (congestion
+ * collapse).
+ */
 export class RoundTrips {
   #meanMs = 0
   #slowest = { ms: 0, at: 0 }
@@ -26,8 +26,9 @@ export class RoundTrips {
   }
 
   /**
-   * Returns whether a reply took no longer than is normal at present. Background work slows down when its own requests
-   * are slow. On busy nodes all requests are, and smaller ones would only add round trips.
+   * Returns whether a reply was about as fast as is currently normal. Background work slows down when its own requests
+   * are slow. The threshold rises with load, because on a busy node every request is slow and smaller batches would
+   * only add round trips.
    */
   isQuick(tookMs: number): boolean {
     return tookMs <= Math.max(quickMs, quickRoundTrips * this.#meanMs)

@@ -1,14 +1,17 @@
 /**
- * The requests to peers that are under way. Deadlines are judged in ticks; an answer that comes later is dropped. What was not
- * sent yet, because the process stood still in between, is not given up: its bytes would be used again. Of what
- * a peer holds only the process counts that this node's view knows of: the one after it may have come up with nothing.
+ * Tracks in-flight requests to peers and times them out on each tick. A reply that arrives after the timeout is
+ * dropped.
+ *
+ * A request that has not been sent yet, for example because the process was paused, never times out: its buffer would
+ * be reused while still queued. A read of a peer's data fails if the reply comes from a different incarnation than the
+ * membership view shows, because a restarted peer may be empty.
  */
 import type { ReplicationContext } from './context.ts'
 import { OpenRequests } from './open-requests.ts'
 import { RoundTrips } from './round-trips.ts'
 import type { PeerRequest, RpcResult } from './wire/messages.ts'
 
-/** Requests for what a peer holds. They can be made again. */
+/** The request types that only read a peer's data, and are therefore safe to retry. */
 const dataReads: ReadonlySet<PeerRequest['type']> = new Set(['fetch', 'list', 'pull', 'missed-cuts'])
 
 interface RpcCall {
@@ -19,12 +22,12 @@ interface RpcCall {
 }
 
 /**
- * How far the timeout of a request may grow while replies are late. Callers wait for replicated writes, so theirs grows
- * less. Forwarded commands have their callers' deadlines, and claims wait long in any case.
+ * The factor by which a request's timeout may grow while replies are late. It is small for replicated writes, because
+ * clients wait for them. Forwarded commands keep the client's deadline, and claims already have a long timeout.
  */
 const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = { apply: 2, command: 1, claim: 1 }
 const defaultTimeoutFactor = 8
-/** Requests that timed out and whose replies are still recognized as late. */
+/** How many timed-out requests are remembered, so that their late replies can still be measured. */
 const overdueKept = 256
 
 interface OpenCall {
@@ -39,7 +42,7 @@ export class PeerRpc {
   readonly roundTrips = new RoundTrips()
   readonly #context: ReplicationContext
   readonly #open = new OpenRequests<OpenCall>()
-  /** When the latest requests that timed out were sent. */
+  /** The send times of the most recent timed-out requests, by request id. */
   readonly #overdue = new Map<number, number>()
   #lastId = 0
   #lastSentId = 0
@@ -60,7 +63,10 @@ export class PeerRpc {
     effects.push({ type: 'ask', id, to: call.to, envelope, request: call.request })
   }
 
-  /** settle passes on how a request ended; an id that is not under way changes nothing. `incarnation`: of who answered. */
+  /**
+   * Passes a request's result to its callback, unless the request is no longer in flight. `incarnation` is that of the
+   * peer that replied.
+   */
   complete(id: number, outcome: RpcResult, incarnation?: number): void {
     const open = this.#open.take(id)
     const { now } = this.#context
@@ -82,18 +88,21 @@ export class PeerRpc {
     ask.onResult((isOtherIncarnation || isOutdated) && dataReads.has(ask.request.type) ? failed : outcome)
   }
 
-  /** Returns whether the store has dropped a deletion record that is younger than a request, and so than its reply. */
+  /**
+   * Returns whether the store has dropped a deletion record created after this request was sent. The reply could then
+   * resurrect the deleted entry.
+   */
   #hasDroppedSince({ sentAt }: OpenCall): boolean {
     const { store, settings } = this.#context
     return store.floors.droppedUntil - settings.tombstoneGraceMs > sentAt
   }
 
-  /** sent says that the requests so far have been handed over. */
+  /** Records that all requests so far have been handed to the I/O layer, and so may time out. */
   markSent(): void {
     this.#lastSentId = this.#lastId
   }
 
-  /** tick gives up what is due. */
+  /** Fails the requests whose timeout has passed. */
   tick(): void {
     const due = this.#open.numbers(({ dueAt }, id) => id <= this.#lastSentId && dueAt <= this.#context.now)
     for (const id of due) {

@@ -1,42 +1,64 @@
-/** The knobs of copies, in milliseconds and bytes. Each says which way to turn it and what that costs. */
+/** The tuning parameters of the replication engine. Times are in milliseconds and sizes in bytes. */
 export interface ReplicationSettings {
-  /** How often the shell calls tick() while anything is under way: deadlines are late by that at most. Default: 20. */
+  /** The interval between ticks while the engine has work in progress. Timeouts fire at most this late. Default: 20. */
   readonly tickIntervalMs: number
-  /** The same at rest: what comes round by the clock is late by that at most. Lower: an idle node wakes up for nothing. Default: 100. */
+  /**
+   * The interval between ticks while the engine is idle. Periodic work starts at most this late; a lower value wakes an
+   * idle node more often. Default: 100.
+   */
   readonly idleTickIntervalMs: number
-  /** How long a write waits for a replica before it is acknowledged with fewer copies. Lower: a frozen replica costs its first write less. Higher: a process that is just starting counts. Default: 500. */
+  /**
+   * How long a write waits for a replica before it is acknowledged with fewer copies. A lower value shortens the delay
+   * that a frozen replica causes; a higher one tolerates replicas that are still starting. Default: 500.
+   */
   readonly replicaTimeoutMs: number
-  /** How long a command waits for a coordinator that is suspect, before the next owner is asked. Default: 250. */
+  /** How long a command waits for a suspect coordinator before it fails over to the next owner. Default: 250. */
   readonly suspectTimeoutMs: number
-  /** How long a forwarded command, and a command that waits for a claim, may take. Its caller asks again then. Default: 1,000. */
+  /** The timeout of a command that is forwarded or waits for a claim. The client retries after it. Default: 1,000. */
   readonly commandTimeoutMs: number
-  /** The same for a command of a plain client, which does not ask again by itself. Default: 3,000. */
+  /** The command timeout for plain HTTP clients, which do not retry on their own. Default: 3,000. */
   readonly plainTimeoutMs: number
-  /** Deadline of one claim, comparison or page. Default: 1,000. */
+  /**
+   * The timeout of one request to a peer, such as a claim, a digest comparison or a page of entries. Default: 1,000.
+   */
   readonly requestTimeoutMs: number
-  /** Tokens of one claim: its commands wait for the answers to all of them, which take a millisecond or two at either end. Lower: more messages. Default: 256. */
+  /**
+   * The maximum number of tokens in one claim. Commands for these tokens wait for the whole claim, which takes 1 to 2
+   * ms on each node. A lower value means more messages. Default: 256.
+   */
   readonly claimTokensMax: number
-  /** First pause before a claim that was not answered, or under another ring, is sent again; doubles up to askTimeoutMs. Default: 20. */
+  /**
+   * The initial backoff before retrying a claim that got no reply or met a different ring. It doubles up to
+   * `requestTimeoutMs`. Default: 20.
+   */
   readonly claimRetryMs: number
-  /** How often a node that coordinates in the stead of another calls it back. Default: 500. */
+  /** How often a node that has failed over a token asks the regular coordinator to take it back. Default: 500. */
   readonly failbackIntervalMs: number
-  /** Writes that wait for replicas at most. Default: 65,536. */
+  /** The maximum number of writes that may be waiting for replicas. Default: 65,536. */
   readonly writesMax: number
   /** How often a coordinator compares digests with its replicas, ± 10 %. Default: 10,000. */
   readonly compareIntervalMs: number
-  /** How long deletes are remembered. Default: 600,000. */
+  /** How long tombstones are kept. Default: 600,000. */
   readonly tombstoneGraceMs: number
-  /** Commands, and bytes of them, that wait for claims at most. Defaults: 4,096 and 32 MiB, three of the largest. */
+  /**
+   * The maximum number and total size of the commands that may wait for claims. Defaults: 4,096 and 32 MiB, which fits
+   * three commands of the largest size.
+   */
   readonly waitingMax: number
   readonly waitingBytesMax: number
   /** Deletes that may wait in addition to `waitingMax`, and in addition to `writesMax`. Default: 16,384. */
   readonly extraDeletesMax: number
-  /** Memory for the exact list of keys that were fetched while their tokens sync. Default: 8 MiB. */
+  /**
+   * The memory for recording exactly which keys were fetched on demand while their tokens are syncing. Default: 8 MiB.
+   */
   readonly fetchedBytesMax: number
-  /** Hints for one owner that is away: bytes, and age. Defaults: 4 MiB and 60,000. */
+  /** The maximum total size and age of the hints kept for one unreachable owner. Defaults: 4 MiB and 60,000. */
   readonly hintBytesMax: number
   readonly hintMs: number
-  /** Bytes of a page, pages under way from one source, and bytes pulled per second. Defaults: 256 KiB, 2 and 256 MiB. */
+  /**
+   * Rebalancing limits: the size of a page, the concurrent pages per source node, and the bytes pulled per second.
+   * Defaults: 256 KiB, 2 and 256 MiB.
+   */
   readonly pageBytesMax: number
   readonly pullsMax: number
   readonly pullBytesPerSecond: number
@@ -47,9 +69,15 @@ export interface ReplicationSettings {
   readonly dedupWritesMax: number
   /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
   readonly dedupWindowMs: number
-  /** Bytes of taken values that are kept for retries. Beyond that, the retry of a take is refused. Default: 16 MiB. */
+  /**
+   * The memory for values that `take` returned, which are saved to answer retries. A retry whose value no longer fits
+   * is refused. Default: 16 MiB.
+   */
   readonly dedupValueBytesMax: number
-  /** Writes per token that are handed to its next coordinator, which refuses retries of older ones. Default: 16,384. */
+  /**
+   * The maximum deduplication entries per token that are handed to its next coordinator, which refuses retries of older
+   * writes. Default: 16,384.
+   */
   readonly dedupHandoverMax: number
 }
 

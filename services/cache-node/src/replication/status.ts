@@ -1,19 +1,19 @@
-/** What a node tells of its copies, for /v1/stats and for whoever waits until it may leave. */
+/** A node's replication statistics. They appear in /v1/stats, and tell a leaving node when it may shut down. */
 export interface ReplicationStatus {
   readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
   readonly underReplicatedTokens: number
   readonly syncingTokens: number
   readonly strayTokens: number
-  /** That are still to be pulled. */
+  /** The number of entries that this node still has to pull from peers. */
   readonly entriesLeft: number
-  /** That came in so, for whatever reason, since the node started. */
+  /** The number of entries pulled from peers since the node started, for rebalancing or repair. */
   readonly pulledEntries: number
   readonly pulledBytesPerSecond: number
-  /** Without those that are deleted. */
+  /** Entry counts by this node's role, excluding tombstones. */
   readonly entries: { readonly coordinated: number; readonly replicas: number; readonly strays: number }
-  /** Keys that owners missed which do not answer. */
+  /** The number of keys queued for hinted handoff to unreachable owners. */
   readonly hints: number
-  /** Commands that wait for another node, or for a claim. */
+  /** The number of commands that are waiting for another node or for a claim. */
   readonly waiting: number
   readonly repairBytesSent: number
   readonly bytesReplicated: number

@@ -1,18 +1,25 @@
-/** A set of tokens as a bitmap of 2,048 bytes: what claims, digests and pages speak of. */
+/** A set of ring tokens, stored as a 2,048-byte bitmap. Claims, digests and pages use it to name tokens. */
 import { tokenCount } from '@ringhold/sdk/ring'
 
 const bytes = tokenCount / 8
 
 export class TokenSet {
   readonly #bits: Uint8Array
-  /** −1: not counted yet. Of most bitmaps that come from peers nobody asks. */
+  /**
+   * The cached number of tokens, or −1 if not yet counted. The size of most bitmaps received from peers is never
+   * needed.
+   */
   #size: number
 
-  /** Empty without a bitmap. Throws a TypeError for one of another length; it is not copied. */
+  /**
+   * Wraps a bitmap without copying it, or creates an empty set. Throws a TypeError if the bitmap is not 2,048 bytes
+   * long.
+   */
   constructor(bits?: Uint8Array) {
     this.#bits = bits ?? new Uint8Array(bytes)
     this.#size = bits === undefined ? 0 : -1
-    if (this.#bits.length !== bytes) throw new TypeError(`a bitmap of tokens has ${bytes} bytes`)
+    if (this.#bits.length !== bytes)
+      throw new TypeError(`a token bitmap must have ${bytes} bytes, but has ${this.#bits.length}`)
   }
 
   static of(tokens: Iterable<number>): TokenSet {
@@ -21,13 +28,13 @@ export class TokenSet {
     return set
   }
 
-  /** size is how many tokens there are. */
+  /** The number of tokens in the set. */
   get size(): number {
     if (this.#size < 0) this.#size = this.#bits.reduce((sum, byte) => sum + ones(byte), 0)
     return this.#size
   }
 
-  /** bits is the bitmap itself: token t is bit t & 7 of byte t >>> 3. */
+  /** The underlying bitmap. Token `t` is bit `t & 7` of byte `t >>> 3`. */
   get bits(): Uint8Array {
     return this.#bits
   }
@@ -36,7 +43,7 @@ export class TokenSet {
     return ((this.#bits[token >>> 3] as number) & (1 << (token & 7))) !== 0
   }
 
-  /** add returns whether the token is new. */
+  /** Adds a token, and returns false if it was already in the set. */
   add(token: number): boolean {
     if (this.has(token)) return false
     this.#bits[token >>> 3] = (this.#bits[token >>> 3] as number) | (1 << (token & 7))
@@ -44,7 +51,7 @@ export class TokenSet {
     return true
   }
 
-  /** delete returns whether the token was there. */
+  /** Removes a token, and returns whether it was in the set. */
   delete(token: number): boolean {
     if (!this.has(token)) return false
     this.#bits[token >>> 3] = (this.#bits[token >>> 3] as number) & ~(1 << (token & 7))
@@ -57,7 +64,7 @@ export class TokenSet {
     this.#size = 0
   }
 
-  /** In ascending order, as they are when it begins. */
+  /** Iterates over a snapshot of the tokens in ascending order. */
   [Symbol.iterator](): IterableIterator<number> {
     const bits = this.#bits
     const tokens: number[] = []
