@@ -58,7 +58,7 @@ function answerOf(url: string, agent: Agent): Promise<Answer> {
       })
       response.on('end', () => resolve(status === 200 || status === 404 ? { status } : { status, why: text }))
     })
-    request.on('timeout', () => request.destroy(new Error(`no answer within ${timeoutMs} ms`)))
+    request.on('timeout', () => request.destroy(new Error(`no response within ${timeoutMs} ms`)))
     request.on('error', ({ message }) => resolve({ why: message }))
   })
 }

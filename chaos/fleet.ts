@@ -77,10 +77,10 @@ export class Fleet {
       for (let index = 0; index < options.size; index++) fleet.#spawn(index)
       await fleet.settle()
       const ended = fleet.#processes.find(({ isRunning }) => !isRunning)
-      if (ended !== undefined) throw new Error(`${ended.name} ended at once: ${ended.output}`)
+      if (ended !== undefined) throw new Error(`${ended.name} exited during startup: ${ended.output}`)
     } catch (error) {
       await fleet.end()
-      throw new Error(`${(error as Error).message}; nodes warned of ${JSON.stringify(fleet.warnings)}`, {
+      throw new Error(`${(error as Error).message}; node warnings: ${JSON.stringify(fleet.warnings)}`, {
         cause: (error as Error).cause,
       })
     }
@@ -110,7 +110,7 @@ export class Fleet {
 
   node(index: number): NodeProcess {
     const node = this.nodes[index]
-    if (node === undefined) throw new Error(`no node was started at place ${index}`)
+    if (node === undefined) throw new Error(`no node with index ${index} has been started`)
     return node
   }
 
@@ -150,7 +150,7 @@ export class Fleet {
   async settle(withinMs = patienceMs): Promise<number> {
     const since = performance.now()
     let last: string | undefined
-    await this.#until('the fleet is settled', withinMs, async () => {
+    await this.#until('the fleet has converged', withinMs, async () => {
       last = (await this.#disagreements()) ?? (await this.#unsettled())
       if (last !== undefined) throw new Error(last)
       return true
@@ -183,13 +183,13 @@ export class Fleet {
 
   async #disagreements(): Promise<string | undefined> {
     const topologies = await this.topologies()
-    if (topologies.length === 0) return 'no node runs'
+    if (topologies.length === 0) return 'no node is running'
     const names = this.running.map(({ name }) => name).sort()
     for (const { node, ring, members } of topologies) {
       const alive = members.flatMap(({ name, status }) => (status === 'alive' ? [name] : []))
       const onRing = members.filter(({ status }) => status === 'alive' || status === 'suspect')
       if (alive.join() !== names.join() || onRing.length !== alive.length) return `${node} sees ${alive.join()} alive`
-      if (ring !== topologies[0]?.ring) return `${node} has another ring than ${topologies[0]?.node}`
+      if (ring !== topologies[0]?.ring) return `${node} and ${topologies[0]?.node} have different rings`
     }
     return undefined
   }
@@ -206,7 +206,8 @@ export class Fleet {
   #spawn(index: number): NodeProcess {
     const { copies, memory, envOf, preload } = this.#options
     const place = this.#places[index]
-    if (place === undefined) throw new Error(`the fleet has no place ${index}`)
+    if (place === undefined)
+      throw new Error(`no address is reserved for node index ${index}; increase the spare option`)
     const seeds = this.#places.slice(0, this.#options.size).map(({ host, peerPort }) => `${host}:${peerPort}`)
     const node = new NodeProcess({
       namespace: place.namespace,
@@ -261,6 +262,6 @@ async function placesOf({ size, spare = 1, network }: FleetOptions): Promise<Nod
 
 async function ask<T>(node: NodeProcess, path: string): Promise<T> {
   const reply = await fetch(node.url + path, { signal: AbortSignal.timeout(askTimeoutMs) })
-  if (!reply.ok) throw new Error(`${node.name} answered ${reply.status} to ${path}: ${node.output}`)
+  if (!reply.ok) throw new Error(`${node.name} returned status ${reply.status} for ${path}: ${node.output}`)
   return (await reply.json()) as T
 }

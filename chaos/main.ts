@@ -17,7 +17,8 @@ else process.exitCode = (await playAll()) ? 0 : 1
 
 function chosenOf(name: string): Scenario {
   return (
-    scenarios.find((each) => each.name === name) ?? giveUp(usage, `there is no scenario ${name}; --list names them`)
+    scenarios.find((each) => each.name === name) ??
+    giveUp(usage, `Unknown scenario ${name}. Use --list to see all scenarios.`)
   )
 }
 
@@ -26,7 +27,7 @@ async function playAll(): Promise<boolean> {
   let isKept = true
   for (const scenario of chosen) {
     if (scenario.needsNetwork && !hasNetwork) {
-      tell(`\n${scenario.name}: left out, since it needs root, ip and iptables`)
+      tell(`\n${scenario.name}: skipped, because it requires root, ip and iptables`)
       continue
     }
     tell(`\n${scenario.name}: ${scenario.title}`)
@@ -34,8 +35,7 @@ async function playAll(): Promise<boolean> {
     if (run.seconds.length > 0) tell(tableOf(run.seconds))
     for (const { second, code, why, count } of run.failures)
       tell(`${String(second).padStart(6)}  ${count} × ${code}: ${why}`)
-    if (run.figures.warnings !== undefined)
-      tell(`warnings of nodes: ${JSON.stringify(run.figures.warnings, undefined, 1)}`)
+    if (run.figures.warnings !== undefined) tell(`node warnings: ${JSON.stringify(run.figures.warnings, undefined, 1)}`)
     process.stdout.write(`${JSON.stringify(run)}\n`)
     isKept &&= run.passed
   }

@@ -55,7 +55,7 @@ export class Network {
 
   /** Creates a network for `hosts` nodes. */
   static async make(hosts: number): Promise<Network> {
-    if (hosts > hostsMax) throw new TypeError(`a network has at most ${hostsMax} hosts`)
+    if (hosts > hostsMax) throw new TypeError(`a network supports at most ${hostsMax} hosts, got ${hosts}`)
     const network = await Network.#claim()
     try {
       await network.#open(hosts)
@@ -78,7 +78,7 @@ export class Network {
         if (!String(error).includes('File exists')) throw error
       }
     }
-    throw new Error(`all of ${numbers} networks are in use`)
+    throw new Error(`all ${numbers} network numbers are in use`)
   }
 
   hostOf(index: number): string {

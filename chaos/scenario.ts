@@ -37,7 +37,11 @@ export async function runScenario(scenario: Scenario, { isLong, log }: RunOption
     await scenario.play(stage)
   } catch (error) {
     const { message, cause } = error as Error
-    stage.check('the scenario came to its end', false, cause === undefined ? message : `${message}: ${String(cause)}`)
+    stage.check(
+      'the scenario runs to completion',
+      false,
+      cause === undefined ? message : `${message}: ${String(cause)}`,
+    )
   } finally {
     stage.judgeProcesses()
     await stage.end()

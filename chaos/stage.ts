@@ -50,7 +50,7 @@ export class Stage {
   /** Records and logs whether a guarantee held. */
   check(promise: string, isKept: boolean, seen: unknown): void {
     this.checks.push({ promise, isKept, seen })
-    this.#log(`${isKept ? 'kept  ' : 'BROKEN'}  ${promise}: ${JSON.stringify(seen)}`)
+    this.#log(`${isKept ? 'PASS' : 'FAIL'}  ${promise}: ${JSON.stringify(seen)}`)
   }
 
   figure(name: string, value: unknown): void {
@@ -108,7 +108,7 @@ export class Stage {
     const counts = Object.fromEntries(Object.entries(verdict).map(([what, found]) => [what, found.length]))
     const examples = Object.values(verdict).flat().slice(0, 3)
     const isClean = Object.values(counts).every((count) => count === 0)
-    this.check(`nothing lost, resurrected or made up (${keys.length} keys)`, isClean, { ...counts, examples })
+    this.check(`no lost, resurrected or phantom values (${keys.length} keys)`, isClean, { ...counts, examples })
     return verdict
   }
 
@@ -120,7 +120,10 @@ export class Stage {
     const counts = countOffences(violations)
     const isClean = violations.every(({ offence }) => allowed.includes(offence))
     const examples = violations.filter(({ offence }) => !allowed.includes(offence)).slice(0, 2)
-    this.check(`every key was one register (${operations.length} operations)`, isClean, { ...counts, examples })
+    this.check(`every key behaves like a linearizable register (${operations.length} operations)`, isClean, {
+      ...counts,
+      examples,
+    })
     return violations
   }
 
@@ -134,7 +137,7 @@ export class Stage {
     const strays = sum(({ entries }) => entries.strays)
     const wanted = keys * (Math.min(fleet.copies, reports.length) - 1)
     const isExact = coordinated === keys && replicas === wanted && strays === 0
-    this.check(`each key once at its coordinator and on its replicas, strays 0`, isExact, {
+    this.check('each key is stored on exactly its coordinator and replicas, with no strays', isExact, {
       ...{ coordinated, replicas, strays },
       perNode: Object.fromEntries(reports.map(({ node, entries }) => [node, entries])),
     })
@@ -143,7 +146,7 @@ export class Stage {
   /** Checks that no node exited unexpectedly. */
   judgeProcesses(): void {
     const surprises = this.#fleets.flatMap((fleet) => fleet.surprises)
-    if (surprises.length > 0) this.check('no node ends by itself', false, surprises)
+    if (surprises.length > 0) this.check('no node exits unexpectedly', false, surprises)
   }
 
   /** Releases the scenario's resources in reverse order of creation. Also runs after a failure. */

@@ -1,4 +1,6 @@
-/** A cache that is cleared while one of its nodes is cut off, and comes back with all that it had. */
+/**
+ * Clears a cache while one node is partitioned, and checks that the node's old entries do not reappear when it rejoins.
+ */
 import { patienceMs, until } from '#support/until.js'
 import type { Scenario } from '../scenario.ts'
 import { keysOf } from './play.ts'
@@ -7,7 +9,7 @@ const portion = 10_000
 
 export const clearThroughSplit: Scenario = {
   name: 'clear-through-split',
-  title: 'a cache is cleared on one side of a split; then it heals, a node joins and another restarts',
+  title: 'a cache is cleared during a partition; then the partition heals, a node joins and another restarts',
   needsNetwork: true,
   async play(stage) {
     const network = await stage.network(4)
@@ -24,11 +26,11 @@ export const clearThroughSplit: Scenario = {
       const dead = (await fleet.topologies()).map(({ members }) => members.filter(({ status }) => status === 'dead'))
       return dead.map(({ length }) => length).join() === '1,1,2'
     }
-    await until(isApart, 'each side holds the other dead', { everyMs: 100 })
+    await until(isApart, 'each side has declared the other side dead', { everyMs: 100 })
     const { ok, status } = await fetch(`${fleet.node(0).url}/v1/caches/default/keys`, { method: 'DELETE' })
-    stage.check('the larger side clears', ok, { status })
+    stage.check('the majority side accepts the clear', ok, { status })
     const away = (await fleet.reports())[2]?.entries ?? 0
-    stage.check('the node that is cut off still has entries', away > cleared.length / 4, { away })
+    stage.check('the partitioned node still has entries', away > cleared.length / 4, { away })
 
     const judge = async (after: string) => {
       await fleet.settle()
@@ -39,10 +41,14 @@ export const clearThroughSplit: Scenario = {
         others: await sdk.cache('kept').count(),
       }
       const isKept = seen.read + seen.counted === 0 && seen.others === kept.length
-      stage.check(`none of ${cleared.length} is back after ${after}, and another cache is whole`, isKept, seen)
+      stage.check(
+        `none of the ${cleared.length} cleared keys reappears after ${after}, and another cache is intact`,
+        isKept,
+        seen,
+      )
     }
     await network.heal()
-    await judge('the healing')
+    await judge('the partition heals')
     fleet.spawn(3)
     await judge('a join')
     await fleet.node(0).end('SIGTERM')

@@ -1,4 +1,4 @@
-/** Wall clocks that are wrong: an hour ahead, an hour behind, jumping. */
+/** Runs a fleet with skewed wall clocks: one is an hour ahead, one is an hour behind, and one jumps back and forth. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
@@ -33,7 +33,7 @@ export const wrongClocks: Scenario = {
     }
     await expiring
     const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
-    stage.check('membership is undisturbed', deaths === 0, { deaths })
+    stage.check('no node is declared dead', deaths === 0, { deaths })
     await fleet.kill(0)
     await fleet.settle()
     await wait(stage, 1, 20)
@@ -44,7 +44,7 @@ export const wrongClocks: Scenario = {
   },
 }
 
-/** Writes keys that expire, and looks when they do. */
+/** Writes keys with a TTL and checks that they expire on time. */
 async function watchExpiry(stage: Stage, urls: readonly string[]): Promise<void> {
   const client = await stage.client(urls)
   const keys = keysOf(500, 'expiring')
@@ -55,7 +55,8 @@ async function watchExpiry(stage: Stage, urls: readonly string[]): Promise<void>
   )
   const written = performance.now()
   const cache = client.sdk.cache('expiring')
-  // Only what was read before a key may expire tells that it expired early: a read may be late itself.
+  // A miss proves early expiry only if the read completed before the earliest allowed expiry time, because reads can be
+  // slow.
   const dueMs = since + ttlMs - errorMs
   let early = 0
   let reads = 0
@@ -68,5 +69,5 @@ async function watchExpiry(stage: Stage, urls: readonly string[]): Promise<void>
   await pause(written + ttlMs + errorMs - performance.now())
   const late = (await cache.getMany(keys)).filter((value) => value !== undefined).length
   const isKept = early === 0 && late === 0 && reads > 0
-  stage.check('keys expire within 1 s of their time', isKept, { early, late, reads })
+  stage.check('keys expire within 1 s of their TTL', isKept, { early, late, reads })
 }

@@ -1,4 +1,4 @@
-/** What copies cost: throughput with two against one, and the rate at which entries move. */
+/** Measures the cost of replication: throughput with two copies compared with one, and the rebalancing rate. */
 import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
 import type { Operation } from '../operation.ts'
@@ -12,15 +12,15 @@ const costMin = 0.45
 const mebibyte = 1_048_576
 const syncRateMin = 80
 const valueBytes = 10_240
-/** What goes on while entries move, and by how much its p99 may rise. */
+/** The client load during rebalancing, and the factor by which its p99 latency may rise. */
 const foregroundPerSecond = 300
 const foregroundFactorMax = 2
-/** How often nodes are asked how far they are: each answer takes a millisecond or more of what is measured. */
+/** Interval for polling the nodes' progress. Each poll costs a node at least 1 ms and so affects the measurement. */
 const pollMs = 100
 
 export const cost: Scenario = {
   name: 'cost',
-  title: 'throughput with two copies against one, at 1,024 in flight',
+  title: 'throughput with two copies compared with one, at concurrency 1,024',
   async play(stage) {
     const rounds = stage.isLong ? 3 : 1
     const rates: Record<1 | 2, number[]> = { 1: [], 2: [] }
@@ -29,7 +29,7 @@ export const cost: Scenario = {
     }
     const [one, two] = [median(rates[1]), median(rates[2])]
     const ratio = Math.round((two / one) * 100) / 100
-    stage.check('two copies, acknowledged by both, reach 0.45 of the throughput of one', ratio >= costMin, {
+    stage.check('two acknowledged copies reach at least 45% of the throughput of one copy', ratio >= costMin, {
       one,
       two,
       ratio,
@@ -39,7 +39,7 @@ export const cost: Scenario = {
 
 export const syncRate: Scenario = {
   name: 'sync-rate',
-  title: 'a second node takes over copies of everything that the first holds, while both are used',
+  title: 'a second node joins and replicates all entries of the first, under load',
   async play(stage) {
     const bytes = (stage.isLong ? 1_024 : 64) * mebibyte
     const fleet = await stage.fleet({ size: 1, memory: stage.isLong ? '2GiB' : '256MiB' })
@@ -70,28 +70,31 @@ export const syncRate: Scenario = {
     stage.judgeHistory(client.operations)
     const rate = Math.round(bytes / mebibyte / seconds)
     await stage.judgeHoldings(fleet, keys.length + used.length)
-    stage.check('entries move at 80 MiB a second or more', rate >= syncRateMin, { mebibytesPerSecond: rate, seconds })
-    // Before there was one copy to write, afterwards there are two.
+    stage.check('entries are rebalanced at 80 MiB/s or more', rate >= syncRateMin, {
+      mebibytesPerSecond: rate,
+      seconds,
+    })
+    // Use the slower of the two baselines, because writes go to one copy before the join and to two copies after it.
     const restMs = Math.max(beforeMs, afterMs)
-    stage.check('the p99 of calls at most doubles while entries move', movingMs <= foregroundFactorMax * restMs, {
+    stage.check('p99 latency at most doubles during rebalancing', movingMs <= foregroundFactorMax * restMs, {
       ...{ beforeMs, joiningMs, claimingMs, movingMs, afterMs },
     })
   },
 }
 
-/** Resolves when every token has its coordinator by the new ring: from then on entries move. */
+/** Waits until every token has been claimed by its coordinator in the new ring. Entries start to move at that point. */
 async function claimed(fleet: Fleet): Promise<void> {
   const isClaimed = async () => (await fleet.reports()).every(({ copies }) => copies.tokens.claiming === 0)
   await until(isClaimed, 'all tokens are claimed', { everyMs: pollMs })
 }
 
-/** The p99 of operations, in milliseconds from when they began. */
+/** Returns the p99 latency in milliseconds, measured from each operation's actual start. */
 function latency(operations: readonly Operation[]): number {
   const times = operations.map(({ beganMs, endedMs }) => endedMs - beganMs)
   return Math.round(percentile(times, 0.99) * 100) / 100
 }
 
-/** Operations a second of one client, 80/20, 100-byte values. */
+/** Measures one client's throughput in ops/s, with 80% reads and 100-byte values. */
 async function throughput(stage: Stage, copies: 1 | 2): Promise<number> {
   const fleet = await stage.fleet({ size: 5, copies })
   const { sdk } = await stage.client(fleet.urls)

@@ -1,4 +1,7 @@
-/** One number that 200 callers count up without a pause, by streams and by requests, while its nodes die and restart. */
+/**
+ * 200 callers continuously increment one counter, over both the stream and POST transports, while nodes crash and
+ * restart.
+ */
 import type { Ringhold, RingholdError } from '@ringhold/sdk'
 import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
@@ -12,7 +15,7 @@ const key = 'visits'
 
 export const counter: Scenario = {
   name: 'counter',
-  title: '200 callers count one number up through a kill of its coordinator and a rolling restart',
+  title: '200 callers increment one counter through a coordinator crash and a rolling restart',
   async play(stage) {
     const fleet = await stage.fleet({ size })
     const { sdk: byStream } = await stage.client(fleet.urls)
@@ -27,7 +30,7 @@ export const counter: Scenario = {
       await fleet.kill(victim)
       await fleet.settle()
       const retries = clients.map((client) => client.stats().retries)
-      stage.check('the kill had both clients send commands again', !retries.includes(0), retries)
+      stage.check('both clients retried commands after the crash', !retries.includes(0), retries)
       fleet.spawn(victim)
       await fleet.settle()
       for (let index = 0; index < size; index++) {
@@ -47,8 +50,11 @@ export const counter: Scenario = {
       .findIndex((number, at) => number !== at + 1)
     stage.figure('slowestMs', Math.round(slowestMs))
     stage.check('no increment fails', failures.size === 0, Object.fromEntries(failures))
-    stage.check('the number is that of the increments', value === heard.length, { value, increments: heard.length })
-    stage.check('each number was told to one caller', wrongAt < 0, { wrongAt })
+    stage.check('the counter equals the number of increments', value === heard.length, {
+      value,
+      increments: heard.length,
+    })
+    stage.check('each counter value was returned to exactly one caller', wrongAt < 0, { wrongAt })
   },
 }
 
@@ -58,13 +64,13 @@ async function countOnce(stage: Stage, fleet: Fleet, client: Ringhold): Promise<
   const writes = (await fleet.reports()).reduce((sum, { sets }) => sum + sets, 0)
   const seen = { commands, writes, value: await client.get('once') }
   const isExact = Object.values(seen).every((count) => count === callers)
-  stage.check(`${callers} increments at once are ${callers} commands`, isExact, seen)
+  stage.check(`${callers} concurrent increments are sent as ${callers} commands`, isExact, seen)
 }
 
-/** Tally has the callers count, and keeps what they heard. */
+/** Runs the concurrent callers and records the values that their increments return. */
 class Tally {
   readonly heard: number[] = []
-  /** By code. */
+  /** Number of failed increments by error code. */
   readonly failures = new Map<string, number>()
   slowestMs = 0
   #isOver = false
@@ -76,7 +82,7 @@ class Tally {
 
   async perSecond(stage: Stage): Promise<number> {
     const [before, since] = [this.heard.length, performance.now()]
-    await until(() => this.heard.length >= before + 10 * callers, 'the callers count')
+    await until(() => this.heard.length >= before + 10 * callers, 'the callers make progress')
     await wait(stage, 0, 15)
     return Math.round((1_000 * (this.heard.length - before)) / (performance.now() - since))
   }
@@ -86,7 +92,10 @@ class Tally {
     await Promise.all(this.#callers)
   }
 
-  /** A caller ends with its first failure: one that fails at once would never let the play go on. */
+  /**
+   * Increments in a loop until stopped. A caller exits on its first error, because a loop of immediate failures would
+   * starve the event loop.
+   */
   async #count(client: Ringhold): Promise<void> {
     try {
       while (!this.#isOver) {

@@ -1,4 +1,4 @@
-/** Deletes stay deleted, while nodes join, leave, die and are cut off. */
+/** Checks that deleted keys stay deleted while nodes join, leave, crash and are partitioned. */
 import type { Network } from '../network.ts'
 import type { Operation } from '../operation.ts'
 import type { Scenario } from '../scenario.ts'
@@ -8,13 +8,13 @@ const atOnce = 500
 
 export const deletes: Scenario = {
   name: 'deletes',
-  title: 'keys are deleted while nodes join, leave and die; then everything moves once more',
+  title: 'keys are deleted while nodes join, leave and crash; then the fleet rebalances again',
   play: (stage) => playDeletes(stage, undefined),
 }
 
 export const deletesThroughSplit: Scenario = {
   name: 'deletes-through-split',
-  title: 'the same with a node cut off in the middle of it',
+  title: 'keys are deleted while nodes join, leave and crash, and one node is partitioned',
   needsNetwork: true,
   play: async (stage) => playDeletes(stage, await stage.network(6)),
 }
@@ -31,7 +31,7 @@ async function playDeletes(stage: Parameters<Scenario['play']>[0], network: Netw
     async () => fleet.spawn(size),
     () => fleet.node(leaver).end('SIGTERM'),
     () => fleet.kill(victim),
-    // It may take as long to leave as others take to copy what it holds.
+    // Wait for the node to exit before restarting it. A graceful leave lasts until other nodes have copied its entries.
     () => fleet.node(leaver).ended.then(() => fleet.spawn(leaver)),
     ...(network ? [() => network.cut([4], [0, 2, 5]), () => network.heal()] : []),
   ]

@@ -1,4 +1,4 @@
-/** A node that stands still, as a paused machine does, and wakes up believing that no time has passed. */
+/** Pauses a node with SIGSTOP, like a suspended VM. The node resumes with an outdated view of the fleet. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '#support/until.js'
 import { getAt, setAt } from '../direct.ts'
@@ -14,7 +14,7 @@ const deadWithinMs = 60_000
 
 export const freeze: Scenario = {
   name: 'freeze',
-  title: 'one node is frozen and wakes again, under load',
+  title: 'one node is paused and resumed, under load',
   async play(stage) {
     const fleet = await stage.fleet({ size: sizeOf(stage, 3) })
     const keys = keysOf(entries)
@@ -25,9 +25,11 @@ export const freeze: Scenario = {
     const { stop } = await traffic(stage, fleet, { keys })
     await wait(stage, 1, 20)
     zombie.signal('SIGSTOP')
-    await until(() => isDead(fleet, zombie.name), 'the others hold the frozen node dead', { withinMs: deadWithinMs })
+    await until(() => isDead(fleet, zombie.name), 'the other nodes have declared the paused node dead', {
+      withinMs: deadWithinMs,
+    })
     await wait(stage, 0, 25)
-    // What reaches it while it sleeps lies in its sockets and is read the moment it wakes.
+    // Requests sent to the paused node wait in its socket buffers, and the node reads them as soon as it resumes.
     const probing = probe(zombie.url, own, stage.isLong ? probeForMs.long : probeForMs.short)
     await pause(500)
     zombie.signal('SIGCONT')
@@ -45,13 +47,16 @@ export const freeze: Scenario = {
   },
 }
 
-/** Whether every node but the frozen one, which does not answer, holds it dead. */
+/** Returns whether all other nodes have declared the paused node dead. */
 async function isDead(fleet: Fleet, name: string): Promise<boolean> {
   const others = await fleet.topologies(({ name: other }) => other !== name)
   return others.every(({ members }) => members.some((member) => member.name === name && member.status === 'dead'))
 }
 
-/** Asks the node itself, all the time, for what it coordinated; every answer that it gives is judged with the rest. */
+/**
+ * Continuously reads and writes the given keys directly on one node, and returns the operations for the consistency
+ * check.
+ */
 async function probe(url: string, keys: readonly string[], forMs: number): Promise<Operation[]> {
   const end = performance.now() + forMs
   const operations: Operation[] = []

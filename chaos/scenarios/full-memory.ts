@@ -1,4 +1,7 @@
-/** A fleet that is full stays calm: what is evicted is not sent back and forth, and what is in use survives a death. */
+/**
+ * Checks a fleet at its memory limit: anti-entropy repair must not keep restoring evicted entries, and hot keys must
+ * survive a node crash.
+ */
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import { keysOf, wait } from './play.ts'
@@ -10,12 +13,12 @@ const survivalMin = 0.99
 
 export const fullMemory: Scenario = {
   name: 'full-memory',
-  title: 'a fleet at 100 % of its memory is written to, then one node is killed',
+  title: 'a fleet at its memory limit takes writes, then one node is killed',
   async play(stage) {
     const fleet = await stage.fleet({ size: 5, memory: '16MiB' })
     const client = await stage.client(fleet.urls)
     const value = 'v'.repeat(valueChars)
-    // Twice what five times 16 MiB hold of two copies.
+    // Write twice as much data as five 16 MiB nodes can hold with two copies.
     await stage.fill(client, keysOf(80_000, 'old'), value)
     const before = await repairBytes(fleet)
     const hot = keysOf(2_000, 'hot')
@@ -34,7 +37,7 @@ export const fullMemory: Scenario = {
     const writes = client.operations.filter(({ kind, result }) => kind === 'set' && result === 'done')
     const written = writes.reduce((sum, write) => sum + (write.value?.length ?? 0), 0)
     const repaired = (await repairBytes(fleet)) - before
-    stage.check('repair sends at most 2 % of what is written', repaired <= written * repairShareMax, {
+    stage.check('repair traffic is at most 2% of the bytes written', repaired <= written * repairShareMax, {
       ...{ repaired, written, share: Math.round((repaired / written) * 10_000) / 10_000 },
       evictions: (await fleet.reports()).map((report) => (report as { evictions?: number }).evictions),
     })
@@ -45,13 +48,13 @@ export const fullMemory: Scenario = {
     const used = [...new Set(reads.map(({ key }) => key))]
     await fleet.kill(2)
     await fleet.agree()
-    // A read that times out on a busy machine says nothing of what survived.
+    // Use a long timeout, so that a slow read on a busy machine is not mistaken for a lost key.
     const reader = await stage.client(fleet.urls, { timeoutMs: 20_000 })
     const read = await stage.readAll(reader, used)
     const found = read.filter(({ value }) => value !== undefined).length
     const failed = read.filter(({ result }) => result !== 'done').length
     const share = found / used.length
-    stage.check('99 % of what was read within a minute survives the kill', share >= survivalMin, {
+    stage.check('99% of the keys read in the last minute survive the crash', share >= survivalMin, {
       ...{ found, failed, of: used.length, share: Math.round(share * 10_000) / 10_000 },
     })
   },

@@ -13,7 +13,7 @@ import { overload } from './overload.ts'
 import { join, rollingRestart } from './planned.ts'
 import { split } from './split.ts'
 
-/** scenarios are all of them, in the order in which they are played. */
+/** All scenarios, in the order in which they run. */
 export const scenarios: readonly Scenario[] = [
   ...[killOne, killEach, killTwoOfThree, join, rollingRestart, killMidSync, freeze, split],
   ...[
@@ -30,10 +30,10 @@ export const scenarios: readonly Scenario[] = [
   ],
 ]
 
-/** scenarioOf returns the scenario of a name. Throws a TypeError where there is none. */
+/** Returns the scenario with the given name. Throws a TypeError if the name is unknown. */
 export function scenarioOf(name: string): Scenario {
   const scenario = scenarios.find((each) => each.name === name)
   if (scenario === undefined)
-    throw new TypeError(`there is no scenario ${name}; there are ${scenarios.map((each) => each.name).join(', ')}`)
+    throw new TypeError(`unknown scenario ${name}; expected one of ${scenarios.map((each) => each.name).join(', ')}`)
   return scenario
 }

@@ -1,4 +1,4 @@
-/** Nodes that die: one under load, one after another, two at once. */
+/** Node crash scenarios: one node under load, every node in sequence, and two nodes at once. */
 import type { Scenario } from '../scenario.ts'
 import { judgeFailures, keysOf, sizeOf, traffic, wait } from './play.ts'
 
@@ -14,7 +14,8 @@ export const killOne: Scenario = {
     const keys = keysOf(entries)
     const filler = await stage.client(fleet.urls)
     const filled = await stage.fill(filler, keys)
-    // Processes that have just started may answer late: such a write says that it has one copy, and gets its second behind.
+    // A replica that has just started may respond late. The write then reports one copy, and the second copy follows
+    // asynchronously.
     stage.figure('acknowledgedWithOne', filled.filter(({ copies }) => copies !== 2).length)
     await fleet.settle(repairWithinMs)
     await stage.judgeHoldings(fleet, entries)
@@ -23,7 +24,7 @@ export const killOne: Scenario = {
     const faultMs = performance.now()
     await fleet.kill(1)
     const repairedMs = await fleet.settle(repairWithinMs)
-    stage.check('two copies of everything again within 30 s', repairedMs <= repairWithinMs, {
+    stage.check('every key has two copies again within 30 s', repairedMs <= repairWithinMs, {
       ms: Math.round(repairedMs),
     })
     stage.figure('repairedMs', Math.round(repairedMs))
@@ -38,7 +39,7 @@ export const killOne: Scenario = {
 
 export const killEach: Scenario = {
   name: 'kill-each',
-  title: 'kill all nodes one after another, each after repair',
+  title: 'kill each node in sequence, waiting for repair in between',
   async play(stage) {
     const size = sizeOf(stage, 3)
     const fleet = await stage.fleet({ size })

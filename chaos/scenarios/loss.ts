@@ -1,4 +1,4 @@
-/** A network that loses packets. */
+/** Checks that packet loss between nodes causes neither false failure detection nor data loss. */
 import type { Scenario } from '../scenario.ts'
 import { keysOf, sizeOf, traffic, wait } from './play.ts'
 
@@ -7,7 +7,7 @@ const share = 0.1
 
 export const loss: Scenario = {
   name: 'loss',
-  title: '10 % of the packets between nodes are lost, under load',
+  title: '10% of the packets between nodes are dropped, under load',
   needsNetwork: true,
   async play(stage) {
     const size = sizeOf(stage, 3)

@@ -1,4 +1,4 @@
-/** The move of entries to a new node is broken off, by the death of either end, near its beginning, middle and end. */
+/** Interrupts rebalancing to a new node by killing the source or the target, near the start, the middle and the end. */
 import type { NodeProcess } from '#support/node-process.js'
 import { until } from '#support/until.js'
 import type { Fleet, Report } from '../fleet.ts'
@@ -33,7 +33,7 @@ export const killMidSync: Scenario = {
 
 interface Kill {
   readonly fleet: Fleet
-  /** How many nodes there were before the one that is the target of the sync. */
+  /** Number of nodes in the fleet before the new node joins. */
   readonly size: number
   readonly keys: readonly string[]
   readonly filled: readonly Operation[]
@@ -41,14 +41,14 @@ interface Kill {
   readonly victim: 'target' | 'source' | 'second source'
 }
 
-/** Returns the place of the node that was killed. */
+/** Adds a node, kills the victim during the sync and checks the result. Returns the index of the killed node. */
 async function playKill(stage: Stage, { fleet, size, keys, filled, share, victim }: Kill): Promise<number> {
   const target = fleet.spawn(size)
   const seen = await entriesAt(target, ((keys.length * fleet.copies) / (size + 1)) * share)
   const index = { target: size, source: 0, 'second source': size - 1 }[victim]
   await fleet.kill(index)
   const ms = Math.round(await fleet.settle(finishWithinMs))
-  stage.check(`${victim} killed at ${share * 100} %: finished within 60 s`, ms <= finishWithinMs, {
+  stage.check(`${victim} killed at ${share * 100}%: rebalancing finishes within 60 s`, ms <= finishWithinMs, {
     ms,
     entriesThen: seen,
   })
@@ -57,7 +57,7 @@ async function playKill(stage: Stage, { fleet, size, keys, filled, share, victim
   return index
 }
 
-/** Brings the fleet back to the nodes that it had before the sync. */
+/** Restores the fleet's membership to what it was before the new node joined. */
 async function restore(fleet: Fleet, size: number, killed: number): Promise<void> {
   if (killed === size) return
   await fleet.node(size).end('SIGTERM')
@@ -65,7 +65,7 @@ async function restore(fleet: Fleet, size: number, killed: number): Promise<void
   await fleet.settle(finishWithinMs)
 }
 
-/** Waits until the new node holds so many entries; returns how many it then had. */
+/** Waits until the node holds at least the given number of entries, and returns the actual number. */
 function entriesAt({ url }: NodeProcess, entries: number): Promise<number> {
   const count = async () => {
     const reply = await fetch(`${url}/v1/stats`, { signal: AbortSignal.timeout(1_000) })
@@ -73,5 +73,5 @@ function entriesAt({ url }: NodeProcess, entries: number): Promise<number> {
     const held = copies.entries.coordinated + copies.entries.replicas
     return held >= entries && held
   }
-  return until(count, 'the new node has its share', { everyMs: 2 }) as Promise<number>
+  return until(count, 'the new node has received enough entries', { everyMs: 2 }) as Promise<number>
 }

@@ -1,4 +1,4 @@
-/** More requests by HTTP than the nodes have processor time for. */
+/** Checks load shedding by sending more HTTP requests than the nodes have CPU time for. */
 import { get } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Fleet } from '../fleet.ts'
@@ -10,21 +10,21 @@ const coreShare = 1 / 3
 const times = 3
 const servedMin = 0.7
 const normalAfterS = 5
-/** As in deploy/kubernetes. */
+/** Matches the probe timeout in deploy/kubernetes. */
 const probeTimeoutMs = 3_000
-/** Enough to leave no node idle. */
+/** Enough concurrent requests to keep every node busy. */
 const underWay = 48
 
 export const overload: Scenario = {
   name: 'overload',
-  title: 'three nodes that share a third of a core are offered three times what they can do',
+  title: 'three nodes that share a third of a core receive three times their capacity',
   async play(stage) {
     const [measureS, overloadS] = stage.isLong ? [15, 60] : [6, 20]
     const fleet = await stage.fleet({ size: 3 })
     const keys = keysOf(1_000)
     await stage.fill(await stage.client(fleet.urls), keys)
     const load = new RestLoad(fleet.urls, keys)
-    // Capacity is that of nodes whose code is compiled.
+    // Warm up first, so that capacity is measured on JIT-compiled code.
     await load.saturate(underWay, measureS)
     const limit = stage.limit(fleet, coreShare)
     const capacity = Math.round((await load.saturate(underWay, measureS)).served / measureS)
@@ -41,14 +41,14 @@ export const overload: Scenario = {
     const share = Math.round((100 * tally.served) / overloadS / capacity) / 100
     stage.check(`at least ${servedMin} × the capacity is served`, share >= servedMin, { share, capacity, ...tally })
     const failed = after.refused + after.unanswered + after.unsent
-    stage.check(`${normalAfterS} s later nothing fails`, failed === 0 && after.served > 0, after)
-    stage.check('every probe is answered', probes.failed === 0, probes)
+    stage.check(`no request fails ${normalAfterS} s after the overload ends`, failed === 0 && after.served > 0, after)
+    stage.check('every readiness probe succeeds', probes.failed === 0, probes)
     const deaths = (await fleet.reports()).reduce((sum, { gossip }) => sum + gossip.deaths, 0)
     stage.check('no member is declared dead', deaths === 0, { deaths })
   },
 }
 
-/** Asks each node once a second whether it is ready, by a new connection each time. */
+/** Sends each node a readiness probe once a second, on a new connection each time. */
 async function probe(fleet: Fleet, seconds: number): Promise<{ readonly asked: number; readonly failed: number }> {
   const answers: Promise<boolean>[] = []
   for (let second = 0; second < seconds; second++) {

@@ -1,4 +1,4 @@
-/** Planned changes, which nobody may notice: a sixth node joins, all nodes are restarted in turn. */
+/** Planned changes that must be invisible to clients: adding a node, and a rolling restart. */
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import { readThroughAnyNode } from '../any-node.ts'
 import type { Fleet } from '../fleet.ts'
@@ -11,7 +11,7 @@ const movedMax = 1.05
 
 export const join: Scenario = {
   name: 'join',
-  title: 'a node joins those that hold 5,000 keys',
+  title: 'a node joins a fleet that holds 5,000 keys',
   async play(stage) {
     const size = sizeOf(stage, 3)
     const fleet = await stage.fleet({ size })
@@ -35,7 +35,7 @@ export const join: Scenario = {
     const settledMs = await fleet.settle(60_000)
     isOver = true
     await reading
-    stage.check('5,000 keys at every moment through any node', rounds.least === entries, rounds)
+    stage.check('all 5,000 keys stay readable through any node', rounds.least === entries, rounds)
     stage.figure('settledMs', Math.round(settledMs))
     await judgeMoves(stage, fleet, { keys, before })
     await stage.judgeHoldings(fleet, entries)
@@ -43,7 +43,9 @@ export const join: Scenario = {
   },
 }
 
-/** Compares what the nodes pulled with what must move: the entries of each owner that a token did not have before. */
+/**
+ * Compares the number of entries that the nodes pulled with the necessary minimum, which is one per key and new owner.
+ */
 async function judgeMoves(
   stage: Stage,
   fleet: Fleet,
@@ -56,10 +58,15 @@ async function judgeMoves(
     byRing += ringAfter.owners(ringAfter.token(key)).filter((owner) => !ownersBefore.includes(owner)).length
   }
   const pulled = (await fleet.reports()).reduce((sum, { copies }) => sum + copies.pulledEntries, 0)
-  // A fair share of all copies for the one that came.
+  // The new node's share of all copies in a perfectly balanced ring.
   const least = Math.round((keys.length * fleet.copies) / ringAfter.members.length)
   const times = Math.round((pulled / byRing) * 1_000) / 1_000
-  stage.check('at most 1.05 × what must move has moved', times <= movedMax, { pulled, byRing, least, times })
+  stage.check('at most 1.05 × the necessary number of entries moved', times <= movedMax, {
+    pulled,
+    byRing,
+    least,
+    times,
+  })
 }
 
 async function topologyOf(fleet: Fleet): Promise<Topology> {
@@ -68,7 +75,7 @@ async function topologyOf(fleet: Fleet): Promise<Topology> {
 
 export const rollingRestart: Scenario = {
   name: 'rolling-restart',
-  title: 'all nodes are restarted in turn by SIGTERM, under load',
+  title: 'rolling restart of all nodes with SIGTERM, under load',
   async play(stage) {
     const size = sizeOf(stage, 3)
     const fleet = await stage.fleet({ size })
@@ -76,7 +83,7 @@ export const rollingRestart: Scenario = {
     const filler = await stage.client(fleet.urls)
     const filled = await stage.fill(filler, keys)
     const { stop } = await traffic(stage, fleet, { keys })
-    // Clients and nodes that have just started answer late for reasons of their own.
+    // Warm up first, because clients and nodes are slow right after startup.
     await wait(stage, 2, 5)
     const nodes: { stopMs: number; backMs: number }[] = []
     for (let index = 0; index < size; index++) {

@@ -1,4 +1,4 @@
-/** What most scenarios do: keys, waiting, load by several clients, and judging what clients saw fail. */
+/** Building blocks for scenarios: test keys, waits, background load and a check for failed operations. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Fleet } from '../fleet.ts'
 import type { OpenLoad, OpenLoadOptions } from '../open-load.ts'
@@ -7,17 +7,17 @@ import type { Stage } from '../stage.ts'
 
 const perSecond = { short: 600, long: 3_000 }
 
-/** keysOf returns so many keys, always the same ones. */
+/** Returns the keys `prefix:1` to `prefix:count`. */
 export function keysOf(count: number, prefix = 'key'): string[] {
   return Array.from({ length: count }, (_, at) => `${prefix}:${at + 1}`)
 }
 
-/** wait waits the longer time in long runs. */
+/** Waits `short` seconds in a short run and `long` seconds in a long run. */
 export function wait(stage: Stage, short: number, long: number): Promise<void> {
   return pause((stage.isLong ? long : short) * 1_000)
 }
 
-/** sizeOf is how many nodes a scenario needs: five in long runs, and fewer in short ones where the fault does not ask for more. */
+/** Returns the fleet size: five nodes in a long run, and `short` nodes in a short run. */
 export function sizeOf(stage: Stage, short: number): number {
   return stage.isLong ? 5 : short
 }
@@ -25,11 +25,11 @@ export function sizeOf(stage: Stage, short: number): number {
 export interface Traffic {
   readonly load: OpenLoad
   readonly clients: readonly Client[]
-  /** Ends the load and returns all that its clients did. */
+  /** Stops the load and returns all operations of its clients. */
   stop(): Promise<Operation[]>
 }
 
-/** traffic begins 80/20 load by three clients, at a rate that leaves two cores some air. */
+/** Starts a background load of 80% reads from three clients, at a rate that does not saturate two cores. */
 export async function traffic(
   stage: Stage,
   fleet: Fleet,
@@ -44,7 +44,7 @@ export async function traffic(
   return { load, clients, stop }
 }
 
-/** judgeFailures checks that no operation fails that was begun later than `graceMs` after the fault. */
+/** Checks that every operation that started more than `graceMs` after the fault succeeded. */
 export function judgeFailures(
   stage: Stage,
   operations: readonly Operation[],
@@ -54,7 +54,8 @@ export function judgeFailures(
   const late = failed.filter(({ beganMs }) => beganMs > faultMs + graceMs)
   const codes = new Map<string, number>()
   for (const { code = '' } of failed) codes.set(code, (codes.get(code) ?? 0) + 1)
-  const promise = graceMs > 0 ? `no operation fails that begins ${graceMs} ms after the fault` : 'no operation fails'
+  const promise =
+    graceMs > 0 ? `no operation fails if it starts more than ${graceMs} ms after the fault` : 'no operation fails'
   stage.check(promise, late.length === 0, {
     ...{ failed: late.length, before: failed.length - late.length, of: operations.length },
     codes: Object.fromEntries(codes),

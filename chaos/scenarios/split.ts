@@ -1,4 +1,7 @@
-/** A network that is split in two while both sides write and delete, and heals. */
+/**
+ * Partitions the fleet in two, writes and deletes on both sides, and checks that the data converges after the partition
+ * heals.
+ */
 import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
 import type { Network } from '../network.ts'
@@ -17,7 +20,7 @@ const settledWithinMs = 30_000
 
 export const split: Scenario = {
   name: 'split',
-  title: 'a split of two and three nodes with conflicting writes and deletes, and its healing',
+  title: 'a partition into two and three nodes with conflicting writes and deletes, which then heals',
   needsNetwork: true,
   async play(stage) {
     const network = await stage.network(6)
@@ -42,7 +45,7 @@ export const split: Scenario = {
       await wait(stage, 1, 20)
     }
     const failed = history.filter(({ result }) => result !== 'done')
-    stage.check('each side serves', failed.length === 0, {
+    stage.check('both sides serve requests', failed.length === 0, {
       failed: failed.length,
       codes: [...new Set(failed.map(({ code }) => code))],
     })
@@ -50,16 +53,20 @@ export const split: Scenario = {
     const since = performance.now()
     await network.heal()
     const oneRingMs = await fleet.agree(60_000)
-    stage.check('one ring within 15 s of the healing', oneRingMs <= ringWithinMs, { ms: Math.round(oneRingMs) })
+    stage.check('all nodes agree on one ring within 15 s after the partition heals', oneRingMs <= ringWithinMs, {
+      ms: Math.round(oneRingMs),
+    })
     await fleet.settle(60_000)
     const settledMs = performance.now() - since
-    stage.check('settled within 30 s of the healing', settledMs <= settledWithinMs, { ms: Math.round(settledMs) })
+    stage.check('the fleet converges within 30 s after the partition heals', settledMs <= settledWithinMs, {
+      ms: Math.round(settledMs),
+    })
     await stage.judgeEnd(fleet, keys, history)
     await stage.judgeHoldings(fleet, both.length + untouched.length)
   },
 }
 
-/** Resolves when the nodes of each side have a ring of themselves, and coordinate all that this ring gives them. */
+/** Waits until each side of the partition has formed its own ring and claimed all tokens. */
 async function apart(fleet: Fleet): Promise<void> {
   const isApart = async () => {
     const rings = (await fleet.topologies()).map(
@@ -68,10 +75,12 @@ async function apart(fleet: Fleet): Promise<void> {
     if (!sides.every((side) => side.every((index) => rings[index] === side.length))) return false
     return (await fleet.reports()).every(({ copies }) => copies.tokens.claiming === 0)
   }
-  await until(isApart, 'each side has a ring of its own, and serves', { withinMs: apartWithinMs, everyMs: 25 })
+  await until(isApart, 'each side has its own ring and serves requests', { withinMs: apartWithinMs, everyMs: 25 })
 }
 
-/** A client that reaches one side only: the other nodes' addresses lead nowhere. */
+/**
+ * Connects a client that can reach only one side of the partition. The other nodes are mapped to an unassigned address.
+ */
 function clientOf(
   stage: Stage,
   { fleet, network, side }: { readonly fleet: Fleet; readonly network: Network; readonly side: readonly number[] },
