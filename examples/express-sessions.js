@@ -1,4 +1,4 @@
-/** Sessions of Express. They are in the fleet, so that any process can answer the next request. */
+/** Stores Express sessions in Ringhold, so that any application process can handle the next request. */
 import { once } from 'node:events'
 import { Ringhold } from '@ringhold/sdk'
 import { sessionStore } from '@ringhold/sdk/session'
@@ -7,7 +7,7 @@ import session from 'express-session'
 
 const client = await Ringhold.connect({ nodes: process.env.NODES ?? 'http://127.0.0.1:7001' })
 
-/** Each application stands for a process of its own. */
+/** Starts an Express app. Each app simulates a separate process. */
 function newApp() {
   const app = express()
   const store = sessionStore(client.cache('sessions'), { Store: session.Store })

@@ -1,4 +1,4 @@
-/** The client as a part of a Fastify application: it connects before the first request, and closes with the application. */
+/** Registers the client as a Fastify plugin. It connects before the first request and closes with the application. */
 import { ringholdPlugin } from '@ringhold/sdk/fastify'
 import Fastify from 'fastify'
 

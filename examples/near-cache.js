@@ -1,4 +1,4 @@
-/** Values that are read often stay in the process. Nodes tell it when one has changed. */
+/** The near cache keeps frequently read values in process memory. Nodes send an invalidation when a value changes. */
 import { Ringhold } from '@ringhold/sdk'
 
 const nodes = process.env.NODES ?? 'http://127.0.0.1:7001'
@@ -11,7 +11,7 @@ const { hits } = cache.stats().nearCache
 console.log(hits > 900 ? 'nearly all were answered here' : `only ${hits} were answered here`) // → nearly all were answered here
 
 await other.set('settings', { theme: 'light' })
-// The news is here within milliseconds, and after a second at the latest.
+// The invalidation usually arrives within milliseconds. The old value is served for one second at most.
 while ((await cache.get('settings')).theme !== 'light') await new Promise((resolve) => setTimeout(resolve, 1))
 console.log(await cache.get('settings')) // → { theme: 'light' }
 

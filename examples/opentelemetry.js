@@ -1,6 +1,7 @@
 /**
- * Client and node in one trace. The SDK tells of its calls by node:diagnostics_channel, and takes along to which trace they belong.
- * With `RINGHOLD_LOG_LEVEL=debug` the node logs its part of each, of which a collector makes a span.
+ * Shows the client and the node in one OpenTelemetry trace. The SDK publishes its calls on node:diagnostics_channel and
+ * sends the trace context to the node. With `RINGHOLD_LOG_LEVEL=debug`, the node logs each traced command, and a
+ * collector can turn that log line into a span.
  */
 import { spawn } from 'node:child_process'
 import { tracingChannel } from 'node:diagnostics_channel'
@@ -12,7 +13,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { Ringhold } from '@ringhold/sdk'
 
-// An application has this already, with an exporter to its collector.
+// Standard OpenTelemetry setup. A real application would export to its collector instead.
 const exporter = new InMemorySpanExporter()
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
 trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }))
@@ -34,13 +35,13 @@ tracingChannel('ringhold:command').subscribe({
   },
 })
 
-// A node of its own, whose log can be read here.
+// Start a dedicated node, so that this example can read its log.
 const program = fileURLToPath(import.meta.resolve('@ringhold/cache-node/main'))
 const settings = { RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0', RINGHOLD_LOG_LEVEL: 'debug' }
 const node = spawn(process.execPath, [program], { env: { ...process.env, ...settings } })
 const log = on(createInterface({ input: node.stdout }), 'line')
 
-/** logged resolves with the next line of the log that says this. */
+/** Resolves with the node's next log entry that has the given message. */
 async function logged(message) {
   for (;;) {
     const [line] = (await log.next()).value
@@ -56,7 +57,7 @@ await tracer.startActiveSpan('GET /products', async (request) => {
   request.end()
 })
 
-// What a collector does with the line.
+// Convert the log line into a span, as a collector would.
 const { traceparent, command, time, ms } = await logged('command completed')
 const [, traceId, spanId] = traceparent.split('-')
 const parent = trace.setSpanContext(context.active(), { traceId, spanId, traceFlags: 1, isRemote: true })

@@ -1,4 +1,4 @@
-/** Store, read and delete. */
+/** Sets, gets and deletes a key. */
 import { Ringhold } from '@ringhold/sdk'
 
 const cache = await Ringhold.connect({ nodes: process.env.NODES ?? 'http://127.0.0.1:7001' })

@@ -1,4 +1,4 @@
-/** Three requests a minute for each address, however many processes serve them. */
+/** Limits each IP address to three requests per minute, counted across all application processes. */
 import { once } from 'node:events'
 import { Ringhold } from '@ringhold/sdk'
 import { expressRateLimitStore } from '@ringhold/sdk/rate-limit'
@@ -6,7 +6,7 @@ import express from 'express'
 import { rateLimit } from 'express-rate-limit'
 
 const client = await Ringhold.connect({ nodes: process.env.NODES ?? 'http://127.0.0.1:7001' })
-// A fleet that cannot be reached lets everybody in.
+// With `failOpen`, all requests are allowed while the fleet is unreachable.
 const limits = client.cache('limits', { failOpen: true })
 await limits.clear()
 

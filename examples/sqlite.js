@@ -1,4 +1,7 @@
-/** A cache in front of a database: it is asked once, whoever misses the value, and again after a change. Needs node:sqlite. */
+/**
+ * Caches a database query with `getOrSet`. Concurrent misses share one query, and deleting the key forces a reload.
+ * Requires node:sqlite.
+ */
 import { DatabaseSync } from 'node:sqlite'
 import { Ringhold } from '@ringhold/sdk'
 
@@ -13,7 +16,7 @@ let queries = 0
 function productOf(id) {
   const load = () => {
     queries++
-    // SQLite's rows have no prototype, and JSON does not mind.
+    // node:sqlite returns objects without a prototype, which serialize to JSON normally.
     return select.get(id)
   }
   return cache.getOrSet(`product:${id}`, load, { ttlMs: 60_000, staleIfErrorMs: 3_600_000 })

@@ -1,9 +1,9 @@
 /**
- * Failover: nodes die while the load goes on. A request that no node answers is sent again, to another one, as any client would do:
- * then all must succeed, within 10 s each, and every key must still be there. The other settings are in load.ts.
+ * Failover test: nodes crash under load. An unanswered request is retried on another node. Every request must succeed
+ * within 10 s, and no key may be lost. See load.ts for the settings.
  *
- *      npm run k6 -- failover                                     kills a node of its own fleet, and starts it again
- *      k6 run -e NODES=http://127.0.0.1:7001 k6/failover.ts       kill one meanwhile: npx ringhold kill node-2
+ *       npm run k6 -- failover                                     starts a fleet, then kills and restarts a node
+ *       k6 run -e NODES=http://127.0.0.1:7001 k6/failover.ts       kill a node yourself: npx ringhold kill node-2
  */
 import { sleep } from 'k6'
 import { Counter, Trend } from 'k6/metrics'
@@ -15,7 +15,7 @@ const waitMsMax = 10_000
 const pauseSeconds = 0.1
 
 const retried = new Counter('ringhold_retried')
-/** From the first attempt of a request that failed until it succeeded. */
+/** Time from a request's first, failed attempt until a retry is answered. */
 const outageMs = new Trend('ringhold_outage_ms', true)
 
 export const options = optionsOf(steadily(), {
@@ -24,7 +24,7 @@ export const options = optionsOf(steadily(), {
   ringhold_outage_ms: [`max<${waitMsMax}`],
 })
 
-/** The owner first, then the others in turn: whoever does not own the key passes the request on. */
+/** Tries the key's coordinator first, then retries round-robin on all nodes, which forward the request. */
 const send: Send = (route, call) => {
   const begunAt = Date.now()
   let reply = route.send(call, 'owner')

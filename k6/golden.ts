@@ -1,4 +1,4 @@
-/** The golden vectors of the ring, checked inside k6: the same file runs here and must give the same bits. */
+/** Checks the ring's golden vectors inside k6, whose JavaScript engine must compute the same results as V8. */
 import { check } from 'k6'
 import { hash32, Ring, type RingInput } from '../sdk/src/ring/index.ts'
 
@@ -13,7 +13,7 @@ interface Golden {
 
 const golden = JSON.parse(open('../sdk/golden/ring-vectors.json')) as Golden
 
-/** checkGolden checks hash, token and owners of every golden key in every golden ring, and the rings' checksums. */
+/** Checks each golden ring's checksum, and the hash, token and owners of every key in it. */
 export function checkGolden(): void {
   for (const { title, checksum, vectors, ...input } of golden.rings) {
     const ring = new Ring(input)

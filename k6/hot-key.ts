@@ -1,8 +1,8 @@
 /**
- * Hot key: HOT_PERCENT (50) of all requests are for one key, so one node has most of the work. `npx ringhold top` shows the key
- * meanwhile. The other settings are in load.ts.
+ * Hot-key test: HOT_PERCENT (default 50) percent of all requests go to one key, so one node does most of the work. `npx
+ * ringhold top` shows the key during the run. See load.ts for the other settings.
  *
- *      npm run k6 -- hot-key -e HOT_PERCENT=90
+ *       npm run k6 -- hot-key -e HOT_PERCENT=90
  */
 import { fill, keyOf, optionsOf, steadily, summarize, turn } from './load.ts'
 import type { Plan } from './route.ts'

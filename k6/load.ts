@@ -1,9 +1,9 @@
 /**
- * What the load scripts share: 80 % reads and 20 % writes at a rate that the fleet does not slow down (an open model), over keys of
- * Zipf popularity, and what is counted.
+ * The workload and metrics that all load scripts share: 80% reads and 20% writes over Zipf-distributed keys, at an
+ * arrival rate that is independent of response times (open model). The settings and their defaults are:
  *
- *      RATE 500 requests a second     DURATION 30s      KEYS 10000      VALUE_BYTES 100
- *      MODE owner | any               P99_MS 100        VUS_MAX 200     SUMMARY k6-NAME.json
+ *       RATE 500 requests a second     DURATION 30s      KEYS 10000      VALUE_BYTES 100
+ *       MODE owner | any               P99_MS 100        VUS_MAX 200     SUMMARY k6-NAME.json
  */
 import http from 'k6/http'
 import { Counter, Rate, Trend } from 'k6/metrics'
@@ -30,16 +30,16 @@ const failures = new Counter('ringhold_failures')
 
 http.setResponseCallback(http.expectedStatuses(200, 201, 204, 304, 404))
 
-/** virtualUsers is how many send. */
+/** The initial and maximum number of k6 virtual users. */
 export const virtualUsers = { preAllocatedVUs: Math.min(50, vusMax), maxVUs: vusMax }
 
-/** steadily is a scenario of RATE requests a second. */
+/** Returns a k6 scenario with a constant rate of RATE requests per second. */
 export function steadily(byDefault = '30s'): Scenario {
   const duration = text('DURATION', byDefault)
   return { executor: 'constant-arrival-rate', rate, timeUnit: '1s', duration, ...virtualUsers }
 }
 
-/** quickAndWhole are the thresholds of a healthy fleet. */
+/** The latency, error and hit-ratio thresholds that a healthy fleet must meet. */
 export const quickAndWhole = {
   'http_req_failed{op:get}': ['rate<0.001'],
   'http_req_failed{op:set}': ['rate<0.001'],
@@ -49,19 +49,19 @@ export const quickAndWhole = {
   ringhold_wrong_owner: ['count==0'],
 }
 
-/** optionsOf are those of a script with one scenario. */
+/** Returns the k6 options for a script with a single scenario. */
 export function optionsOf(scenario: Scenario, thresholds: NonNullable<Options['thresholds']> = quickAndWhole): Options {
   return {
     setupTimeout: '5m',
     scenarios: { load: scenario },
     thresholds,
     summaryTrendStats: ['avg', 'med', 'p(90)', 'p(99)', 'max'],
-    // `url` would make a time series of every key; `name` stands for it.
+    // Omit the `url` tag, which would create a time series per key. The `name` tag identifies requests instead.
     systemTags: ['status', 'method', 'name', 'error', 'error_code', 'scenario', 'expected_response'],
   }
 }
 
-/** Send sends a call. Default: to its owner, or through any node, as MODE says. */
+/** Sends one request. By default, MODE decides whether it goes to the key's coordinator or to any node. */
 export type Send = (route: Route, call: Call) => Reply
 
 const sendOnce: Send = (route, call) => route.send(call, mode)
@@ -69,7 +69,7 @@ const sendOnce: Send = (route, call) => route.send(call, mode)
 const value = 'v'.repeat(valueBytes)
 const rankOf = zipf(keys)
 
-/** fill computes who owns what and writes every key once, so that reads hit. */
+/** Writes every key once so that later reads hit, and returns the routing table. */
 export function fill(send: Send = (route, call) => route.send(call, 'owner')): Plan {
   const plan = planOf(fetchTopology())
   const route = new Route(plan)
@@ -81,14 +81,14 @@ export function fill(send: Send = (route, call) => route.send(call, 'owner')): P
 
 let route: Route | undefined
 
-/** turn reads or writes one key: that one, or any by its popularity. */
+/** Reads or writes one key. The default key is drawn from the Zipf distribution. */
 export function turn(plan: Plan, key = keyOf(rankOf(Math.random())), send: Send = sendOnce): void {
   route ??= new Route(plan)
   if (Math.random() < readShare) get(route, key, send)
   else set(route, key, send)
 }
 
-/** askThrough reads a key, and writes it for so long where it is missing, as applications do. */
+/** Cache-aside access: reads a key and, on a miss, writes it with the given TTL. */
 export function askThrough(plan: Plan, ttlMs: number): void {
   route ??= new Route(plan)
   const key = keyOf(rankOf(Math.random()))
@@ -109,12 +109,12 @@ function set(route: Route, key: string, send: Send, headers: Record<string, stri
   if (status !== 201 && status !== 204) failures.add(1, { op: 'set', status: String(status) })
 }
 
-/** keyOf is the key of a rank; that of 0 is asked for most. */
+/** Returns the key for a popularity rank. Rank 0 is the most popular. */
 export function keyOf(rank: number): string {
   return `item:${rank}`
 }
 
-/** summarize writes a summary to the terminal and to a file. */
+/** Returns the end-of-run summary in the form that k6 writes to the terminal and to a JSON file. */
 export function summarize(name: string, data: SummaryData): Record<string, string> {
   const way = mode === 'owner' ? 'straight to the owner' : 'through any node'
   const title = `${name}: ${rate} requests a second, ${keys} keys, values of ${valueBytes} bytes, ${way}`

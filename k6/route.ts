@@ -1,47 +1,47 @@
 /**
- * The way of a request: which node it is sent to, and what a virtual user does when it was the wrong one.
+ * Chooses the node for each k6 request. There are two modes:
  *
- *      owner   token of the key ──► its coordinator, marked `ringhold-route: direct`; a wrong node answers 421,
- *              then the topology is fetched once and the request sent again
- *      any     nodes in turn; whoever is not the owner forwards
+ *       owner   Sends to the coordinator of the key's token with `ringhold-route: direct`. After a 421 (wrong node),
+ *               it refreshes the topology and retries once.
+ *       any     Sends round-robin to all nodes, which forward the request if necessary.
  *
- * A ring takes k6's interpreter about a third of a second. So `setup` computes it once and hands every virtual user a
- * plan, which is plain JSON: the URLs and, for each token, the number of its coordinator's URL.
+ * Building a ring takes k6's interpreter about 300 ms. `setup` therefore builds it once and passes each virtual user a
+ * JSON routing table with the node URLs and each token's coordinator.
  */
 import http, { type RefinedResponse, type ResponseType } from 'k6/http'
 import { Counter } from 'k6/metrics'
 import { tokenCount, tokenOf } from '../sdk/src/ring/index.ts'
 import { fetchTopology, onRing, ringOf, type Topology } from './topology.ts'
 
-/** wrongOwner counts replies 421. With a steady ring there are none. */
+/** Counts 421 (wrong node) responses. It stays at zero while the ring does not change. */
 export const wrongOwner = new Counter('ringhold_wrong_owner')
 
 export type Mode = 'owner' | 'any'
 export type Reply = RefinedResponse<ResponseType>
 
-/** Call is one request for a key. */
+/** A request for one key. */
 export interface Call {
   readonly method: 'GET' | 'PUT' | 'DELETE'
   readonly key: string
-  /** Cache; default: `default`. */
+  /** Cache name. Default: `default`. */
   readonly cache?: string
   readonly body?: string | ArrayBuffer
   readonly headers?: Record<string, string>
-  /** Tag by which k6 tells requests apart. Default: `get`, `set` or `delete`, by the method. */
+  /** The `op` tag that groups requests in k6's metrics. Default: `get`, `set` or `delete`, depending on the method. */
   readonly op?: string
-  /** `none` spares k6 to keep bodies that nobody looks at. Default: `text`. */
+  /** `none` makes k6 discard the response body. Default: `text`. */
   readonly responseType?: ResponseType
 }
 
-/** Plan is where the keys of a fleet are, as plain JSON. */
+/** A JSON-serializable routing table that maps tokens to node URLs. */
 export interface Plan {
   readonly seed: number
   readonly urls: readonly string[]
-  /** By token: the index of its coordinator in `urls`. */
+  /** For each token, the index of its coordinator in `urls`. */
   readonly coordinators: readonly number[]
 }
 
-/** planOf computes the ring of a topology and writes down who coordinates what. */
+/** Builds the routing table for a topology. */
 export function planOf(topology: Topology): Plan {
   const members = onRing(topology)
   const ring = ringOf(topology)
@@ -52,7 +52,7 @@ export function planOf(topology: Topology): Plan {
 
 const opOf = { GET: 'get', PUT: 'set', DELETE: 'delete' } as const
 
-/** Route sends the calls of one virtual user. */
+/** Routes and sends the requests of one virtual user. */
 export class Route {
   #plan: Plan
   #turn = 0
@@ -61,7 +61,7 @@ export class Route {
     this.#plan = plan
   }
 
-  /** send sends a call; in `owner` mode once more after a 421. */
+  /** Sends a request. In `owner` mode, it retries once after a 421 response. */
   send(call: Call, mode: Mode): Reply {
     const { urls } = this.#plan
     if (mode === 'any') return request(urls[this.#turn++ % urls.length] as string, call)
@@ -83,7 +83,7 @@ function request(url: string, call: Call, headers?: Record<string, string>): Rep
   const { method, key, cache = 'default', body = null, op = opOf[method] } = call
   return http.request(method, `${url}/v1/caches/${cache}/keys/${encodeURIComponent(key)}`, body, {
     headers: { ...call.headers, ...headers },
-    // Without a name of its own every key would become a time series.
+    // Set the `name` tag, or k6 would create a separate time series for every key's URL.
     tags: { name: `${method} key`, op },
     responseType: call.responseType ?? 'text',
   })

@@ -1,10 +1,10 @@
 /**
- * Smoke test: does a fleet do what it should, seen by a client that shares the ring but not the SDK?
+ * Smoke test of the HTTP API from a client that uses the SDK's ring code but not the SDK's client.
  *
- *      npm run k6 -- smoke                                  starts a fleet, runs this, stops it
- *      k6 run -e NODES=http://127.0.0.1:7001 k6/smoke.ts    against a fleet that is up
+ *       npm run k6 -- smoke                                  starts a fleet, runs the test and stops the fleet
+ *       k6 run -e NODES=http://127.0.0.1:7001 k6/smoke.ts    uses a running fleet
  *
- * Every check must pass, and with a steady ring no node may answer 421.
+ * Every check must pass, and no node may respond with 421 while the ring is stable.
  */
 import { check, group } from 'k6'
 import { scenario } from 'k6/execution'
@@ -24,11 +24,11 @@ export const options: Options = {
     http_req_failed: ['rate==0'],
     dropped_iterations: ['count==0'],
   },
-  // `url` would make a time series of every key; `name` stands for it.
+  // Omit the `url` tag, which would create a time series per key. The `name` tag identifies requests instead.
   systemTags: ['status', 'method', 'name', 'check', 'group', 'error', 'error_code', 'scenario', 'expected_response'],
 }
 
-// All of these are answers here, not failures.
+// The test expects these statuses, so k6 must not count them as failed requests.
 http.setResponseCallback(http.expectedStatuses(200, 201, 204, 304, 404, 412))
 
 const awkward = [
@@ -72,7 +72,7 @@ export default function smoke(plan: Plan): void {
   }
 }
 
-/** Where a key lives through its life. */
+/** The key, cache and routing to use for one set-get-delete sequence. */
 interface Place {
   readonly route: Route
   readonly mode: Mode
@@ -102,23 +102,23 @@ function liveOf({ route, mode, cache, key }: Place): void {
     'get: the bytes that were set': ({ body }) => body === first,
     'get: the content type that was set': ({ headers }) => headers['Content-Type'] === 'text/plain',
     'get: the version of the set': ({ headers }) => headers.Etag === version,
-    'get: what is left of the time to live': ({ headers }) => isBetween(Number(headers['Ttl-Ms']), 1, 60_000),
+    'get: the remaining TTL': ({ headers }) => isBetween(Number(headers['Ttl-Ms']), 1, 60_000),
   })
   check(send('GET', { headers: { 'if-none-match': version } }), {
-    'get with the version one has: 304': ({ status }) => status === 304,
+    'get with the current version in If-None-Match: 304': ({ status }) => status === 304,
   })
 
   const replaced = send('PUT', { body: 'second', headers: { 'if-match': version } })
   check(replaced, {
-    'set of a known version: 204': ({ status }) => status === 204,
+    'set with the current version in If-Match: 204': ({ status }) => status === 204,
     'set: a newer version': ({ headers }) => numberOf(headers.Etag) > numberOf(version),
   })
   check(send('PUT', { body: 'third', headers: { 'if-match': version } }), {
-    'set of an old version: 412': ({ status }) => status === 412,
+    'set with an old version in If-Match: 412': ({ status }) => status === 412,
   })
   check(send('GET'), {
     'get: the second value': ({ body }) => body === 'second',
-    'get: no time to live is left over': ({ headers }) => headers['Ttl-Ms'] === undefined,
+    'get: the previous TTL no longer applies': ({ headers }) => headers['Ttl-Ms'] === undefined,
   })
 
   check(send('DELETE'), { 'delete: 204': ({ status }) => status === 204 })

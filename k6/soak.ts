@@ -1,8 +1,9 @@
 /**
- * Soak: an hour of what applications do, which is to read a key and write it where it is missing. Entries live for TTL_MS (60000). At
- * the end no process may have grown by more than its entries and 64 MiB. The other settings are in load.ts.
+ * Soak test: one hour of cache-aside traffic, which reads a key and writes it on a miss. Entries expire after TTL_MS
+ * (default 60000). No node's resident memory may grow by more than the growth of its store plus 64 MiB. See load.ts for
+ * the other settings.
  *
- *      npm run k6 -- soak -e DURATION=8h
+ *       npm run k6 -- soak -e DURATION=8h
  */
 import { check } from 'k6'
 import http from 'k6/http'

@@ -1,8 +1,9 @@
 /**
- * Spike: FACTOR (10) times the load within a second, for HOLD_SECONDS (10), and back. No request may fail, and the first ones after
- * it must be as quick as those before. The other settings are in load.ts.
+ * Spike test: the load rises to FACTOR (default 10) times the base rate within a second, stays there for HOLD_SECONDS
+ * (default 10) and drops back. The error and latency thresholds apply to the whole run. See load.ts for the other
+ * settings.
  *
- *      npm run k6 -- spike -e RATE=200 -e FACTOR=20
+ *       npm run k6 -- spike -e RATE=200 -e FACTOR=20
  */
 import { fill, optionsOf, quickAndWhole, rate, summarize, turn, virtualUsers } from './load.ts'
 import type { Plan } from './route.ts'

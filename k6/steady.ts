@@ -1,9 +1,9 @@
 /**
- * Steady load: the same rate all the time. The settings are in load.ts.
+ * Load test at a constant request rate. See load.ts for the settings.
  *
- *      npm run k6 -- steady                                       starts a fleet, runs this, stops it
- *      npm run k6 -- steady -e RATE=2000 -e MODE=any              more, and through any node
- *      k6 run -e NODES=http://127.0.0.1:7001 k6/steady.ts         against a fleet that is up
+ *       npm run k6 -- steady                                       starts a fleet, runs the test and stops the fleet
+ *       npm run k6 -- steady -e RATE=2000 -e MODE=any              higher rate, sent through any node
+ *       k6 run -e NODES=http://127.0.0.1:7001 k6/steady.ts         uses a running fleet
  */
 import { fill, optionsOf, steadily, summarize, turn } from './load.ts'
 import type { Plan } from './route.ts'

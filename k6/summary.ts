@@ -1,6 +1,6 @@
-/** The end-of-run summary of `steady`: what one wants to know, in ten lines. */
+/** Formats the short summary that the load scripts print at the end of a run. */
 
-/** SummaryData is what k6 hands to handleSummary, as far as it is read here. */
+/** The part of the argument of k6's `handleSummary` that the summary uses. */
 export interface SummaryData {
   readonly metrics: Readonly<Record<string, Metric | undefined>>
 }
@@ -10,7 +10,7 @@ interface Metric {
   readonly thresholds?: Readonly<Record<string, { readonly ok: boolean }>>
 }
 
-/** summaryText lays out rate, latency by operation, and which thresholds held. */
+/** Formats the request count, the latency per operation and the result of each threshold. */
 export function summaryText(title: string, { metrics }: SummaryData): string {
   const figure = (metric: string, value: string): number => metrics[metric]?.values[value] ?? 0
   const latency = (label: string, metric: string): string => {
@@ -20,7 +20,7 @@ export function summaryText(title: string, { metrics }: SummaryData): string {
   const lines = [
     `${title}`,
     '',
-    `  requests    ${figure('iterations', 'count')}, and ${figure('dropped_iterations', 'count')} not sent for want of virtual users`,
+    `  requests    ${figure('iterations', 'count')}, and ${figure('dropped_iterations', 'count')} dropped because no virtual user was free`,
     latency('get', 'ringhold_get_ms'),
     latency('set', 'ringhold_set_ms'),
     `  hits        ${(100 * figure('ringhold_hits', 'rate')).toFixed(2)} %`,

@@ -1,18 +1,17 @@
 /**
- * The topology as a node publishes it, and the ring computed from it: the SDK's own ring, the very file.
+ * Fetches the fleet's topology and computes its ring with the SDK's own ring code.
  *
- * k6 runs no requests while it loads a script, so `setup` fetches the topology once and hands it, as plain JSON, to
- * every virtual user, which computes the ring for itself.
+ * k6 does not allow requests while it loads a script, so scripts must fetch the topology in `setup` or later.
  */
 import http from 'k6/http'
 import { Ring } from '../sdk/src/ring/index.ts'
 import { nodes } from './settings.ts'
 
-/** Topology is what the scripts need of the body of GET /v1/topology. */
+/** The fields of the GET /v1/topology response that the k6 scripts use. */
 export interface Topology {
   readonly ringSeed: number
   readonly copies: number
-  /** Checksum of the ring, by the node that answered. */
+  /** The ring checksum that the responding node computed. */
   readonly ring: string
   readonly members: readonly {
     readonly name: string
@@ -23,7 +22,7 @@ export interface Topology {
   }[]
 }
 
-/** fetchTopology asks the nodes in turn until one answers. */
+/** Returns the topology from the first node that responds. */
 export function fetchTopology(): Topology {
   for (const url of nodes) {
     const reply = http.get(`${url}/v1/topology`, { tags: { name: 'GET /v1/topology', op: 'topology' } })
@@ -32,12 +31,12 @@ export function fetchTopology(): Topology {
   throw new Error(`no node answers at ${nodes.join(', ')}; start a fleet (npm start) or set NODES`)
 }
 
-/** ringOf computes the ring of a topology from its alive and suspect members. */
+/** Computes the ring from a topology's alive and suspect members. */
 export function ringOf(topology: Topology): Ring {
   return new Ring({ members: onRing(topology), seed: topology.ringSeed, copies: topology.copies })
 }
 
-/** onRing lists the members that own tokens. */
+/** Returns the members that own tokens, which are the alive and suspect ones. */
 export function onRing(topology: Topology): Topology['members'] {
   return topology.members.filter(({ status }) => status === 'alive' || status === 'suspect')
 }

@@ -1,12 +1,13 @@
 /**
- * Zipf-distributed ranks: rank 0 is asked for most, as with real caches, where few keys draw most of the traffic.
+ * Generates Zipf-distributed ranks, where rank 0 is the most frequent. This models real caches, in which a few keys
+ * receive most of the traffic.
  *
- * Source: Gray et al., "Quickly generating billion-record synthetic databases" (SIGMOD 1994), with the skew of 0.99 that
- * YCSB made customary. Setting up takes a sum over all ranks; a draw takes two powers at most.
+ * Source: Gray et al., "Quickly generating billion-record synthetic databases" (SIGMOD 1994), with YCSB's skew of 0.99.
+ * Setup is linear in the number of ranks, and each sample takes constant time.
  */
 const skew = 0.99
 
-/** zipf returns a function that turns an even draw from [0, 1) into a rank from 0 to `ranks` − 1. */
+/** Returns a function that maps a uniform random number in [0, 1) to a rank from 0 to `ranks` − 1. */
 export function zipf(ranks: number): (draw: number) => number {
   const total = harmonic(ranks)
   const exponent = 1 / (1 - skew)
@@ -19,7 +20,7 @@ export function zipf(ranks: number): (draw: number) => number {
   }
 }
 
-/** The sum of 1 / rank^skew over the first ranks. */
+/** Returns the sum of 1 / rank^skew for rank = 1 to `ranks`. */
 function harmonic(ranks: number): number {
   let sum = 0
   for (let rank = 1; rank <= ranks; rank++) sum += 1 / rank ** skew

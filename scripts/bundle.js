@@ -1,11 +1,12 @@
 /**
- * Makes one file of a program, with all packages that it uses. To find, read and link some three hundred modules takes half of
- * the processor time of a node's start. `bundle.js command` does the same for the command `ringhold`, for the image.
+ * Bundles the node and its dependencies into one file. Resolving and loading about 300 modules would otherwise take
+ * half of the CPU time at startup. `bundle.js command` bundles the `ringhold` CLI for the Docker image.
  *
- *      dist/program.js ─┬─► dist/main.js         what people run, with a source map
- *      node_modules ────┴─► dist/LICENSES.txt    of the packages that are in it
+ *       dist/program.js ─┬─► dist/main.js         the executable bundle, with a source map
+ *       node_modules ────┴─► dist/LICENSES.txt    licences of the bundled packages
  *
- * Names and lines are kept as they are, so that stacks can be read without the map. Nothing is written where nothing changed.
+ * Identifiers are not minified and each statement has its own line, so stack traces are readable without the source
+ * map. The script does nothing if the bundle is up to date.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -19,7 +20,7 @@ const programs = {
 const { entry, file, ...place } = programs[process.argv[2] ?? 'node']
 const folder = join(root, place.folder)
 const program = join(folder, file)
-/** What is younger than the program makes it old: compiled sources, installed packages, this script. */
+/** The bundle is rebuilt if any of these is newer: the compiled sources, the installed packages or this script. */
 const origins = [
   join(folder, '.tsbuildinfo'),
   join(root, 'node_modules/.package-lock.json'),
@@ -29,7 +30,7 @@ const origins = [
 if (!existsSync(program) || origins.some((origin) => changedAt(origin) >= changedAt(program))) await bundle()
 
 async function bundle() {
-  // Loaded only here: mostly there is nothing to do.
+  // Import esbuild lazily, because the bundle is usually up to date.
   const { build } = await import('esbuild')
   const { outputFiles: bundled, metafile } = await build({
     absWorkingDir: root,
@@ -39,9 +40,9 @@ async function bundle() {
     platform: 'node',
     format: 'esm',
     target: 'node20.19',
-    // Only tests ask a server without a connection.
+    // Only tests use Fastify's `inject`, which needs this package.
     external: ['light-my-request'],
-    // CommonJS packages ask for modules of Node with it.
+    // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: { js: "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)" },
     minifyWhitespace: true,
     sourcemap: 'inline',
@@ -63,12 +64,12 @@ async function bundle() {
   for (const { path, contents } of outputFiles.toSorted(mapsFirst)) replace(path, contents)
 }
 
-/** The program comes last, since its age tells whether all is done. */
+/** Sorts the bundle after its source map, because the bundle's modification time marks the build as complete. */
 function mapsFirst({ path }) {
   return path.endsWith('.map') ? -1 : 1
 }
 
-/** Whoever starts a node meanwhile reads the old file or the new one. */
+/** Replaces a file atomically, so that a node starting at the same time never reads a partial file. */
 function replace(path, contents) {
   writeFileSync(`${path}.new`, contents)
   renameSync(`${path}.new`, path)
@@ -78,7 +79,7 @@ function changedAt(path) {
   return statSync(path).mtimeMs
 }
 
-/** licencesOf returns the licences of the packages that these files are from. */
+/** Returns the licence texts of the packages that contain the given files. */
 function licencesOf(files) {
   const folders = new Set(files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []))
   const texts = [...folders].map((name) => licenceOf(resolve(root, name)))

@@ -1,9 +1,9 @@
 /**
- * Makes the SDK's CommonJS of its compiled modules, file by file, for Jest as it comes and for TypeScript that looks packages up as
- * Node 10 did. Nothing is done where nothing is younger.
+ * Converts the SDK's compiled ES modules to CommonJS, file by file. Jest's default configuration and TypeScript's
+ * `node10` module resolution need this build. The script does nothing if the output is up to date.
  *
- *      dist/commonjs    programs and types
- *      dist/types       the same types for ES modules: the package has them once
+ *       dist/commonjs    code and type declarations
+ *       dist/types       declarations for ES modules, which re-export those in dist/commonjs
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
@@ -29,7 +29,7 @@ async function convert() {
     format: 'cjs',
     platform: 'node',
     target: 'node20.19',
-    // Jest as it comes has no import().
+    // Jest's default configuration does not support dynamic `import()`.
     supported: { 'dynamic-import': false },
     minifyWhitespace: true,
     minifySyntax: true,
@@ -39,11 +39,11 @@ async function convert() {
   for (const { import: module, require: common } of Object.values(exports)) {
     if (module !== undefined) passOn(join(sdk, common.types), join(sdk, module.types))
   }
-  // It comes last, since its age tells whether all is done.
+  // Write package.json last, because its modification time marks the build as complete.
   writeFileSync(mark, '{ "type": "commonjs" }\n')
 }
 
-/** passOn makes types that are those of a CommonJS entry. */
+/** Writes an ES module declaration file that re-exports the declarations of a CommonJS entry point. */
 function passOn(from, to) {
   const code = `'${relative(dirname(to), from).replace(/\.d\.ts$/, '.js')}'`
   const main = /^export default (\w+)/m.exec(readFileSync(from, 'utf8'))?.[1]

@@ -1,6 +1,6 @@
 /**
- * Takes the pictures of the console that the documents show: starts five nodes, uses them for two minutes as an application would, and
- * opens the page in chromium. CHROMIUM says where that is, if it is not /usr/bin/chromium.
+ * Takes the console screenshots for the docs. It starts five nodes, simulates application traffic for two minutes and
+ * opens the console in Chromium. Set CHROMIUM if the browser is not at /usr/bin/chromium.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -52,7 +52,7 @@ async function ready({ stdout }) {
   throw new Error('the fleet did not start')
 }
 
-/** People come and go, and some are asked for more often than others. */
+/** Simulates visitors until aborted. The traffic varies over time, and some users are more popular than others. */
 async function use(node, signal) {
   const cache = await Ringhold.connect({ nodes: [node], connectTimeoutMs: 20_000, failOpen: true })
   while (!signal.aborted) {
@@ -83,14 +83,14 @@ async function takePictures(url) {
     await page.waitForSelector('main tbody tr')
     await page.waitForSelector('#condition[data-level="good"]')
     if (view === 'ring') await page.fill('#ring-key', 'user:42')
-    // Figures and pictures come once a second.
+    // The console refreshes its statistics and charts once a second.
     await pause(3_000)
     await page.evaluate('document.activeElement.blur()')
     const path = join(folder, `${view}.png`)
     await page.screenshot({ path, fullPage: view !== 'keys' })
     const { size } = statSync(path)
     console.log(`${path}: ${size} bytes`)
-    if (size > bytesMax) throw new Error(`a picture has at most ${bytesMax} bytes`)
+    if (size > bytesMax) throw new Error(`${path} has ${size} bytes; the limit for a screenshot is ${bytesMax}`)
   }
   await browser.close()
 }

@@ -14,12 +14,12 @@ updateTable('configuration.md', 'config', configTable())
 updateTable('http-api.md', 'errors', errorsTable())
 updateTable('cli.md', 'commands', await cliReference(tableOf))
 
-/** updateTable writes a table between its marks on a page, or checks that it is there. */
+/** Replaces the text between a page's marker comments with a table. With --check, it only verifies the text. */
 function updateTable(page, name, table) {
   const file = new URL(`../docs/${page}`, import.meta.url)
   const before = readFileSync(file, 'utf8')
   const marks = new RegExp(`(<!-- ${name} -->\n)(?:.*?)(<!-- /${name} -->)`, 's')
-  if (!marks.test(before)) fail(`docs/${page} has no marks for the table of ${name}`)
+  if (!marks.test(before)) fail(`docs/${page} is missing the markers <!-- ${name} --> and <!-- /${name} -->`)
   const after = before.replace(marks, (_, open, close) => `${open}${table}${close}`)
   if (before === after) return
   if (isCheck) fail(`docs/${page} differs from the code: run \`npm run docs\``)

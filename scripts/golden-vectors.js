@@ -1,10 +1,12 @@
 #!/usr/bin/env node
 /**
- * Writes sdk/golden/ring-vectors.json: keys with their hash, token and owners in several rings. Whoever computes the
- * ring elsewhere (k6, another language, the next release) checks itself against this file.
+ * Writes sdk/golden/ring-vectors.json, which lists the hash, token and owners of sample keys in several rings. Other
+ * implementations of the ring (k6, other languages, later versions) are tested against this file.
  *
- *      npm run golden                    refuses if the file exists: a changed vector is a changed ring, and fleets
- *      npm run golden -- --overwrite     of two releases would then disagree on who owns what
+ *       npm run golden                    fails if the file exists
+ *       npm run golden -- --overwrite     replaces the file
+ *
+ * A changed vector means a changed ring, so nodes of different versions would disagree about which node owns a key.
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -88,12 +90,12 @@ mkdirSync(dirname(file), { recursive: true })
 writeFileSync(file, `${ascii(format(vectors))}\n`)
 console.error(`${file}: ${keys.length} keys in ${rings.length} rings`)
 
-/** ASCII alone, so that no editor and no terminal changes what a key is made of. */
+/** Escapes non-ASCII characters, so that editors and terminals cannot alter the keys. */
 function ascii(json) {
   return json.replace(/[^ -~\n]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
-/** JSON with one vector a line, so that a difference can be read. */
+/** Formats the JSON with one vector per line, to keep diffs readable. */
 function format({ about, keys, rings }) {
   const lines = (items) => items.map((item) => `\n${JSON.stringify(item)}`).join(',')
   const blocks = rings.map(

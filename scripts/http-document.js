@@ -1,8 +1,8 @@
 /**
- * Writes what a node answers to GET /openapi.json and GET /docs, of the schemas that stand beside its handlers. A node only reads
- * the files: to make them takes packages and time that no cache needs.
+ * Generates the responses to GET /openapi.json and GET /docs from the route schemas. This happens at build time, so
+ * that a running node only reads two files and does not have to load the OpenAPI packages.
  *
- *      routes of the node ──► @fastify/swagger ──► dist/openapi.json ──► dist/docs.html
+ *       routes of the node ──► @fastify/swagger ──► dist/openapi.json ──► dist/docs.html
  */
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,7 +31,7 @@ if (!existsSync(output) || origins.some((origin) => statSync(origin).mtimeMs >= 
 }
 
 async function describe() {
-  // Loaded only here: mostly there is nothing to do.
+  // Import these packages lazily, because the output is usually up to date.
   const [{ default: Fastify }, { default: swagger }] = await Promise.all([
     import('fastify'),
     import('@fastify/swagger'),
@@ -53,7 +53,7 @@ async function describe() {
           token: { type: 'http', scheme: 'bearer', description: 'Only where RINGHOLD_TOKENS is set.' },
         },
       },
-      // With a token, or without where none is needed.
+      // The access token is optional, because a node may run without authentication.
       security: [{ token: [] }, {}],
     },
     transform: ({ schema, url }) => ({ schema: describedOf(schema), url }),
@@ -63,7 +63,7 @@ async function describe() {
   return withOwnReplies(app.swagger())
 }
 
-/** Those of the router, and reads of keys, which are answered before it. */
+/** Returns the node's Fastify routes, plus GET and HEAD for keys, which the node handles before Fastify's router. */
 async function routesOfNode() {
   const [{ newNode }, { clientListener }, { readSchema }, { keyUrl }, { pino }] = await Promise.all([
     import('../services/cache-node/dist/start-node.js'),
@@ -82,7 +82,10 @@ async function routesOfNode() {
   return routes
 }
 
-/** Header fields and raw bodies are read by the handlers themselves: their schemas say so in `fields`, `takes` and `replies`. */
+/**
+ * Converts a route schema to the form that @fastify/swagger expects. Handlers parse headers and raw bodies themselves,
+ * and document them in the custom properties `fields`, `takes` and `replies`.
+ */
 function describedOf(schema = {}) {
   const { fields = {}, takes, replies = {}, ...rest } = schema
   const headers = Object.entries(fields).map(([name, description]) => [name, { type: 'string', description }])
@@ -97,7 +100,7 @@ function describedOf(schema = {}) {
   }
 }
 
-/** What is told of a reply is its media type, or a sentence where it has no body. */
+/** Builds an OpenAPI response from either a media type or, for a response without a body, a description. */
 function replyOf(what) {
   const isMediaType = /^[\w*]+\/[^ ]+$/.test(what)
   return isMediaType

@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /**
- * Runs a k6 script of k6/ against a fleet of its own on free ports, and ends with k6's exit code.
+ * Starts a temporary fleet on free ports, runs a script from k6/ against it, and exits with k6's exit code.
  *
- *      npm run k6 -- smoke
- *      npm run k6 -- steady -e RATE=2000 -e DURATION=1m        whatever follows the name goes to `k6 run`
- *      NODES=http://127.0.0.1:7001 npm run k6 -- steady        against a fleet that is up: none is started
+ *       npm run k6 -- smoke
+ *       npm run k6 -- steady -e RATE=2000 -e DURATION=1m        arguments after the name are passed to `k6 run`
+ *       NODES=http://127.0.0.1:7001 npm run k6 -- steady        uses a running fleet instead of starting one
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url'
 import { startFleet } from './local-fleet.js'
 
 const scripts = ['smoke', 'steady', 'spike', 'hot-key', 'failover', 'soak']
-/** What happens to the fleet of a script meanwhile: when, in milliseconds, and the command. */
+/** Faults to inject while a script runs, as pairs of a delay in milliseconds and a `ringhold` command. */
 const events = {
   failover: [
     [10_000, ['kill', 'node-2']],
@@ -29,7 +29,7 @@ const k6 =
 
 const fleet = process.env.NODES ? undefined : await startFleet()
 const nodes = fleet ? fleet.urls.join(',') : process.env.NODES
-if (fleet) console.error(`k6: a fleet of ${fleet.urls.length} is up, ring ${fleet.ring}`)
+if (fleet) console.error(`k6: started ${fleet.urls.length} nodes, ring ${fleet.ring}`)
 const timers = (fleet ? (events[name] ?? []) : []).map(([ms, command]) => setTimeout(() => fleet.run(command), ms))
 try {
   process.exitCode = await runK6(['run', '-e', `NODES=${nodes}`, ...options, pathOf(`../k6/${name}.ts`)])
@@ -38,7 +38,7 @@ try {
   await fleet?.stop()
 }
 
-/** k6 hears Ctrl-C itself, being in our process group; we only wait until it has ended. */
+/** Runs k6 and resolves with its exit code. k6 shares this process group, so it receives Ctrl-C directly. */
 function runK6(args) {
   const child = spawn(k6, args, { stdio: 'inherit', env: { K6_NO_USAGE_REPORT: 'true', ...process.env } })
   process.on('SIGINT', () => {})
@@ -49,9 +49,10 @@ function runK6(args) {
   })
 }
 
-/** findK6 looks at K6, then along PATH, then where `go install` puts programs. */
+/** Returns the path of the k6 binary. It checks the K6 variable, then PATH, then the `go install` directory. */
 function findK6() {
-  if (process.env.K6) return existsSync(process.env.K6) ? process.env.K6 : giveUp(`K6: there is no ${process.env.K6}`)
+  if (process.env.K6)
+    return existsSync(process.env.K6) ? process.env.K6 : giveUp(`K6 is set to ${process.env.K6}, which does not exist`)
   const folders = (process.env.PATH ?? '').split(delimiter).filter(Boolean)
   const goPath = spawnSync('go', ['env', 'GOPATH'], { encoding: 'utf8' }).stdout?.trim()
   if (goPath) folders.push(join(goPath, 'bin'))

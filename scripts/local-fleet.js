@@ -1,4 +1,4 @@
-/** A fleet of the launcher's on free ports, for the length of a script. */
+/** Runs a temporary local fleet on free ports with `ringhold up`, for use in scripts. */
 import { spawn } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -11,9 +11,9 @@ const launcher = fileURLToPath(new URL('../cli/bin/ringhold.js', import.meta.url
 const readyWithinMs = 60_000
 
 /**
- * startFleet starts nodes and resolves with their client URLs as soon as all agree on one ring; `run` performs a command of
- * `ringhold` on it. The launcher gets a
- * process group of its own, so that Ctrl-C reaches the fleet only through `stop`.
+ * Starts a fleet and resolves with its client URLs once all nodes agree on the ring. The returned `run` executes a
+ * `ringhold` command against the fleet. The launcher has its own process group, so Ctrl-C does not reach it and the
+ * caller must call `stop`.
  */
 export async function startFleet(nodes = 5) {
   const [port] = await freePorts(2 * nodes)
@@ -41,10 +41,10 @@ export async function startFleet(nodes = 5) {
   }
 }
 
-/** The launcher writes one JSON document a line; the fleet is up when it says `ready`. */
+/** Waits for the `ready` event in the launcher's output, which has one JSON document per line. */
 function readyEvent(child, ended) {
   return new Promise((resolve, reject) => {
-    const deadline = setTimeout(() => reject(new Error('the fleet was not up within 60 s')), readyWithinMs)
+    const deadline = setTimeout(() => reject(new Error('the fleet was not ready within 60 s')), readyWithinMs)
     createInterface({ input: child.stdout }).on('line', (line) => {
       const event = JSON.parse(line)
       if (event.event !== 'ready') return
@@ -53,7 +53,7 @@ function readyEvent(child, ended) {
     })
     ended.then((code) => {
       clearTimeout(deadline)
-      reject(new Error(`the launcher ended with exit code ${code} before the fleet was up`))
+      reject(new Error(`the launcher exited with code ${code} before the fleet was ready`))
     })
   })
 }

@@ -1,10 +1,10 @@
-/** Other majors of Node.js, as npm has them (Linux and macOS). */
+/** Installs other major versions of Node.js from npm (Linux and macOS only). */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 
-/** nodeOf returns the program of a major, and installs it unless it is there. */
+/** Returns the path of the `node` binary for a major version, installing it first if necessary. */
 export function nodeOf(major) {
   const name = `node-${process.platform}-${process.arch}`
   const caches = process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache')
@@ -14,5 +14,5 @@ export function nodeOf(major) {
   const options = ['--prefix', folder, '--no-save', '--no-audit', '--no-fund']
   spawnSync('npm', ['install', ...options, `${name}@${major}`], { stdio: 'inherit' })
   if (existsSync(node)) return node
-  throw new Error(`npm has no Node.js ${major} for this machine (${name})`)
+  throw new Error(`could not install Node.js ${major} from the npm package ${name}`)
 }

@@ -1,10 +1,11 @@
 #!/usr/bin/env node
 /**
- * Records what a release offers to programs and says to other releases, to which every later build is held.
+ * Records the public API and wire frames of a release. The compatibility tests compare every later build with this
+ * record.
  *
- *      npm run surface                 of this checkout, on the day of a release
+ *       npm run surface                 records this checkout; run it when releasing
  *
- * Frames that an earlier release wrote are kept as they are: only new ones are added.
+ * Frames recorded by earlier versions are never changed. Only new frames are added.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

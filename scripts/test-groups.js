@@ -1,11 +1,12 @@
 /**
- * Writes what `npm test` runs: for each folder of tests one file that imports all of them. To start a process and load the node's
- * packages takes longer than most tests do. Each test file runs by itself as well.
+ * Generates the entry points for `npm test`: one file per test folder, which imports all tests in that folder. Grouping
+ * saves time because starting a process and loading the node's packages takes longer than most tests. Each test file
+ * can still be run on its own.
  */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { posix, sep } from 'node:path'
 
-/** These have a process each: they take long, measure time, or change what all in a process share. */
+/** Tests that get their own process, because they are slow, measure time or modify process-wide state. */
 const alone =
   /^(chaos|fleet|node\/tuning)\/|^cli\/[^/]*$|^sdk\/(failure|fake-timers|ticks|diagnostics|time\/deadlines)\./
 const tests = new URL('../test/', import.meta.url)

@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /**
- * Runs the unit tests on every major of Node.js that the packages take, each as npm has it (Linux and macOS).
+ * Runs the unit tests on every supported major version of Node.js, installed from npm (Linux and macOS only).
  *
- *      npm run test:nodes              all of them
- *      npm run test:nodes -- 20 26     some
+ *       npm run test:nodes              all supported versions
+ *       npm run test:nodes -- 20 26     selected versions
  */
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { nodeOf } from './node-of.js'
 
 const supported = ['20', '22', '24', '26']
 const root = fileURLToPath(new URL('..', import.meta.url))
-/** What needs no fleet; npm test runs the rest on one Node.js. */
+/** The tests that do not need a fleet. `npm test` runs the others on a single Node.js version. */
 const tests = ['test/dist/sdk', 'test/dist/node'].flatMap((folder) =>
   readdirSync(join(root, folder), { recursive: true })
     .filter((file) => file.endsWith('.test.js') && !/fleet|freeze/.test(file))
@@ -25,7 +25,7 @@ const tap = join(dirname(createRequire(import.meta.url).resolve('tap/package.jso
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : supported
 const unknown = chosen.find((major) => !supported.includes(major))
 if (unknown !== undefined) {
-  console.error(`test:nodes: ${unknown} is none of ${supported.join(', ')}`)
+  console.error(`test:nodes: unsupported version ${unknown}; expected one of ${supported.join(', ')}`)
   process.exit(2)
 }
 
@@ -37,7 +37,7 @@ function passesOn(major) {
   const node = nodeOf(major)
   const { stdout } = spawnSync(node, ['--version'], { encoding: 'utf8' })
   console.log(`\nNode.js ${stdout.trim()}`)
-  // Tests start processes by their path and by `env node`: both are to be this one.
+  // Put this Node.js version first in PATH, because some tests start processes with `env node`.
   const env = { ...process.env, PATH: `${dirname(node)}${delimiter}${process.env.PATH}` }
   return spawnSync(node, [tap, ...tests], { cwd: root, env, stdio: 'inherit' }).status === 0
 }

@@ -1,7 +1,7 @@
 /**
- * Load by k6 that asks each node for its own keys only, as the SDK does. In the folder of the examples:
+ * A k6 load test that sends each request directly to the key's coordinator, as the SDK does. Run it in examples/:
  *
- *      k6 run -e NODES=http://127.0.0.1:7001 k6/load.js
+ *       k6 run -e NODES=http://127.0.0.1:7001 k6/load.js
  */
 import { check } from 'k6'
 import http from 'k6/http'
@@ -14,7 +14,7 @@ export const options = {
   thresholds: { checks: ['rate==1'], 'http_req_duration{op:read}': ['p(99)<100'] },
 }
 
-/** Which node has which keys is worked out once: k6 takes a third of a second for it. */
+/** Computes the token-to-node table once for all virtual users, because building the ring takes k6 about 300 ms. */
 export function setup() {
   const { members, copies, ringSeed: seed } = JSON.parse(http.get(`${node}/v1/topology`).body)
   const ring = new Ring({ members: members.filter(({ status }) => /alive|suspect/.test(status)), seed, copies })
@@ -26,7 +26,7 @@ export default function load({ seed, owners }) {
   const key = `item-${Math.floor(Math.random() * 1000)}`
   const url = `${owners[tokenOf(key, seed)]}/v1/caches/k6/keys/${key}`
   const headers = { 'ringhold-route': 'direct', 'ttl-ms': '60000' }
-  // Without a name of its own, every key would be a time series.
+  // Set the `name` tag, or k6 would create a separate time series for every key's URL.
   http.put(url, 'a value', { headers, tags: { name: 'write', op: 'write' } })
   const { status, body } = http.get(url, { headers, tags: { name: 'read', op: 'read' } })
   check(status, { 'the value is there': () => status === 200 && body === 'a value' })

@@ -7,6 +7,6 @@ export default {
   partialPrefetching: true,
   cacheHandler: fileOf('cache/pages.js'),
   cacheHandlers: { default: fileOf('cache/components.js') },
-  // What this process keeps for itself, others could not invalidate.
+  // Disable the in-process cache of Next.js, because other processes could not invalidate it.
   cacheMaxMemorySize: 0,
 }

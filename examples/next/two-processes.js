@@ -1,11 +1,13 @@
-/** Two processes of the application have one cache, and what one of them invalidates, the other makes anew. */
+/**
+ * Shows two Next.js processes sharing one cache. When one process invalidates a value, the other also stops serving it.
+ */
 import { spawn } from 'node:child_process'
 
-/** start resolves with the process and its URL, which it prints when it listens. */
+/** Starts a Next.js server and resolves with its process and URL once it is listening. */
 function start() {
   const server = spawn('node_modules/.bin/next', ['start', '--hostname', '127.0.0.1', '--port', '0'])
   return new Promise((resolve, reject) => {
-    server.once('exit', (code) => reject(new Error(`next start ended with ${code}`)))
+    server.once('exit', (code) => reject(new Error(`next start exited with code ${code}`)))
     let said = ''
     server.stdout.on('data', (text) => {
       said += text
@@ -19,7 +21,10 @@ const [one, other] = await Promise.all([start(), start()])
 const price = async ({ url }) => (await fetch(`${url}/price`)).text()
 const page = async ({ url }) => /<p>(.+?)<\/p>/.exec(await (await fetch(url)).text())[1]
 
-/** Next.js answers before it has stored what it made, so the other process may make its own once. Unshared prices are never equal. */
+/**
+ * Returns the price once both processes show the same one. Next.js responds before it caches a value, so the second
+ * process may compute its own at first. Prices are random, so equal prices prove that the cache is shared.
+ */
 async function sharedPrice(read) {
   for (let tries = 0; tries < 20; tries++) {
     const shown = await read(one)
@@ -33,7 +38,7 @@ try {
   const isNew = (shown) => !old.includes(shown)
 
   await fetch(`${one.url}/price`, { method: 'DELETE' })
-  // The process that invalidates knows it at once, and by the time that it shows it, all do.
+  // The invalidating process sees the change immediately. Once it serves the new price, every process does.
   console.log(isNew(await price(one)), isNew(await price(other))) // → true true
   console.log(isNew(await page(one)), isNew(await page(other))) // → true true
   console.log(isNew(await sharedPrice(price)), isNew(await sharedPrice(page))) // → true true

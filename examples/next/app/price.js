@@ -1,6 +1,6 @@
 import { cacheLife, cacheTag } from 'next/cache'
 
-/** price stands for something that takes long to work out. */
+/** Simulates an expensive computation. */
 export async function price() {
   'use cache'
   cacheLife('hours')

@@ -7,7 +7,7 @@ export async function GET() {
   return new Response(await price())
 }
 
-/** All processes get a new price. */
+/** Invalidates the cached price in all processes. */
 export async function DELETE() {
   revalidateTag('price', { expire: 0 })
   return new Response(null, { status: 204 })
