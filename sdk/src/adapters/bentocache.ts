@@ -1,17 +1,20 @@
 /**
- * BentoCache's driver for its second layer:
+ * A BentoCache driver that uses Ringhold as the distributed (L2) layer:
  *
- *     new BentoCache({ default: 'both', stores: { both: bentostore().useL2Layer(ringholdDriver({ cache: client.cache('bento') })) } })
+ *      const l2 = ringholdDriver({ cache: client.cache('bento') })
+ *      new BentoCache({ default: 'both', stores: { both: bentostore().useL2Layer(l2) } })
  */
 import type { Cache } from '../cache.ts'
 
 export interface BentoOptions {
   readonly cache: Cache
-  /** Stands before each key, with a colon between. BentoCache gives each of its stores one. */
+  /**
+   * The prefix of every key, followed by a colon. BentoCache sets one for each of its stores. Default: 'bentocache'.
+   */
   readonly prefix?: string | undefined
 }
 
-/** ringholdDriver returns what BentoCache's `useL2Layer` takes. */
+/** Returns the driver to pass to BentoCache's `useL2Layer`. */
 export function ringholdDriver(options: BentoOptions): {
   options: BentoOptions
   factory: (config: Partial<BentoOptions>) => BentoDriver
@@ -50,7 +53,7 @@ export class BentoDriver {
     return this.#cache.delete(this.#keyOf(key))
   }
 
-  /** True also where none of them was there, as BentoCache wants it. */
+  /** Deletes keys. It returns true even if none of them existed, as BentoCache expects. */
   async deleteMany(keys: string[]): Promise<boolean> {
     await this.#cache.deleteMany(keys.map((key) => this.#keyOf(key)))
     return true
@@ -60,7 +63,7 @@ export class BentoDriver {
     return this.#cache.clear({ prefix: `${this.#prefix}:` })
   }
 
-  /** The client is the application's. */
+  /** Does nothing, because the application owns the client and closes it. */
   async disconnect(): Promise<void> {}
 
   #keyOf(key: string): string {

@@ -1,7 +1,7 @@
 /**
- * A Fastify plugin: the client is there as `fastify.ringhold` when the application is ready, and closes with it.
+ * A Fastify plugin that connects a client, exposes it as `fastify.ringhold`, and closes it when the application closes.
  *
- *     await fastify.register(ringholdPlugin, { nodes: 'http://127.0.0.1:7001' })
+ *      await fastify.register(ringholdPlugin, { nodes: 'http://127.0.0.1:7001' })
  */
 import type { FastifyInstance } from 'fastify'
 import { Ringhold } from '../client.ts'
@@ -21,7 +21,7 @@ export async function ringholdPlugin(fastify: FastifyInstance, options: Ringhold
   fastify.addHook('onClose', () => client.close())
 }
 
-// As fastify-plugin marks its plugins: the decorator is for the whole application, not for what is registered beside it.
+// Disable Fastify's encapsulation, as fastify-plugin does, so that the decorator is visible to the whole application.
 Object.assign(ringholdPlugin, {
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: '@ringhold/sdk',

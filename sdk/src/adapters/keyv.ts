@@ -1,7 +1,7 @@
 /**
- * Keyv's store on a key space, for Keyv and for what is built on it (cache-manager, cacheable):
+ * A Keyv store backed by a Ringhold cache. It also serves libraries built on Keyv, such as cache-manager and cacheable:
  *
- *     const keyv = new Keyv({ store: new KeyvRinghold(client.cache('pages')), namespace: 'shop' })
+ *      const keyv = new Keyv({ store: new KeyvRinghold(client.cache('pages')), namespace: 'shop' })
  */
 import { EventEmitter } from 'node:events'
 import type { Cache } from '../cache.ts'
@@ -13,9 +13,9 @@ interface KeyvEntry {
 }
 
 export class KeyvRinghold extends EventEmitter {
-  /** Keyv sets it, and puts it before each key, with a colon between. */
+  /** The namespace, which Keyv sets. Keyv prefixes each key with it and a colon. */
   namespace: string | undefined
-  /** Keyv lists the keys of those stores only whose dialect it knows. */
+  /** Declares the Redis dialect, because Keyv enables iteration only for stores whose dialect it knows. */
   opts: Record<string, unknown> = { dialect: 'redis', url: '' }
   readonly #cache: Cache
 

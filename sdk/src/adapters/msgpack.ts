@@ -1,13 +1,14 @@
 /**
- * MessagePack by @msgpack/msgpack, for a client or a key space:
+ * A MessagePack codec based on @msgpack/msgpack, for a whole client or a single cache:
  *
- *     const client = await Ringhold.connect({ nodes, codec: msgpack })
+ *      const client = await Ringhold.connect({ nodes, codec: msgpack })
  *
- * It keeps Date, Map, Set, BigInt and bytes. All but these three is as the standard has it, for readers in any language:
+ * It preserves Date, Map, Set, BigInt and bytes. The output is standard MessagePack that any language can read, with
+ * three extension types:
  *
- *      1    BigInt    its digits, as text
- *      2    Map       a list of pairs
- *      3    Set       a list
+ *       1    BigInt    its digits, as a string
+ *       2    Map       an array of pairs
+ *       3    Set       an array
  */
 import { Decoder, Encoder, ExtensionCodec } from '@msgpack/msgpack'
 import type { Codec } from '../codecs/codec.ts'
@@ -16,7 +17,9 @@ const extensionCodec = new ExtensionCodec()
 const encoder = new Encoder({ extensionCodec, ignoreUndefined: true })
 const decoder = new Decoder({ extensionCodec })
 
-/** extend says how values that a test holds for are kept, and what is made of that. */
+/**
+ * Registers a MessagePack extension type, given a type guard and functions that convert to and from the stored form.
+ */
 function extend<T>(
   type: number,
   is: (value: unknown) => value is T,

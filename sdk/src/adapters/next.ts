@@ -1,20 +1,22 @@
 /**
- * Handlers for Next.js, by which all its processes share one cache. Each is the default export of a file that next.config names:
+ * Cache handlers that let all processes of a Next.js application share one cache. Make each handler the default export
+ * of a file that next.config refers to:
  *
- *      cacheHandler               cacheHandler(client.cache('pages'))                   pages, route handlers, fetch, images
- *      cacheHandlers.default      cacheComponentsHandler(client.cache('components'))    'use cache'
+ *       cacheHandler            cacheHandler(client.cache('pages'))                  pages, route handlers, fetch, images
+ *       cacheHandlers.default   cacheComponentsHandler(client.cache('components'))   'use cache'
  *
- * To invalidate a tag deletes what was stored with it. Next.js wants two things more: what lies under a path does not carry the tag
- * of that path, and what is only stale is served while it is made anew. So each tag also has a mark that says since when.
+ * Invalidating a tag deletes the entries that were stored with it. That is not enough for Next.js: entries under a path
+ * do not carry the path's tag, and stale entries must be served while they are regenerated. So each tag also has a
+ * marker entry that records when it was invalidated.
  *
- * Where the cache cannot be reached, everything is made for each request, and nothing fails.
+ * If the fleet is unreachable, requests do not fail; Next.js renders each of them without the cache.
  */
 import { buffer } from 'node:stream/consumers'
 import { deserialize, serialize } from 'node:v8'
 import type { Cache } from '../cache.ts'
 import { tagBytesMax, tagsMax, ttlMsMax } from '../protocol/limits.ts'
 
-/** Page is what Next.js keeps of a response; null: there was none. */
+/** A response as Next.js caches it, or null if there was no response. */
 type Page = { readonly kind: string; readonly headers?: Record<string, unknown> | undefined } | null
 
 interface KeptPage {
@@ -23,7 +25,7 @@ interface KeptPage {
   readonly cacheControl?: Lifetime | undefined
 }
 
-/** Lifetime is for how many seconds a page is fresh, and served. */
+/** How many seconds a page stays fresh (`revalidate`), and how many seconds it may be served at all (`expire`). */
 interface Lifetime {
   readonly revalidate: number | false
   readonly expire?: number | undefined
@@ -35,7 +37,7 @@ interface PageContext {
   readonly cacheControl?: Lifetime
 }
 
-/** cacheHandler returns the class that Next.js takes as `cacheHandler`. */
+/** Returns the class for the `cacheHandler` option of Next.js. */
 export function cacheHandler(cache: Cache) {
   return class RingholdCacheHandler {
     async get(key: string, { tags = [], softTags = [] }: PageContext = {}): Promise<KeptPage | null> {
@@ -44,7 +46,7 @@ export function cacheHandler(cache: Cache) {
       const { stale, expired } = await marksOf(cache, [...tagsOf(page.value), ...tags, ...softTags])
       if (expired >= page.lastModified) return null
       if (stale < page.lastModified) return page
-      // Next.js itself finds these too old: data by its age, and a page by the second for which it is good.
+      // Make Next.js treat the entry as stale: backdate fetched data, and give a page a lifetime of one second.
       if (page.value?.kind === 'FETCH') return { ...page, lastModified: Number.MIN_SAFE_INTEGER }
       return { ...page, cacheControl: { ...page.cacheControl, revalidate: 1 } }
     }
@@ -67,7 +69,7 @@ function tagsOf(page: Page): string[] {
   return typeof tags === 'string' ? tags.split(',') : []
 }
 
-/** ComponentEntry is a result as Next.js hands it over: when it was made, and for how many seconds it is good. */
+/** A 'use cache' result from Next.js, with its creation time and its lifetimes in seconds. */
 export interface ComponentEntry {
   readonly value: ReadableStream<Uint8Array>
   readonly tags: string[]
@@ -77,9 +79,9 @@ export interface ComponentEntry {
   readonly revalidate: number
 }
 
-/** cacheComponentsHandler returns what Next.js takes as one of its `cacheHandlers`. */
+/** Returns a handler for the `cacheHandlers` option of Next.js. */
 export function cacheComponentsHandler(cache: Cache) {
-  /** Whoever asks for what this process is writing waits for it. */
+  /** The writes in flight, by key. A read in this process waits for the pending write of its key. */
   const writing = new Map<string, Promise<void>>()
 
   async function keep(key: string, pending: Promise<ComponentEntry>): Promise<void> {
@@ -99,7 +101,7 @@ export function cacheComponentsHandler(cache: Cache) {
       return { ...entry, revalidate, value: new Blob([bytes]).stream() }
     },
     async set(key: string, pending: Promise<ComponentEntry>): Promise<void> {
-      // What broke off while it was made, or is too large, is made anew the next time.
+      // If rendering failed or the result is too large, only warn. Next.js regenerates the entry on the next request.
       const written = keep(key, pending).catch((error) => process.emitWarning(error))
       writing.set(key, written)
       await written
@@ -118,7 +120,8 @@ async function read<T>(cache: Cache, key: string): Promise<T | undefined> {
     const bytes = await cache.get<Uint8Array>(key, { failOpen })
     return bytes && deserialize(bytes)
   } catch {
-    // A younger Node.js may have written it in a way that this one does not know.
+    // Treat the failure as a miss. A newer Node.js version may have written a serialization format that this one cannot
+    // read.
     return undefined
   }
 }
@@ -126,18 +129,18 @@ async function read<T>(cache: Cache, key: string): Promise<T | undefined> {
 async function write(cache: Cache, key: string, value: unknown, tags: string[], seconds = Number.POSITIVE_INFINITY) {
   if (seconds <= 0) return
   const ttlMs = seconds * 1000 <= ttlMsMax ? Math.ceil(seconds * 1000) : undefined
-  // What has more tags than an entry can have goes by their marks.
+  // Tags beyond the per-entry limit are dropped here. They still invalidate the entry through their marker entries.
   await cache.set(key, serialize(value), { tags: [...new Set(tags)].filter(isTag).slice(0, tagsMax), ttlMs, failOpen })
 }
 
 const isTag = (tag: string) => tag !== '' && Buffer.byteLength(tag) <= tagBytesMax
 
-/** Durations come with tags that become stale now, and invalid only after so many seconds. */
+/** Next.js passes this to make a tag's entries stale immediately, but expired only after `expire` seconds. */
 interface Durations {
   readonly expire?: number | undefined
 }
 
-/** Mark says since when all that has a tag is stale, or invalid, in milliseconds since 1970. */
+/** A tag's marker entry: the times at which entries with the tag became stale and expired, in Unix milliseconds. */
 interface Mark {
   readonly stale: number
   readonly expired: number
@@ -149,14 +152,18 @@ async function invalidate(cache: Cache, tags: string[], durations: Durations | u
   const now = Date.now()
   const { expire = Number.POSITIVE_INFINITY } = durations ?? { expire: 0 }
   const mark: Mark = { stale: now, expired: Math.min(now + expire * 1000, Number.MAX_SAFE_INTEGER) }
-  // Next.js may answer before this ends. So marks go first: they take one write, which this client's next read follows.
+  // Write the tag markers first, because Next.js may respond before this function ends. Each marker is a single write,
+  // and this client's next read is ordered after it.
   const marked = tags.map((tag) => cache.set(keyOfMark(tag), mark, { failOpen }))
-  // A mark can be evicted. If deleting fails, the page on which this was called is to come all the same.
+  // Also delete the tagged entries, because a marker can be evicted. If that fails, only warn, so that the calling page
+  // still renders.
   const deleted = expire === 0 && cache.invalidateTag(tags.filter(isTag)).catch((error) => process.emitWarning(error))
   await Promise.all([...marked, deleted])
 }
 
-/** marksOf joins the marks of tags, as far as their time has come. */
+/**
+ * Returns the latest stale and expiry times among the markers of the tags, ignoring times that are still in the future.
+ */
 async function marksOf(cache: Cache, tags: string[]): Promise<Mark> {
   const now = Date.now()
   const keys = [...new Set(tags)].map(keyOfMark)

@@ -1,15 +1,16 @@
 /**
- * Counters for rate limits that hold for all processes together:
+ * Stores for rate limiters, which share their counters across all processes:
  *
- *     app.use(rateLimit({ windowMs: 60_000, limit: 100, store: expressRateLimitStore(cache) }))
- *     fastify.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store: fastifyRateLimitStore(cache) })
- *     const RateLimiter = flexibleRateLimiter(cache, await import('rate-limiter-flexible'))
+ *      app.use(rateLimit({ windowMs: 60_000, limit: 100, store: expressRateLimitStore(cache) }))
+ *      fastify.register(fastifyRateLimit, { max: 100, timeWindow: 60_000, store: fastifyRateLimitStore(cache) })
+ *      const RateLimiter = flexibleRateLimiter(cache, await import('rate-limiter-flexible'))
  *
- * With `failOpen` of the key space (see `client.cache(name, options)`) nobody is refused while the cache cannot be reached.
+ * If the cache has `failOpen` set (see `client.cache(name, options)`), all requests are allowed while the fleet is
+ * unreachable.
  */
 import type { Cache } from '../cache.ts'
 
-/** Counted is a counter, and when it ends. */
+/** The count in a rate limit window, and the milliseconds until the window ends. */
 interface WindowCount {
   readonly current: number
   readonly ttl: number
@@ -17,7 +18,7 @@ interface WindowCount {
 
 async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: number; windowMs: number }) {
   const { value, ttlMs } = await cache.increment(key, by, { ttlMs: windowMs > 0 ? Math.ceil(windowMs) : undefined })
-  // With `failOpen`, where the cache cannot be reached: the first of its time, whoever asks.
+  // NaN means that the fleet is unreachable and the call failed open. Treat the request as the first in its window.
   if (Number.isNaN(value)) return { current: 1, ttl: windowMs }
   return { current: Number(value), ttl: ttlMs ?? -1 }
 }
@@ -32,7 +33,7 @@ interface ExpressRateLimitInfo {
   readonly resetTime: Date | undefined
 }
 
-/** ExpressRateLimitStore is the store of express-rate-limit. */
+/** The store interface that express-rate-limit expects. */
 export interface ExpressRateLimitStore {
   readonly prefix: string
   readonly localKeys: false
@@ -44,7 +45,9 @@ export interface ExpressRateLimitStore {
   resetAll(): Promise<void>
 }
 
-/** expressRateLimitStore counts for express-rate-limit. Two limits of one key space need a prefix each. */
+/**
+ * Returns a store for express-rate-limit. Limiters that share a cache need different prefixes (default: 'rate-limit:').
+ */
 export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } = {}): ExpressRateLimitStore {
   let windowMs = 60_000
   const info = ({ current, ttl }: WindowCount) => ({
@@ -84,7 +87,7 @@ interface FastifyRateLimitOptions {
 
 type CountCallback = (error: unknown, counted: WindowCount | null) => void
 
-/** FastifyRateLimitStore is the store of @fastify/rate-limit. */
+/** The store interface that @fastify/rate-limit expects. */
 export interface FastifyRateLimitStore {
   incr(key: string, done: CountCallback, timeWindow: number, max: number): void
   read(key: string, done: CountCallback): void
@@ -92,7 +95,7 @@ export interface FastifyRateLimitStore {
   child(options: FastifyRateLimitOptions): FastifyRateLimitStore
 }
 
-/** fastifyRateLimitStore returns the class that @fastify/rate-limit takes as `store`. */
+/** Returns the class for the `store` option of @fastify/rate-limit. */
 export function fastifyRateLimitStore(
   cache: Cache,
   { prefix = 'rate-limit:' } = {},
@@ -132,7 +135,8 @@ export function fastifyRateLimitStore(
       const counted = await count(cache, key, { windowMs })
       const { continueExceeding, exponentialBackoff } = this.#options
       if (counted.current <= max || !(continueExceeding || exponentialBackoff)) return counted
-      // Who goes on is kept out for the whole time again, or for twice as long as the last time.
+      // A client that keeps exceeding the limit is blocked for a full window again, or for twice as long as before with
+      // exponential backoff.
       const ttl = continueExceeding ? windowMs : Math.min(windowMs * 2 ** (counted.current - max - 1), waitMsMax)
       await cache.touch(key, { ttlMs: ttl })
       return { ...counted, ttl }
@@ -140,7 +144,7 @@ export function fastifyRateLimitStore(
   }
 }
 
-/** With exponential back-off nobody is kept out for longer: a year. */
+/** The longest time for which exponential backoff blocks a client: one year. */
 const waitMsMax = 365 * 86_400_000
 
 function answer(result: Promise<WindowCount>, done: CountCallback): void {
@@ -157,22 +161,25 @@ interface FlexibleResult {
   isFirstInDuration: boolean
 }
 
-/** Limiter is a class of rate-limiter-flexible. */
+/** A limiter class from rate-limiter-flexible. */
 // biome-ignore lint/suspicious/noExplicitAny: the base class of a mixin has to take any arguments
 type LimiterClass<Limiter> = new (...args: any[]) => Limiter
 
-/** FlexibleModule is what is used of the module rate-limiter-flexible. */
+/** The exports of rate-limiter-flexible that this adapter uses. */
 export interface FlexibleModule<Limiter extends object> {
   readonly RateLimiterMemcache: LimiterClass<Limiter>
   readonly RateLimiterRes: new () => FlexibleResult
 }
 
-/** flexibleRateLimiter returns a limiter of rate-limiter-flexible that takes the options of its others, without `storeClient`. */
+/**
+ * Returns a limiter class for rate-limiter-flexible. It accepts the same options as the library's own limiters, except
+ * `storeClient`.
+ */
 export function flexibleRateLimiter<Limiter extends object>(
   cache: Cache,
   { RateLimiterMemcache, RateLimiterRes }: FlexibleModule<Limiter>,
 ): LimiterClass<Limiter> {
-  // The module does not export the class that all of its limiters extend whose counters are elsewhere.
+  // rate-limiter-flexible does not export the base class of its store-backed limiters, so get it from a subclass.
   const Base = Object.getPrototypeOf(RateLimiterMemcache) as LimiterClass<object>
   return class RateLimiterRinghold extends Base {
     declare readonly points: number

@@ -1,15 +1,15 @@
 /**
- * Sessions of express-session and @fastify/session:
+ * A session store for express-session and @fastify/session:
  *
- *     app.use(session({ secret, store: sessionStore(client.cache('sessions'), { Store: session.Store }) }))
- *     fastify.register(fastifySession, { secret, store: sessionStore(client.cache('sessions')) })
+ *      app.use(session({ secret, store: sessionStore(client.cache('sessions'), { Store: session.Store }) }))
+ *      fastify.register(fastifySession, { secret, store: sessionStore(client.cache('sessions')) })
  *
- * A session lives as long as its cookie.
+ * A session expires together with its cookie.
  */
 import { EventEmitter } from 'node:events'
 import type { Cache } from '../cache.ts'
 
-/** Session is what the store needs of one. */
+/** The part of a session object that the store reads. */
 export interface Session {
   readonly cookie: { readonly expires?: Date | string | null | undefined }
 }
@@ -27,15 +27,15 @@ export interface SessionStore extends EventEmitter {
 }
 
 export interface SessionOptions {
-  /** `session.Store` of express-session, which its stores have to extend. */
+  /** The `session.Store` class of express-session, which requires its stores to extend that class. */
   readonly Store?: (new () => EventEmitter) | undefined
-  /** How long a session is kept whose cookie ends with the browser, in milliseconds. Default: a day. */
+  /** The TTL in milliseconds for a session whose cookie has no expiry date. Default: 86,400,000 (one day). */
   readonly ttlMs?: number | undefined
 }
 
 const day = 86_400_000
 
-/** sessionStore keeps sessions in a key space of their own. */
+/** Returns a session store. Give it a dedicated cache, because `all`, `length` and `clear` act on every key. */
 export function sessionStore(cache: Cache, { Store = EventEmitter, ttlMs = day }: SessionOptions = {}): SessionStore {
   const lifeMs = ({ cookie }: Session) => (cookie.expires ? new Date(cookie.expires).getTime() - Date.now() : ttlMs)
 
@@ -59,7 +59,7 @@ export function sessionStore(cache: Cache, { Store = EventEmitter, ttlMs = day }
     }
 
     set(id: string, session: Session, done?: Done): void {
-      // The session is a live object, with methods and the request in it: what it is in JSON is what is kept.
+      // Store only the session's JSON form, because the live object also has methods and a reference to the request.
       const kept = JSON.parse(JSON.stringify(session))
       answer(
         write(id, session, (leftMs) => cache.set(id, kept, { ttlMs: leftMs })),
@@ -96,7 +96,10 @@ export function sessionStore(cache: Cache, { Store = EventEmitter, ttlMs = day }
   return new RingholdSessionStore()
 }
 
-/** What `done` throws is the application's, and no failure of the store. */
+/**
+ * Passes a promise's result to a Node.js-style callback on the next tick, so that an exception in the callback is not
+ * mistaken for a store failure.
+ */
 function answer<T>(result: Promise<T>, done: Done<T> = () => undefined): void {
   result.then(
     (value) => process.nextTick(done, null, value),

@@ -1,20 +1,22 @@
 /**
- * A driver of unstorage, the storage of Nitro and Nuxt:
+ * A driver for unstorage, the storage layer of Nitro and Nuxt:
  *
- *     createStorage({ driver: ringholdDriver({ cache: client.cache('pages') }) })
- *     export default defineNuxtConfig({ nitro: { storage: { cache: { driver: '@ringhold/sdk/unstorage', nodes: 'http://…' } } } })
+ *      createStorage({ driver: ringholdDriver({ cache: client.cache('pages') }) })
+ *
+ *      const cache = { driver: '@ringhold/sdk/unstorage', nodes: 'http://…' }
+ *      export default defineNuxtConfig({ nitro: { storage: { cache } } })
  */
 import type { Cache } from '../cache.ts'
 import { Ringhold } from '../client.ts'
 
 export interface UnstorageOptions {
-  /** The key space of a client that the application has. */
+  /** A cache from the application's existing client. */
   readonly cache?: Cache | undefined
-  /** Otherwise: URLs of some nodes, for a client of the driver's own. */
+  /** The URLs of the seed nodes. If `cache` is not given, the driver creates its own client with them. */
   readonly nodes?: string | string[] | undefined
-  /** Name of the key space of that client. Default: `unstorage`. */
+  /** The name of the cache that the driver's own client uses. Default: 'unstorage'. */
   readonly name?: string | undefined
-  /** Seconds until an item expires that is stored without `ttl`. Default: never. */
+  /** The TTL in seconds for items that are stored without `ttl`. Default: no expiry. */
   readonly ttl?: number | undefined
 }
 
@@ -22,7 +24,7 @@ interface ItemOptions {
   readonly ttl?: number | undefined
 }
 
-/** UnstorageDriver is what unstorage calls. Bases of keys end with a colon, or are empty. */
+/** The driver interface that unstorage calls. A `base` is a key prefix that ends with a colon, or is empty. */
 export interface UnstorageDriver {
   readonly name: string
   readonly options: UnstorageOptions
@@ -41,7 +43,7 @@ export interface UnstorageDriver {
 }
 
 export function ringholdDriver(options: UnstorageOptions): UnstorageDriver {
-  // It connects with the first call.
+  // The driver's own client connects on its first call.
   const own = options.cache ? undefined : new Ringhold({ nodes: options.nodes ?? [] })
   const cache = options.cache ?? (own as Ringhold).cache(options.name ?? 'unstorage')
   const set = async (key: string, value: unknown, { ttl = options.ttl }: ItemOptions = {}) => {

@@ -1,40 +1,45 @@
 /**
- * Staying awake while a lone call waits for its answer. A process with nothing else to do sleeps until the answer comes,
- * and on an idle processor waking up takes longer than the round trip itself. So the event loop is kept turning, without
- * waiting in between, for as long as such a call usually takes:
+ * Adaptive busy-waiting for the reply to a single call. An idle process sleeps until the reply arrives, and waking an
+ * idle CPU takes longer than the round trip itself. So the client keeps the event loop spinning for about as long as
+ * such a call takes:
  *
- *      begin ─► turn ─► turn ─┬─► the answer is there, another call began, or the time is up: the loop may sleep
- *                 ▲           │
- *                 └───────────┘
+ *       begin ─► poll ─► poll ─┬─► the reply arrived, another call began, or the time is up: the loop may sleep
+ *                  ▲           │
+ *                  └───────────┘
  *
- * Whether that pays depends on the machine, the network and on who else wants the processor: who sleeps is let in sooner
- * than who stays awake. So it is measured, by whole rounds of lone calls, their late ones included:
+ * The benefit depends on the machine, the network and other load, because the OS scheduler favors a process that slept
+ * over one that spins. So the client compares the two modes over whole rounds of single calls, slow calls included:
  *
- *      usual way, 1 round ─► other way, 1 round ─┬─► it was quicker: it is the usual one
- *             ▲                                  └─► it was not: the next comparison comes after twice as many rounds
- *             └── a usual round that took much longer than the one that won brings the comparison on at once
+ *       current mode, 1 round ─► trial of the other mode ─┬─► faster: it becomes the current mode
+ *              ▲                                          └─► not faster: wait twice as many rounds for the next trial
+ *              └── a round that is much slower than the last winning round triggers a trial at once
  *
- * A round the other way ends as soon as it cannot win any more. Over a network slower than its bound the process sleeps:
- * nothing is gained then. It never stays awake without a call, nor longer than its bound for one.
+ * A trial ends as soon as it can no longer win. If the round trip is longer than the spin limit, spinning gains nothing
+ * and the process sleeps. The client never spins without a call in flight, or for longer than the limit per call.
  */
 
 import { setImmediate } from '../time/timers.ts'
 
-/** How many lone calls a round has. */
+/** The number of single calls in one measurement round. */
 export const roundCalls = 1_024
-/** Rounds of the usual way between two comparisons: at first one, then twice as many each time, up to this. */
+/** The maximum number of rounds between two trials of the other mode. The interval starts at one round and doubles. */
 export const usualRoundsMax = 32
-/** Staying awake must take less than this share of the time that sleeping takes to be worth its processor time. */
+/**
+ * Busy-waiting is worth its CPU time only if calls take less than this fraction of the time they take with sleeping.
+ */
 const worthwhile = 0.9
-/** A usual round that takes so many times what it took when it won is no usual one. */
+/** A round that is this many times slower than the last winning round triggers a trial of the other mode. */
 const unusual = 1.5
-/** A call counts as so many milliseconds at most: about what a busy machine makes it wait. What takes longer has other reasons. */
+/**
+ * The cap on one call's measured latency, in milliseconds. It is roughly the scheduling delay on a busy machine; longer
+ * delays have other causes.
+ */
 export const countedMsMax = 4
 
 export interface BusyWaitOptions {
-  /** Longest time awake for one call; 0: never. */
+  /** The longest busy-wait for one call, in milliseconds. 0 disables busy-waiting. */
   readonly awakeMs: number
-  /** How many calls are under way: it stays awake for one alone. */
+  /** The number of calls in flight. The client busy-waits only while there is exactly one. */
   readonly underWay: { readonly calls: number }
   readonly now: () => number
 }
@@ -48,14 +53,14 @@ export class BusyWait {
   #isTurning = false
   #endMs = 0
   #isAwakeUsual = true
-  /** Whether this round is the other way. */
+  /** Whether this round is a trial of the mode that is not currently preferred. */
   #isTrial = false
   #calls = 0
   #tookMs = 0
-  /** What the last round of the usual way took, and the one by which it won. */
+  /** The total latency of the preferred mode's latest round, and of the round in which it last won a trial. */
   #usualMs = Number.POSITIVE_INFINITY
   #wonMs = Number.POSITIVE_INFINITY
-  /** Usual rounds until the next comparison, and how many these are after one that changes nothing. */
+  /** The number of rounds left until the next trial, and the current interval between trials. */
   #roundsLeft = 1
   #usualRounds = 1
 
@@ -63,12 +68,12 @@ export class BusyWait {
     this.#options = options
   }
 
-  /** isAwake tells which way the next call is done. */
+  /** Whether the next single call will busy-wait. */
   get isAwake(): boolean {
     return this.#isAwakeUsual !== this.#isTrial
   }
 
-  /** begin stays awake for a lone call that was just sent, if that is this call's way. */
+  /** Starts busy-waiting for a single call that was just sent, unless this round lets the process sleep. */
   begin(now: number): void {
     if (!this.isAwake || this.#options.awakeMs === 0) return
     this.#endMs = now + this.#options.awakeMs
@@ -77,7 +82,7 @@ export class BusyWait {
     setImmediate(this.#turn)
   }
 
-  /** ended notes how long a call took that was lone from its beginning to its end. */
+  /** Records the latency of a call that was the only one in flight from start to end. */
   ended(tookMs: number): void {
     this.#tookMs += Math.min(tookMs, countedMsMax)
     const isWhole = ++this.#calls === roundCalls

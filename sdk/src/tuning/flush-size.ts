@@ -1,21 +1,25 @@
 /**
- * The flush size is how many commands for one node are written before the turn of the event loop is over.
+ * The flush size is the number of commands for one node after which the client writes to the socket, without waiting
+ * for the end of the event-loop iteration.
  *
- * If all of a turn left at its end, a node that gets most of the calls would be idle while the client reads its answers and
- * writes the next commands, and the client would be idle while the node executes them. So the calls under way leave in four
- * writes, and the node executes one while the client puts the next together:
+ * If the client flushed only at the end of an iteration, a node that gets most of the calls would idle while the client
+ * reads replies and builds commands, and the client would idle while the node executes them. So the calls in flight are
+ * pipelined in four writes, and the node executes one batch while the client builds the next:
  *
- *      client   │ 1 │ 2 │ 3 │ 4 │ 1 │ 2 │ …
- *      node         │ 1 │ 2 │ 3 │ 4 │ 1 │ …
+ *       client   │ 1 │ 2 │ 3 │ 4 │ 1 │ 2 │ …
+ *       node         │ 1 │ 2 │ 3 │ 4 │ 1 │ …
  */
 
 const writesInRound = 4
-/** Fewer commands are not worth a write of their own. A flush size is a multiple of it, so that few commands have to ask for it. */
+/**
+ * The smallest number of commands that is worth a separate socket write. Every flush size is a multiple of it, so the
+ * flush size only needs checking at those multiples.
+ */
 export const flushMin = 32
-/** More are never waited for. */
+/** The largest number of commands that the client buffers before it writes to the socket. */
 export const flushMax = 256
 
-/** flushSizeOf returns the flush size for a client that has so many calls under way. */
+/** Returns the flush size for the given number of calls in flight. */
 export function flushSizeOf(underWay: number): number {
   return Math.min(flushMax, Math.max(flushMin, Math.round(underWay / writesInRound / flushMin) * flushMin))
 }

@@ -1,18 +1,26 @@
 /**
- * What a tick costs. Every `process.nextTick`, of which Node makes several for each request and each write, makes an object
- * by a literal with computed names. V8 keeps in mind for that place which shape it has, but does not keep that shape alive:
- * when a full collection finds no tick under way, because the process had nothing to do just then, the shape dies, and the
- * next one counts as a second shape. From then on the engine's runtime makes each of these objects: a tick costs some seven
- * times as much, for the life of the process, and a plain GET a sixth more. One object that stays keeps the shape
- * (Node 20 and 24).
+ * Works around a V8 deoptimization that slows down `process.nextTick`, which Node.js calls several times per request
+ * and per write.
+ *
+ * Each tick creates an object from a literal with computed keys. V8 caches the object's hidden class for that literal,
+ * but holds it weakly. If a full garbage collection runs while no tick is pending, the hidden class is collected, and
+ * the next tick looks like a second shape. From then on, V8 creates these objects on its slow path: a tick costs about
+ * seven times as much for the life of the process, and a plain GET one sixth more. Retaining one tick object keeps the
+ * hidden class alive (Node.js 20 and 24).
  */
 import { AsyncResource, executionAsyncResource } from 'node:async_hooks'
 
-/** A tick has to do with whatever asked for it: one that stays must not keep the request of a caller. */
+/**
+ * A separate async context for the retained tick. A tick references its caller's context, which would leak that
+ * caller's request.
+ */
 const nobody = new AsyncResource('RINGHOLD')
 let kept: object | undefined
 
-/** keepTicksFast holds on to one tick, from when this turn of the event loop is over. Once in a process is enough. */
+/**
+ * Retains one tick object for the life of the process, so that V8 keeps `process.nextTick` fast. One call per process
+ * is enough.
+ */
 export function keepTicksFast(): void {
   if (kept !== undefined) return
   nobody.runInAsyncScope(() => {

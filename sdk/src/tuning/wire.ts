@@ -1,23 +1,26 @@
 /**
- * A wire is a TCP connection whose bytes are read into one buffer, again and again: who receives them takes what it needs
- * before it returns. By itself Node allocates 64 KiB for every read of a socket, however little that brings, passes it
- * through a readable stream and leaves it to the garbage collector. Where reads bring few answers that was a tenth of the
- * client's processor time.
+ * A TCP connection that reads into one reusable buffer, so the receiver must copy what it needs before it returns. By
+ * default, Node.js allocates 64 KiB for every socket read, however small, and passes it through a readable stream. With
+ * few replies per read, that cost a tenth of the client's CPU time.
  */
 import { connect, type Socket } from 'node:net'
 
-/** What Node reads at a time by itself. */
+/** The size of the read buffer, which equals the default read size of Node.js. */
 const readBytes = 65_536
 
-/** Deno and Bun have `onread`, and lose bytes that come right behind the reply to an upgrade. */
+/**
+ * Whether the runtime supports a reusable read buffer. Deno and Bun have `onread`, but lose bytes that directly follow
+ * an upgrade response.
+ */
 export const hasWires = !('deno' in process.versions || 'bun' in process.versions)
 
-/** Receive takes a chunk, which is good until it returns. */
+/** Handles a chunk of received bytes. The chunk is valid only until the function returns. */
 export type Receive = (chunk: Uint8Array) => void
 
 export class Wire {
   readonly socket: Socket
-  // Until somebody listens, chunks go where those of any socket go: Node's HTTP client waits for them there.
+  // Until `listen` is called, emit chunks as ordinary `data` events, which is where the Node.js HTTP client expects
+  // them.
   #receive: Receive = (chunk) => this.socket.emit('data', Buffer.from(chunk))
 
   constructor({ host, port }: { readonly host: string; readonly port: number }) {
@@ -29,7 +32,7 @@ export class Wire {
     this.socket = connect({ host, port, onread: { buffer, callback } })
   }
 
-  /** listen has all chunks from now on go to `receive`. */
+  /** Sends all further chunks to `receive` instead of emitting `data` events. */
   listen(receive: Receive): void {
     this.#receive = receive
   }
