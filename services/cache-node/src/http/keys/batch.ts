@@ -40,7 +40,7 @@ export interface BatchRouteOptions {
     command: ByteCommand,
     origin: Origin,
   ) => CommandResult | Promise<CommandResult>
-  /** Where bodies are collected. */
+  /** The pool that request bodies are read into. */
   readonly pool: BufferPool
 }
 
@@ -66,7 +66,7 @@ const BatchCommand = Type.Object(
 )
 type BatchCommand = Static<typeof BatchCommand>
 
-/** What a request for this command alone would be answered, or its problem. */
+/** The result of one command in a batch: what a separate request would have returned, or its problem details. */
 const BatchOutcome = Type.Object(
   {
     status: Type.Integer(),
@@ -89,7 +89,7 @@ const schema = {
   response: { 200: Type.Object({ outcomes: Type.Array(BatchOutcome) }) },
 }
 
-/** How many commands are under way at a time: each may bring a value of the largest size from another node. */
+/** The most commands of a batch that run concurrently. Each may fetch a value of the maximum size from another node. */
 const abreastMax = 32
 
 export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, { self, execute, pool }, done) => {
@@ -153,8 +153,8 @@ interface BatchOptions {
 type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
 
 /**
- * Batch executes the commands of one request, and keeps the values that it returns within `batchBytesMax`. A take or
- * get-and-touch is told its limit beforehand, so that it either returns the value or leaves the entry unchanged.
+ * Executes the commands of one batch request, and keeps the returned values within `batchBytesMax`. A take or
+ * get-and-touch is given its limit beforehand, so that it either returns the value or leaves the entry unchanged.
  */
 class BatchExecution {
   readonly #options: BatchOptions
@@ -234,7 +234,10 @@ function isTooLarge(result: Result): boolean {
   return result.error.code === 'RINGHOLD_VALUE_TOO_LARGE' && result.error.executed === 'no'
 }
 
-/** Commands on one key take effect in their order, so those that are under way together have different ones. */
+/**
+ * Returns the next group of commands that can run concurrently. Their keys are distinct, because commands on the same
+ * key must execute in order.
+ */
 function distinctFrom(commands: readonly BatchCommand[], from: number): readonly BatchCommand[] {
   const keys = new Set<string>()
   let to = from
@@ -247,7 +250,7 @@ function distinctFrom(commands: readonly BatchCommand[], from: number): readonly
   return commands.slice(from, to)
 }
 
-/** What the commands have besides type and key. */
+/** The fields that each command type allows besides `type` and `key`. */
 const fields: Readonly<Record<BatchCommand['type'], readonly string[]>> = {
   get: [],
   set: ['value', 'base64', 'contentType', 'ttlMs', 'tags', 'ifMatch', 'ifNoneMatch'],
@@ -308,7 +311,7 @@ function bad(detail: string): RingholdError {
 }
 
 /**
- * Values in JSON: as what they say where they are text in UTF-8 or JSON themselves, else as their bytes.
+ * A cache value as it appears in a batch. UTF-8 text and JSON are embedded directly, and anything else as base64.
  *
  *      text/plain          "value": "Ada"
  *      application/json    "value": { "name": "Ada" }
@@ -317,7 +320,7 @@ function bad(detail: string): RingholdError {
 export interface JsonValue {
   readonly value?: unknown
   readonly base64?: string | undefined
-  /** Default: that of the left column. */
+  /** The media type. Default: text/plain for a string, application/json for other values, and binary for base64. */
   readonly contentType?: string | undefined
 }
 
@@ -326,7 +329,10 @@ export interface StoredValue {
   readonly contentType: string
 }
 
-/** storedOf returns the bytes of a value that came in JSON. Throws RINGHOLD_BAD_REQUEST where there are none, or both ways. */
+/**
+ * Converts a batch command's value to bytes and a content type. Throws RINGHOLD_BAD_REQUEST unless exactly one of
+ * `value` and `base64` is given.
+ */
 export function storedOf({ value, base64, contentType }: JsonValue): StoredValue {
   if ((value === undefined) === (base64 === undefined))
     throw bad('a set command needs exactly one of the fields "value" and "base64"')
@@ -337,14 +343,14 @@ export function storedOf({ value, base64, contentType }: JsonValue): StoredValue
   return { value: Buffer.from(JSON.stringify(value)), contentType: contentType ?? 'application/json' }
 }
 
-/** Node skips what is no base64 without a word. */
+/** Decodes base64 strictly, because Node.js silently skips invalid characters. */
 function bytesOf(base64: string): Uint8Array {
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(base64) || base64.length % 4 !== 0)
     throw bad(`field "base64" must be standard base64 with padding, but is ${quoted(base64)}`)
   return Buffer.from(base64, 'base64')
 }
 
-/** jsonOf returns a value as JSON has it. */
+/** Converts a stored value to its JSON form for a batch reply. */
 export function jsonOf({ value, contentType }: StoredValue): { contentType: string; value?: unknown; base64?: string } {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   const isOther = /;\s*charset=(?!"?utf-8)/i.test(contentType)

@@ -1,20 +1,23 @@
 /**
- * The body of a request, put together in the room for commands: what is collected from many requests at once is bounded,
- * and nothing of it is left to the garbage collector.
+ * Reads a request body into the buffer pool for commands. This bounds the memory of concurrent uploads and leaves no
+ * large garbage.
  *
- *      announced length ─► too large? ─► a small buffer ─► full? ─► room for all of it, for which the request may wait
+ *      Content-Length ─► too large? ─► a small buffer ─► full? ─► wait for a pooled buffer that fits the whole body
  */
 import type { IncomingMessage } from 'node:http'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { BufferPool, PoolUser } from '../../net/buffer-pool.ts'
 import { free, isFromWire } from '../../runtime/tuning/free.ts'
 
-/** So much must have come before there is room for more: a length that is only announced costs nothing. */
+/**
+ * A request gets a pooled buffer only after this many bytes have arrived, so a large Content-Length alone costs
+ * nothing.
+ */
 const smallBytes = 16_384
 
 const nothing = new Uint8Array(0)
 
-/** Body is what came, good until release() is called. */
+/** A complete request body. Its bytes are valid until `release()` is called. */
 export interface Body {
   readonly bytes: Uint8Array
   release(): void
@@ -23,11 +26,14 @@ export interface Body {
 export interface BodyOptions {
   readonly request: IncomingMessage
   readonly room: BufferPool
-  /** A longer body is refused. */
+  /** The largest body that is accepted, in bytes. */
   readonly bytesMax: number
 }
 
-/** readBody rejects with RINGHOLD_VALUE_TOO_LARGE for a body that is too long, and otherwise where it does not come to its end. */
+/**
+ * Reads a whole request body. Rejects with RINGHOLD_VALUE_TOO_LARGE if it exceeds `bytesMax`, and with
+ * RINGHOLD_BAD_REQUEST if the connection closes first.
+ */
 export function readBody(options: BodyOptions): Promise<Body> {
   return new Promise((resolve, reject) => new BodyReader(options, resolve, reject))
 }
@@ -38,11 +44,11 @@ class BodyReader implements PoolUser {
   readonly #bytesMax: number
   readonly #resolve: (body: Body) => void
   readonly #reject: (error: Error) => void
-  /** As announced, or the longest; bodies in chunks do not say. */
+  /** The Content-Length, or the maximum size for a chunked body. */
   readonly #expected: number
   #memory: Uint8Array = nothing
   #length = 0
-  /** What came and waits for room. */
+  /** A received chunk that is waiting for a buffer from the pool. */
   #rest: Uint8Array | undefined
   #isEnded = false
   #isSettled = false
@@ -64,7 +70,7 @@ class BodyReader implements PoolUser {
       this.#isEnded = true
       this.#settleIfWhole()
     })
-    // Nobody hears it: whoever sent the request is gone, which is no fault of ours.
+    // The client has gone and will not see this error. It is a client error so that it is not logged as a bug.
     const brokenOff = () =>
       this.#fail(
         new RingholdError('RINGHOLD_BAD_REQUEST', {
@@ -109,7 +115,9 @@ class BodyReader implements PoolUser {
     if (isFromWire(this.#request)) free(chunk)
   }
 
-  /** Makes memory for so many bytes. A body of which much comes at once never gets the small one, which would be garbage soon. */
+  /**
+   * Makes space for `length` bytes, or returns false if the pool is full. A large first chunk skips the small buffer.
+   */
   #grow(length: number): boolean {
     const small = Math.min(this.#expected, smallBytes)
     const larger = length <= small ? new Uint8Array(small) : this.#room.take(this.#expected, this)

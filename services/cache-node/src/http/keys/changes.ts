@@ -19,7 +19,7 @@ export interface KeyChangesOptions {
 
 const bodyBytesMax = 4_096
 
-/** Numbers beyond 2^53 are texts, since JSON readers would round them. */
+/** An integer in JSON. Values beyond 2^53 are written as strings, because JSON parsers would round them. */
 export const Whole = Type.Union([
   Type.Integer({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER }),
   Type.String({ pattern: '^-?\\d{1,19}$', title: 'a string with an integer of up to 19 digits' }),
@@ -156,12 +156,12 @@ function touchOf(
   return command
 }
 
-/** wholeOf returns a number of a request as commands have it. */
+/** Converts an optional JSON integer, given as a number or a string, to a bigint. */
 export function wholeOf(number: Whole | undefined): bigint | undefined {
   return number === undefined ? undefined : BigInt(number)
 }
 
-/** countedOf returns what a number has become as JSON has it. */
+/** Converts the result of an increment to its JSON reply. A value beyond 2^53 becomes a string. */
 export function countedOf({ value, ttlMs, created }: Counted): {
   value: number | string
   ttlMs?: number

@@ -1,9 +1,9 @@
 /**
- * What reads and writes of a key by HTTP have in common: which key a request means, when it has its turn on its connection,
- * and what the reply says.
+ * The parts that HTTP reads and writes of a key share: parsing the path, ordering pipelined requests, and building the
+ * reply's status and headers.
  *
- * The key is taken byte for byte out of the request line itself. Routers and URL parsers decode, normalise and resolve paths
- * in ways that keys like `..`, `%2F` or `a%2525b` do not survive.
+ * The key is parsed directly from the request line. Routers and URL parsers decode and normalize paths, which would
+ * corrupt keys such as `..`, `%2F` or `a%2525b`.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -25,24 +25,27 @@ import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 
-/** keyUrl is the path of a key as a router has it. */
+/** The route pattern of a key. */
 export const keyUrl = '/v1/caches/:cache/keys/:key'
 
-/** The same for a whole request target, which may name scheme and host (RFC 9112 §3.2.2). */
+/** Matches the request target of a key, which may include a scheme and host (RFC 9112 §3.2.2). */
 const keyTarget =
   /^(?:https?:\/\/[^/]*)?\/v1\/caches\/([^/?]*)\/keys\/([^/?]*)(\/increment|\/get-and-touch|\/take)?(?:\?(.*))?$/
 
-/** KeyPath is what a request target says of a key. */
+/** The parsed request target of a key route. */
 export interface KeyPath {
   readonly cache: string
   readonly key: string
-  /** What is to be done with it, beyond what the method says. */
+  /** The command suffix after the key, such as `/increment`, if there is one. */
   readonly command: string | undefined
-  /** Empty where there is none. */
+  /** The query string without the `?`, or an empty string. */
   readonly query: string
 }
 
-/** keyPathOf reads the target of a request; undefined where it leads to no key. Throws RINGHOLD_BAD_KEY where that is no UTF-8. */
+/**
+ * Parses a request target, or returns undefined if it is not a key route. Throws RINGHOLD_BAD_KEY if the key is not
+ * valid percent-encoded UTF-8.
+ */
 export function keyPathOf(requestTarget: string): KeyPath | undefined {
   const parts = keyTarget.exec(requestTarget)
   if (parts === null) return undefined
@@ -50,7 +53,7 @@ export function keyPathOf(requestTarget: string): KeyPath | undefined {
   return { cache: cache.includes('%') ? decodedName(cache) : cache, key: decodedKey(key), command, query }
 }
 
-/** rawKeyOf decodes the last segment of the path of a request target. Throws RINGHOLD_BAD_KEY where it is no UTF-8. */
+/** Decodes the last path segment of a request target as a key. Throws RINGHOLD_BAD_KEY if it is not valid UTF-8. */
 export function rawKeyOf(requestTarget: string): string {
   const [path = ''] = requestTarget.split('?', 1)
   return decodedKey(path.slice(path.lastIndexOf('/') + 1))
@@ -72,7 +75,7 @@ function decodedKey(segment: string): string {
   }
 }
 
-/** RestExecute runs a command that came with a request; a hit of this node goes to the sink, and undefined is returned. */
+/** Executes the command of an HTTP request. For a local hit, it writes the value to the sink and returns undefined. */
 export type RestExecute = (
   request: IncomingMessage,
   command: ByteCommand,
@@ -80,12 +83,15 @@ export type RestExecute = (
   sink: HitSink,
 ) => CommandResult | Promise<CommandResult> | undefined
 
-/** originOf tells whether a caller routes itself: a wrong node is then to say so, not to forward. */
+/**
+ * Returns 'direct' if the client does its own routing. The wrong node then rejects the request instead of forwarding
+ * it.
+ */
 export function originOf(headers: IncomingHttpHeaders): Origin {
   return headers[headerNames.route] === 'direct' ? 'direct' : 'plain'
 }
 
-/** What cannot be decoded stays as it is: no cache has such a name. */
+/** Percent-decodes a cache name. A malformed name is returned unchanged, and fails validation later. */
 function decodedName(segment: string): string {
   try {
     return decodeURIComponent(segment)
@@ -94,30 +100,30 @@ function decodedName(segment: string): string {
   }
 }
 
-/** Tail is what later requests for a key have to wait for. */
+/** The end of a key's request queue: the promises that later requests for that key must wait for. */
 interface Tail {
   readonly all: Promise<void>
-  /** undefined: nothing was written. */
+  /** Resolves when the queued writes have completed. Undefined if the queue holds only reads. */
   readonly writes: Promise<void> | undefined
 }
 
 /**
- * KeyOrder lets requests that are pipelined on one connection take effect in the order in which they came, as far as they
- * concern the same key: a write waits for all before it, a read for the writes.
+ * Keeps pipelined requests for the same key on one connection in order. A write waits for all earlier requests for its
+ * key, and a read waits for the earlier writes.
  *
- *      PUT a ──────────────► DELETE a ──► …       takes its body, is copied
- *      GET b ─►                                   waits for nobody
+ *      PUT a ──────────────► DELETE a ──► …       the DELETE waits while the PUT is received and replicated
+ *      GET b ─►                                   a request for another key does not wait
  */
 export class KeyOrder {
   readonly #tails = new WeakMap<Socket, Map<string, Tail>>()
 
-  /** before is what a request has to wait for; undefined: nothing. */
+  /** Returns the promise that a new request for this key must wait for, or undefined if it can start now. */
   before(kind: 'read' | 'write', socket: Socket, place: string): Promise<void> | undefined {
     const tail = this.#tails.get(socket)?.get(place)
     return kind === 'read' ? tail?.writes : tail?.all
   }
 
-  /** add lets later requests wait until `over`, and for whatever this one waits for. */
+  /** Queues a request. Later requests for the key wait until `completed` and all earlier requests have settled. */
   add(kind: 'read' | 'write', socket: Socket, place: string, over: Promise<unknown>): void {
     const tails = this.#tails.get(socket) ?? new Map<string, Tail>()
     this.#tails.set(socket, tails)
@@ -129,17 +135,17 @@ export class KeyOrder {
   }
 }
 
-/** Answerer is the node that replies. */
+/** Identifies the node that sends a reply, for the response headers. */
 export interface Answerer {
-  /** Its name. */
+  /** The name of this node. */
   readonly self: string
-  /** What has the present ring. */
+  /** Provides the current ring. */
   readonly rings: { readonly ring: Pick<Ring, 'checksum'> }
 }
 
 /**
- * describe says by which node and ring a command was executed, and of a read what it found (RFC 9211). Never the key: a
- * header cannot carry every key.
+ * Returns the response headers that name the executing node, the ring checksum and, for a read, whether it hit
+ * (Cache-Status, RFC 9211). The key is omitted, because not every key is valid in a header.
  */
 export function describe({ self, rings }: Answerer, by: string, found?: string): Record<string, string> {
   const answered = found === undefined ? `"${by}"` : `"${by}"; ${found}`
@@ -185,7 +191,7 @@ export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdErro
   }
 }
 
-/** factsOf returns what is told of an entry besides its value. */
+/** Returns the metadata of an outcome for the reply: the ETag, the number of copies and the TTL. */
 export function factsOf(outcome: Outcome): { etag?: string; copies?: number; ttlMs?: number } {
   const { version, copies = 0, ttlMs } = outcome as Partial<Written & Hit>
   return {
@@ -195,12 +201,12 @@ export function factsOf(outcome: Outcome): { etag?: string; copies?: number; ttl
   }
 }
 
-/** keyNotFound is the error of a key that is absent, and why, where that is known. */
+/** Returns the error for a missing key, with the reason for the miss if it is known. */
 export function keyNotFound(reason?: MissReason): RingholdError {
   return new RingholdError('RINGHOLD_KEY_NOT_FOUND', { ...(reason !== undefined && { reason }) })
 }
 
-/** conditionFailed is the error of a precondition that does not hold for what the key has now. */
+/** Returns the error for a failed precondition, with the entry's current version if it exists. */
 export function conditionFailed(version: Version | undefined): RingholdError {
   return new RingholdError('RINGHOLD_CONDITION_FAILED', { ...(version !== undefined && { version }) })
 }

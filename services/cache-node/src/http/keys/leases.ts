@@ -1,9 +1,10 @@
 /**
- * Leases over HTTP: of all who miss a key one loads it, in whatever language.
+ * Leases over HTTP prevent a cache stampede for clients in any language. Of all clients that miss a key, one gets the
+ * lease and loads the value while the others wait.
  *
- *      GET, ringhold-lease: 5000 ─┬─► 200: the value, perhaps after a while
+ *      GET, ringhold-lease: 5000 ─┬─► 200: the value, possibly after waiting for another client
  *                                 ├─► 404, ringhold-lease: 81… ─► load ─► PUT or DELETE, ringhold-lease: 81…
- *                                 └─► 404: nobody has loaded it in time
+ *                                 └─► 404: no client loaded the value in time
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { type ByteCommand, type Condition, headerNames, RingholdError } from '@ringhold/sdk/protocol'
@@ -11,12 +12,12 @@ import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import { conditionOf } from './preconditions.ts'
 
-/** Longest lease, and how long a request waits for that of another. */
+/** The longest lease that a client may request. A request waits up to `timeoutMs` for another client's lease. */
 const leaseMsMax = 60_000
 const patienceMs = 10_000
-/** A node lets others wait for so long at a time. */
+/** How long the coordinator may hold each attempt while another client has the lease. */
 const waitMs = 500
-/** The pause where it does not let them wait. */
+/** The backoff between attempts when the coordinator answers without waiting. */
 const pauseMs = 50
 
 export interface LeaseAsk {
@@ -24,18 +25,23 @@ export interface LeaseAsk {
   readonly key: Uint8Array
   readonly leaseMs: number
   readonly execute: (command: ByteCommand) => CommandResult | Promise<CommandResult>
-  /** Whether nobody waits for the answer any more. */
+  /** Returns whether the client has disconnected. */
   readonly isOver: () => boolean
 }
 
-/** leaseMsOf reads for how long a reader wants a lease; undefined: it wants none. Throws RINGHOLD_BAD_REQUEST. */
+/**
+ * Returns the lease duration that a read requests, or undefined for none. Throws RINGHOLD_BAD_REQUEST if it is invalid.
+ */
 export function leaseMsOf(headers: IncomingHttpHeaders): number | undefined {
   const ms = leaseIn(headers)
   if (ms === undefined || (ms > 0 && ms <= leaseMsMax)) return ms
   throw badLease(`of a read must be from 1 to ${leaseMsMax} milliseconds, but is ${ms}`)
 }
 
-/** leaseConditionOf is the condition that the lease which a writer names is still there. Throws RINGHOLD_BAD_REQUEST. */
+/**
+ * Returns the condition that the lease in a write's header is still held, or undefined without that header. Throws
+ * RINGHOLD_BAD_REQUEST if the header is invalid or is combined with other preconditions.
+ */
 export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { readonly type: 'lease' }) | undefined {
   const lease = leaseIn(headers)
   if (lease === undefined) return undefined
@@ -54,7 +60,10 @@ export function changeConditionOf(headers: IncomingHttpHeaders): Condition | und
   return conditionOf(headers) ?? (field ? { type: 'lease', versions: [numberIn(field)] } : undefined)
 }
 
-/** askLease returns the number of a lease; 'changed': the key is to be read again; undefined: there is none to be had. */
+/**
+ * Tries to acquire the lease on a missing key. Returns the lease ID, 'changed' if the key should be read again, or
+ * undefined if no lease could be acquired in time.
+ */
 export async function askLease({
   cache,
   key,

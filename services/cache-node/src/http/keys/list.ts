@@ -7,7 +7,7 @@ import type { Scans } from '../../scans/scans.ts'
 import { Count, NoQuery, strict } from '../schema.ts'
 
 export interface KeysRoutesOptions {
-  /** enter opens the scans to a request that may do what it asks for. */
+  /** Authorizes a request for a fleet-wide operation and returns the scan API. Throws if the request is not allowed. */
   readonly enter: (
     request: IncomingMessage,
     asked: { readonly type: 'keys' | 'count' | 'clear' | 'invalidate'; readonly cache: string },
@@ -77,7 +77,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
 
   app.delete('/v1/caches/:cache/keys', { schema: clearSchema }, async ({ raw, params, query }, reply) => {
     if (query.prefix === '') {
-      // A variable that was not set would clear the whole cache.
+      // Reject an empty prefix, so that an unset variable in a script does not clear the whole cache.
       throw new RingholdError('RINGHOLD_BAD_OPTION', {
         detail: 'query parameter "prefix" is empty; omit it to clear the whole cache',
       })
@@ -88,7 +88,7 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
 
   app.post('/v1/caches/:cache/tags/:tags/invalidate', { schema: invalidateSchema }, async (request, reply) => {
     const { cache } = request.params
-    // Out of the request line: the router has decoded the commas that belong to a tag.
+    // Parse the raw URL, because the router has already decoded `%2C`, which would split a tag that contains a comma.
     const [, tags = ''] = /\/tags\/([^/?]*)\/invalidate/.exec(request.originalUrl) ?? []
     await enter(request.raw, { type: 'invalidate', cache }).invalidate(cache, parseTags(tags), request.raw.socket)
     return reply.code(204).send()

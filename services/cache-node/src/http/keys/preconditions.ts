@@ -1,4 +1,7 @@
-/** If-Match and If-None-Match (RFC 9110 §13), for writes as the condition of a command, for reads as what to answer. */
+/**
+ * Handles If-Match and If-None-Match (RFC 9110 §13). They become the condition of a write, or select the status of a
+ * read.
+ */
 import {
   type CommandView,
   type Condition,
@@ -15,15 +18,15 @@ import type { CommandResult } from '../../replication/commands/executor.ts'
 /** How often a write with a very long list of entity tags is attempted while other writes keep changing its key. */
 export const longConditionAttemptsMax = 16
 
-/** ConditionHeaders are the two header fields as they came. */
+/** The raw precondition headers of a request. */
 export interface ConditionHeaders {
   readonly 'if-match'?: string | undefined
   readonly 'if-none-match'?: string | undefined
 }
 
 /**
- * conditionOf returns the condition of a write; undefined where there is none. Both fields at once become one condition:
- * versions that one demands and the other excludes are left out, so that an impossible pair never holds.
+ * Converts the precondition headers to the condition of a write, or undefined if there are none. If both headers are
+ * present, the versions in If-None-Match are removed from those in If-Match, so a contradictory pair never holds.
  */
 export function conditionOf(headers: ConditionHeaders): Condition | undefined {
   const match = etagsOf(headers, 'if-match')
@@ -33,7 +36,7 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
     return noneMatch === '*' ? { type: 'absent' } : { type: 'not-version', versions: noneMatch }
   }
   if (noneMatch === undefined) return match === '*' ? { type: 'present' } : { type: 'version', versions: match }
-  // Whatever there is, it matches `*`: nothing can be both present and absent.
+  // If-Match requires the key to exist and `If-None-Match: *` requires it not to, so this condition never holds.
   if (noneMatch === '*') return { type: 'version', versions: [] }
   if (match === '*') {
     throw new RingholdError('RINGHOLD_BAD_CONDITION', {
@@ -70,10 +73,13 @@ export async function executeWithAnyCondition(
   throw new RingholdError('RINGHOLD_OVERLOADED', { detail })
 }
 
-/** ReadAnswer is what the conditions of a read make of a hit: send it, say 304, or say 412. */
+/** The result of a read's preconditions: send the value, reply 304, or reply 412. */
 export type ReadAnswer = 'send' | 'not-modified' | 'failed'
 
-/** answerTo returns how the conditions of a GET or HEAD judge the version of an entry, in the order of §13.2.2; undefined: there are none. */
+/**
+ * Returns a function that evaluates the preconditions of a GET or HEAD against an entry's version, in the order of RFC
+ * 9110 §13.2.2. Returns undefined if the request has none.
+ */
 export function answerTo(headers: ConditionHeaders): ((version: Version) => ReadAnswer) | undefined {
   if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) return undefined
   const match = etagsOf(headers, 'if-match')

@@ -41,34 +41,37 @@ import { answerTo, type ReadAnswer } from './preconditions.ts'
 import { ValueSink } from './value-sink.ts'
 
 export interface KeyReadsOptions extends Answerer {
-  /** A hit of this node goes to the sink, and undefined is returned. */
+  /** Executes a command. For a local hit, it writes the value to the sink and returns undefined. */
   readonly execute: RestExecute
   readonly order: KeyOrder
-  /** Default: connections never wait. */
+  /** Reports whether new connections are waiting long to be accepted. Default: assume that they are not. */
   readonly backlog?: AcceptBacklog
-  /** Where large values are sent from. */
+  /** The pool that large values are sent from. */
   readonly pool: BufferPool
-  /** What this very node holds of a key. */
+  /** Returns this node's local copy of a key, without asking the coordinator. */
   readonly ownCopy: (request: IncomingMessage, cache: string, key: string) => OwnCopy
-  /** Called with what is our own fault. */
+  /** Called with unexpected errors, which indicate a bug in the node. */
   readonly onFault: (error: unknown, request: IncomingMessage) => void
 }
 
-/** OwnCopy is what a node holds of a key, and what it is to that by its ring; a stray is a copy that nobody needs. */
+/**
+ * A node's local copy of a key, and the node's role for that key. A stray is a copy on a node that does not own the
+ * key.
+ */
 export interface OwnCopy {
   readonly role: 'coordinator' | 'replica' | 'stray'
   readonly hit: Hit | undefined
 }
 
-/** Found is a hit; where its value is not wanted, only the length of that is told. */
+/** A hit with its value's length, which is known even when the value was not read, as for HEAD. */
 interface HitWithLength extends Omit<Hit, 'type'> {
   readonly length: number
 }
 
-/** Judge is how the conditions of a request judge the version of an entry; undefined: there are none. */
+/** Evaluates a request's preconditions against an entry's version. Undefined if the request has none. */
 type Judge = ((version: Version) => ReadAnswer) | undefined
 
-/** Read is a request that is being answered. */
+/** The state of a read request in flight. */
 interface Read {
   readonly command: ByteCommand
   readonly origin: Origin
@@ -79,7 +82,7 @@ interface Read {
   readonly leaseMs: number | undefined
 }
 
-/** readSchema describes what is checked by hand here. */
+/** The schema of the read route, for the OpenAPI document only. The fast path validates requests itself. */
 export const readSchema = {
   summary: 'Read a value',
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
@@ -132,7 +135,7 @@ export class KeyReads implements Shortcut {
     const { order, backlog } = this.#options
     const place = `${cache}/${key}`
     const { socket } = request
-    // To answer callers that have given up would take the time of those who have not.
+    // After a long wait in the accept backlog, the client may have given up. Check first, to avoid wasted work.
     const mayBeGone = backlog?.isLong && socket.bytesWritten === 0
     const before = order.before('read', socket, place) ?? (mayBeGone ? endSeen(socket) : undefined)
     const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))
@@ -141,7 +144,7 @@ export class KeyReads implements Shortcut {
     later.catch((error: unknown) => this.#fail(error, response))
   }
 
-  /** Answers with the copy of this node, whoever else has a newer one: for looking inside a fleet. */
+  /** Replies with this node's local copy, even if another node has a newer one. This is meant for diagnostics. */
   #replyOwn(cache: string, key: string, response: ServerResponse): void {
     checkCacheName(cache)
     checkKey(key)
@@ -167,7 +170,7 @@ export class KeyReads implements Shortcut {
     return isCut(read.response) ? undefined : this.#execute(read)
   }
 
-  /** Returns a promise where the reply comes later. */
+  /** Executes a read and sends the reply. Returns a promise if the reply cannot be sent synchronously. */
   #execute(read: Read): Promise<void> | undefined {
     const { command, origin, sink, response } = read
     const executed = this.#options.execute(response.req, command, origin, sink)
@@ -191,7 +194,7 @@ export class KeyReads implements Shortcut {
     return undefined
   }
 
-  /** Answers a miss with a lease, or with the value that another has loaded. */
+  /** Answers a miss with a lease, or with the value if another client loads it in the meantime. */
   async #lease(
     read: Read,
     leaseMs: number,

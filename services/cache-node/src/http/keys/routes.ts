@@ -18,9 +18,9 @@ import type { KeyWrites } from './write.ts'
 
 export interface KeyRoutesOptions {
   readonly writes: KeyWrites
-  /** The largest value that a cache takes. */
+  /** Returns the largest value size in bytes that a cache accepts. */
   readonly valueBytesMaxOf: (cache: string) => number
-  /** Where large bodies are collected. */
+  /** The pool that large request bodies are read into. */
   readonly pool: BufferPool
 }
 
@@ -67,7 +67,7 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     writes.begin(request, reply)
     next()
   })
-  // Requests that are refused before their route is called have a body all the same.
+  // Release the body's buffer here too, because a request can be rejected before its handler runs.
   app.addHook('onResponse', (request, _reply, over) => {
     release(request)
     over()
@@ -103,7 +103,7 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
     const { headers, query } = request
     const condition = leaseConditionOf(headers)
     const executed = await writes.run(request, (target) => {
-      // Who gives a lease up deletes nothing.
+      // A DELETE with a lease header only releases the lease and leaves the key unchanged.
       if (condition !== undefined)
         return { type: 'lease', ...target, lease: condition.versions[0], condition, waitMs: 0 }
       return { type: 'delete', ...target, condition: conditionOf(headers), ack: ackOf(query.ack) }
@@ -117,19 +117,19 @@ function release(request: FastifyRequest): void {
   ;(request.body as Body | undefined)?.release()
 }
 
-/** Nobody waits for copies where the write is acknowledged before it has them. */
+/** Rejects a malformed `min-copies` header. It requires ack=all, because other writes do not wait for all replicas. */
 function checkMinCopies(headers: IncomingHttpHeaders, query: { readonly ack?: Ack }): void {
   if (headers[headerNames.minCopies] === undefined || minCopiesIn(headers, query) !== undefined) return
   const detail = `the ${headerNames.minCopies} header must be an integer from 1 to 99 and requires ack=all, but is ${quoted(headers[headerNames.minCopies])} with ack=${query.ack ?? 'all'}`
   throw new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
 }
 
-/** Header fields are read as Latin-1, whatever was sent. */
+/** Parses the tags header as UTF-8. Node.js decodes all headers as Latin-1, so the bytes are recovered first. */
 function tagsOf(field: string | string[] | undefined): Uint8Array | undefined {
   return field === undefined ? undefined : packTags(parseTags(Buffer.from(String(field), 'latin1').toString()))
 }
 
-/** Throws RINGHOLD_BAD_TTL, quoting the field as it came, unless it is a plain number; execute judges the number. */
+/** Parses the TTL header, and throws RINGHOLD_BAD_TTL unless it is an integer. The executor checks its range. */
 function ttlMsOf(headers: IncomingHttpHeaders): number | undefined {
   const field = headers[headerNames.ttl]
   const ttlMs = ttlMsIn(headers)

@@ -58,7 +58,10 @@ export class UnsentReplies {
     done()
   }
 
-  /** Starts one waiting request per event-loop iteration. The newest goes first: its caller still waits. */
+  /**
+   * Starts one waiting request per event-loop iteration, newest first, because its client is the least likely to have
+   * given up.
+   */
   #resume(): void {
     if (this.#waiting.length === 0 || this.#bytes > unsentBytesMax) return
     this.#waiting.pop()?.()

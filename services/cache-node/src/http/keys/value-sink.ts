@@ -1,9 +1,9 @@
 /**
- * A value sink takes the value of a hit from the store straight into the memory that it is sent from:
+ * Copies the value of a hit from the store directly into the buffer that the HTTP reply is sent from.
  *
- *      up to 16 KiB    memory of its own
- *      above           memory that is lent, for which the read waits until there is some
- *      not wanted      none: HEAD, and conditions that are answered without the value
+ *      up to 16 KiB    a newly allocated buffer
+ *      larger          a pooled buffer, for which the read may have to wait
+ *      not needed      no buffer, for HEAD and for 304 and 412 replies
  */
 import type { ServerResponse } from 'node:http'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -13,16 +13,18 @@ import { type HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
 import type { ReadAnswer } from './preconditions.ts'
 
 const ownBytesMax = 16_384
-/** What is lent is sent in steps of so much: each that the other side takes is progress. */
+/** A pooled value is written in chunks of this size. Each completed write counts as progress and postpones eviction. */
 const stepBytes = 131_072
 const nothing = new Uint8Array(0)
 
 export interface ValueSinkOptions {
   readonly pool: BufferPool
-  /** The reply that the value is for. */
+  /** The response that will carry the value. */
   readonly response: ServerResponse
   readonly isWanted: boolean
-  /** What the conditions of the request make of a version: only 'send' needs the value. Default: there are none. */
+  /**
+   * Evaluates the request's preconditions. The value is copied only if the result is 'send'. Default: no preconditions.
+   */
   readonly answerTo?: ((version: Version) => ReadAnswer) | undefined
 }
 
@@ -61,18 +63,18 @@ export class ValueSink implements HitSink, PoolUser {
     }
   }
 
-  /** value is what was found, as far as it was wanted. */
+  /** The value of the hit, or an empty array if it was not needed. */
   get value(): Uint8Array {
     return this.target
   }
 
-  /** send ends the reply with the value. */
+  /** Writes the value and ends the response. */
   send(): void {
     const { pool, response } = this.#options
     const value = this.target
     let at = 0
     const next = () => {
-      // What was lent belongs to others by then.
+      // Once the response is closed, its buffer is back in the pool and must not be read.
       if (isCut(response)) return
       pool.progress(value)
       const step = value.subarray(at, at + stepBytes)
@@ -88,7 +90,7 @@ export class ValueSink implements HitSink, PoolUser {
     return ttlMsLeft(this.expiresAt, this.now)
   }
 
-  /** room resolves when the read is to be tried again, or nobody wants its reply any more. */
+  /** Resolves when the pool may have a buffer and the read should be retried, or when the response closes. */
   room(): Promise<void> {
     return new Promise((resolve) => {
       this.#tryAgain = resolve
@@ -99,7 +101,7 @@ export class ValueSink implements HitSink, PoolUser {
     })
   }
 
-  /** leave says that the read needs no memory, or has it. */
+  /** Leaves the pool's wait queue, once the read has a buffer or no longer needs one. */
   leave(): void {
     if (this.#isWaiting) this.#options.pool.leave(this)
     this.#isWaiting = false

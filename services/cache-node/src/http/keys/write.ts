@@ -24,20 +24,20 @@ import {
 } from './exchange.ts'
 
 export interface KeyWritesOptions extends Answerer {
-  /** With a sink, the bytes of the command are good until it returns. */
+  /** Executes a command. When a sink is passed, the command's bytes are valid only during the call. */
   readonly execute: RestExecute
   readonly order: KeyOrder
 }
 
-/** Target is the key of a write. */
+/** The cache and key that a write applies to. */
 export interface Target {
   readonly cache: string
   readonly key: Uint8Array
 }
 
-/** Turn is the place of a write among the requests of its connection. */
+/** A write's position in the per-key queue of its connection. */
 interface Turn extends Target {
-  /** What it has to wait for; undefined: nothing. */
+  /** The promise that the write must wait for, or undefined if it can start now. */
   readonly before: Promise<void> | undefined
   readonly over: () => void
 }
@@ -66,13 +66,18 @@ export class KeyWrites {
     this.#options = options
   }
 
-  /** begin must be called when the head of a request is there: requests for the same key may come before the end of its body. */
+  /**
+   * Queues a write for its key. Call it as soon as the headers arrive, because later requests for the same key can be
+   * dispatched before its body has been read.
+   */
   begin(request: FastifyRequest, reply: FastifyReply): void {
     checkCoding(request.raw)
     this.#turns.set(request, this.#turnOf(request, reply))
   }
 
-  /** run executes a write when it is its turn. `sent` is called when execute has what it needs of the body. */
+  /**
+   * Executes a write after the earlier requests for its key. Calls `sent` once the body's buffer is no longer needed.
+   */
   async run(
     request: FastifyRequest,
     commandOf: (target: Target) => ByteCommand,
@@ -91,7 +96,7 @@ export class KeyWrites {
     }
   }
 
-  /** answer sends what a write came to: of a hit the value, else `body`. */
+  /** Sends the outcome of a write. The response body is the value for a hit, and `body` otherwise. */
   answer(reply: FastifyReply, { outcome, by }: CommandResult, body?: unknown): FastifyReply {
     const { etag, copies, ttlMs } = factsOf(outcome)
     reply.headers(describe(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))
