@@ -6,10 +6,10 @@
 /** The limits that each test crosses, by test file and test name. */
 export const crossings: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   'node/replication/cuts': {
-    'an invalidation fails with a code when a member stays silent without being declared dead': [
+    'an invalidation times out if a member neither responds nor is declared dead': [
       'replication/invalidation/broadcasts#broadcastMsMax',
     ],
-    'invalidations beyond the rounds in flight wait and share a round, and none is refused': [
+    'invalidations beyond the limit of concurrent rounds are batched into one round, not rejected': [
       'replication/invalidation/invalidations#invalidationRoundsMax',
     ],
   },
@@ -121,13 +121,13 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a client that fills the lease table loses its own leases, not those of other clients or caches': [
       'replication/commands/leases#leasesMax',
     ],
-    'leases and those who wait are bounded: the oldest lease gives way, and whoever comes last asks again': [
+    'at the limits, the oldest lease is dropped and an additional waiter must retry': [
       'replication/commands/leases#waitersMax',
     ],
-    'when invalidations are forgotten, only older loads of tagged values in that cache are refused': [
+    'dropping old invalidations rejects only older loads of tagged values in the same cache': [
       'replication/commands/leases#invalidatedTagsMax',
     ],
-    'a lease and a wait for it are shortened to their limits': [
+    'the lease duration and the wait time are capped at their limits': [
       'replication/commands/leases#ttlMsMax',
       'replication/commands/leases#waitMsMax',
     ],
@@ -201,17 +201,17 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a length that no write has is refused before anything is kept for it': ['peers/seal#sealedBytesMax'],
   },
   'node/replication/derive': {
-    'a take that comes again when its value had to make room is refused, and takes nothing else': [
+    'a retried take whose saved value was dropped fails, and does not take the new value': [
       'replication/settings#dedupValueBytesMax',
     ],
   },
   'node/replication/evictions': {
-    'what a coordinator evicted and had no room to list is evicted by its replicas after a comparison': [
+    'if the list of evictions overflows, replicas evict the unlisted entries after the next repair': [
       'store/engine#listedMax',
     ],
   },
   'node/replication/limits': {
-    'a command that would exceed the bytes of waiting commands is refused, and smaller ones are not': [
+    'a command that would exceed the byte limit for waiting commands is rejected, but smaller ones are not': [
       'replication/settings#waitingBytesMax',
     ],
     'when too many writes wait for replicas, sets are refused and deletes still succeed': [
@@ -223,17 +223,19 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'an old value does not return during a sync when the table of fetched keys is full': [
       'replication/settings#fetchedBytesMax',
     ],
-    'eviction notices beyond the queue for one peer are dropped': ['replication/rebalance/evictions#waitingMax'],
+    'eviction notices that exceed the queue limit for a peer are dropped': [
+      'replication/rebalance/evictions#waitingMax',
+    ],
   },
   'node/replication/outcomes': {
-    'an outcome gets old with time, however far versions leap': ['replication/settings#dedupWindowMs'],
-    'a floor lasts for one to two generations, by time or by the number of clients': [
+    'deduplication entries expire by elapsed time, however far versions jump': ['replication/settings#dedupWindowMs'],
+    'a sequence floor lasts one to two generations, which end by time or by the number of clients': [
       'replication/dedup/sequence-floors#floorClientsMax',
       'replication/dedup/sequence-floors#floorKeptMs',
     ],
   },
   'node/replication/ownership': {
-    'commands that wait are bounded in number and in time': ['replication/settings#waitingMax'],
+    'waiting commands are limited in number and time out': ['replication/settings#waitingMax'],
   },
   'node/replication/retries': {
     'a retry that has left the deduplication table is refused by the coordinator and by the replica': [

@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { CommandCheck } from '#node/replication/commands/command-check.js'
 import { CommandView, defaultLimits } from '#sdk/protocol/index.js'
 
-test('the first names that a node hears of are checked as all others, empty ones too', async (t) => {
+test('an empty cache name or content type is rejected, even in the first command that a node checks', async (t) => {
   const key = Buffer.from('k')
   const get = (cache: string) => CommandView.of({ type: 'get', cache, key })
   const set = (contentType: string) => CommandView.of({ type: 'set', cache: 'default', key, value: key, contentType })

@@ -7,7 +7,10 @@ import { tagHash } from '#node/store/tag-log.js'
 import { SmallNet } from './small-net.ts'
 
 const keys = Array.from({ length: 60 }, (_, at) => `key-${at}`)
-/** Three round trips: the first cut asks whether all know cuts. */
+/**
+ * The time for three round trips. The first invalidation needs the third one to check that all members support
+ * invalidations.
+ */
 const cutMs = 7
 
 function fleetWithKeys(names: readonly string[]): SmallNet {
@@ -24,7 +27,7 @@ function fleetWithKeys(names: readonly string[]): SmallNet {
   return net
 }
 
-/** clear asks one node to clear the default cache; the box holds how that ended, once it has. */
+/** Clears the default cache through one node. The returned object receives the result when the clear completes. */
 function clear(net: SmallNet, at: string): { error: RingholdError | 'none' | undefined } {
   const box: { error: RingholdError | 'none' | undefined } = { error: undefined }
   const { copies, moment } = net.node(at)
@@ -35,7 +38,7 @@ function clear(net: SmallNet, at: string): { error: RingholdError | 'none' | und
   return box
 }
 
-/** What is left of the keys, read through one node. */
+/** Reads all test keys through one node and returns those that still exist. */
 function left(net: SmallNet, at: string): string[] {
   const answers = keys.map((key) => ({ key, box: net.node(at).get(key) }))
   for (let ms = 0; ms < 3_000 && answers.some(({ box }) => box.answer === undefined); ms++) net.run(1)
@@ -45,7 +48,7 @@ function left(net: SmallNet, at: string): string[] {
   })
 }
 
-test('when a clear is done no node has anything of the cache, and what is written then stays', async (t) => {
+test('a clear empties the cache on every node, and later writes are kept', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   t.strictSame(left(net, 'b'), keys)
   const cleared = clear(net, 'c')
@@ -60,14 +63,14 @@ test('when a clear is done no node has anything of the cache, and what is writte
   t.equal(
     entries.reduce((sum, count) => sum + count),
     3,
-    'the memory of the rest is free',
+    'the cleared entries have been freed',
   )
 })
 
-test('nothing comes back with a node that was away, nor with one that joins', async (t) => {
+test('cleared entries do not reappear when a partitioned node returns or a new node joins', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   const others = ['a', 'b']
-  // Both sides of a split hold the other dead.
+  // Partition the fleet so that each side considers the other dead.
   net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'refused' : 1)
   net.tell({ a: 'alive', b: 'alive', c: 'dead' }, others)
   net.tell({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
@@ -76,19 +79,19 @@ test('nothing comes back with a node that was away, nor with one that joins', as
   net.run(20)
   t.equal(cleared.error, 'none')
   t.strictSame(left(net, 'b'), [])
-  t.strictSame(left(net, 'c'), keys, 'the other side of the split has not heard of it')
+  t.strictSame(left(net, 'c'), keys, 'the other side of the partition has not received the clear')
 
   net.fate = () => 1
   for (const node of net.nodes.values()) node.incarnation++
   net.add('d')
   net.tell(net.all)
   net.run(100)
-  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), [], `asked of ${name}`)
+  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), [], `read through ${name}`)
   net.run(1_000)
-  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), [], `later, asked of ${name}`)
+  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), [], `read through ${name} a second later`)
 })
 
-test('a clear waits for a member that does not answer, until that is dead', async (t) => {
+test('a clear waits for an unresponsive member until that member is declared dead', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   net.node('c').isDown = true
   const cleared = clear(net, 'a')
@@ -100,7 +103,7 @@ test('a clear waits for a member that does not answer, until that is dead', asyn
   t.strictSame(left(net, 'b'), [])
 })
 
-/** invalidate deletes what has a tag; the box holds how that ended, once it has. */
+/** Invalidates a tag through one node. The returned object receives the result when the invalidation completes. */
 function invalidate(net: SmallNet, at: string, tag: string): { error: RingholdError | 'none' | undefined } {
   const box: { error: RingholdError | 'none' | undefined } = { error: undefined }
   const { copies, moment } = net.node(at)
@@ -111,10 +114,10 @@ function invalidate(net: SmallNet, at: string, tag: string): { error: RingholdEr
   return box
 }
 
-test('what has an invalidated tag is gone on every node, and no older value of its key comes in its place', async (t) => {
+test('invalidating a tag removes its entries on every node, and older values of those keys do not reappear', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   const tagged = keys.slice(0, 20)
-  // One replica of each misses the new value, and keeps the old one.
+  // Node c misses the new values and keeps the old ones.
   net.fate = ({ to, request }) => (to === 'c' && request.type === 'apply' ? 'lost' : 1)
   for (const key of tagged) net.node('a').set(key, 'new', { tags: packTags([key, 'list']) })
   net.run(1_100)
@@ -128,13 +131,13 @@ test('what has an invalidated tag is gone on every node, and no older value of i
   net.add('d')
   net.tell(net.all)
   net.run(2_000)
-  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), keys.slice(20), `asked of ${name}`)
+  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), keys.slice(20), `read through ${name}`)
   net.node('d').set('key-3', 'newer', { tags: packTags(['list']) })
   net.run(100)
   t.strictSame(left(net, 'a'), ['key-3', ...keys.slice(20)])
 })
 
-test('tags wait until all members have said that they keep them, and are refused where one does not', async (t) => {
+test('tagged writes wait for the capability check, and are rejected if a member does not support tags', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   const tags = packTags(['list'])
   const first = net.node('a').set('key-1', 'new', { tags })
@@ -160,10 +163,10 @@ test('tags wait until all members have said that they keep them, and are refused
   const cleared = clear(net, 'b')
   net.run(100)
   t.match(cleared.error, { code: 'RINGHOLD_UNSUPPORTED' })
-  t.strictSame(left(net, 'a'), keys, 'what was refused has deleted nothing')
+  t.strictSame(left(net, 'a'), keys, 'the rejected requests deleted nothing')
 })
 
-test('values above 1 MiB wait until all members have said that they take them, and are refused where one does not', async (t) => {
+test('values above 1 MiB wait for the capability check, and are rejected if a member does not support them', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   const large = 'x'.repeat(defaultLimits.valueBytesMax + 1)
   const first = net.node('a').set('key-1', large)
@@ -186,7 +189,7 @@ test('values above 1 MiB wait until all members have said that they take them, a
   t.match(tagged.answer, { outcome: { type: 'replaced' } })
 })
 
-test('what is about to be invalidated cannot be touched any more, which would give it a version above the cut', async (t) => {
+test('a touch misses during a pending invalidation, because its new version would escape the invalidation', async (t) => {
   const net = fleetWithKeys(['a'])
   const { copies, moment } = net.node('a')
   const coming = { cache: 'default', version: 1, ttlMs: 5_000, isComing: true }
@@ -195,7 +198,7 @@ test('what is about to be invalidated cannot be touched any more, which would gi
   t.match(touched.answer, { outcome: { type: 'miss' } })
 })
 
-test('members are asked once whether they know cuts: the next clear takes two round trips', async (t) => {
+test('the capability check runs only once, so the second clear takes two round trips', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   clear(net, 'c')
   net.run(cutMs)
@@ -204,7 +207,7 @@ test('members are asked once whether they know cuts: the next clear takes two ro
   t.equal(next.error, 'none')
 })
 
-test('an invalidation fails with a code when a member stays silent without being declared dead', async (t) => {
+test('an invalidation times out if a member neither responds nor is declared dead', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   net.node('b').isDown = true
   const invalidated = invalidate(net, 'a', 'list')
@@ -212,7 +215,7 @@ test('an invalidation fails with a code when a member stays silent without being
   t.match(invalidated.error, { code: 'RINGHOLD_OWNER_TIMEOUT', message: /no answer from b/ })
 })
 
-test('invalidations beyond the rounds in flight wait and share a round, and none is refused', async (t) => {
+test('invalidations beyond the limit of concurrent rounds are batched into one round, not rejected', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   clear(net, 'a')
   net.run(cutMs)
@@ -230,10 +233,10 @@ test('invalidations beyond the rounds in flight wait and share a round, and none
     2 * (invalidationRoundsMax + 1),
   )
   t.match(abandoned, { executed: 'no' })
-  t.ok(store.clearedVersion('other') < 0, 'a waiting request whose caller has gone is not executed')
+  t.ok(store.clearedVersion('other') < 0, 'a queued request is not executed if its caller has disconnected')
 })
 
-test('a node that joins is sent the invalidations that a member missed once, and no others', async (t) => {
+test('a joining node fetches only the invalidations that some member missed, and only once', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   for (let tag = 0; tag < 100; tag++) invalidate(net, 'a', `delivered-${tag}`)
   net.run(3 * cutMs)
@@ -251,7 +254,7 @@ test('a node that joins is sent the invalidations that a member missed once, and
   t.equal(pages.length, 4, 'two pages from each of two peers')
 })
 
-test('a node learns the invalidations of a process that did not know it when they were made', async (t) => {
+test('a node receives the invalidations that a peer made before the two knew each other', async (t) => {
   const net = fleetWithKeys(['a'])
   for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })
   net.add('b')
@@ -265,7 +268,7 @@ test('a node learns the invalidations of a process that did not know it when the
   t.strictSame(left(net, 'a'), [])
 })
 
-test('an invalidation reaches a node that has joined without the knowledge of the node that was asked', async (t) => {
+test('an invalidation reaches a new member that the initiating node did not yet know', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })
   net.run(100)
@@ -283,7 +286,7 @@ test('an invalidation reaches a node that has joined without the knowledge of th
 })
 
 for (const how of ['clear', 'invalidateTag']) {
-  test(`a counter with increments in flight starts again after ${how}`, async (t) => {
+  test(`a counter with increments in flight restarts from zero after ${how}`, async (t) => {
     const net = fleetWithKeys(['a', 'b'])
     const key = net.keyOf('a', ['a'])
     net.node('a').set(key, '1000000', { tags: packTags(['list']) })

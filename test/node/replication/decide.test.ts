@@ -8,7 +8,7 @@ const passOn = { type: 'pass-on' }
 const wrongOwner = { type: 'refuse', code: 'RINGHOLD_WRONG_OWNER', owner: 'a' }
 const notReady = { type: 'refuse', code: 'RINGHOLD_NOT_READY' }
 
-test('who executes a command follows from what the node is to the token and who asks', async (t) => {
+test('routing depends on the state of the token at the node and on the origin of the command', async (t) => {
   const table: [origin: Origin, self: string, state: TokenState, expected: object][] = [
     ...(['plain', 'direct', 'failover', 'forwarded'] as const).flatMap((origin): typeof table => [
       [origin, 'a', 'held', here],
@@ -32,7 +32,7 @@ test('who executes a command follows from what the node is to the token and who 
   }
 })
 
-test('a node that may not speak for its fleet refuses, whatever it holds', async (t) => {
+test('a node that is joining, fenced or without a ring rejects commands, even for tokens that it holds', async (t) => {
   for (const answers of ['joining', 'fenced'] satisfies Readiness[]) {
     t.match(decide({ self: 'a', answers, origin: 'direct', state: 'held', owners: ['a', 'b'] }), notReady)
   }

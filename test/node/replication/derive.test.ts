@@ -1,4 +1,4 @@
-/** Commands whose write follows from what the key has: counting, touching, taking. */
+/** Tests the read-modify-write commands: increment, touch, get-and-touch and take. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
@@ -16,18 +16,21 @@ type Rest<T> = T extends Other ? Omit<T, 'cache' | 'key'> : never
 
 let sequence = 0
 
-/** Executes a command of a client, again with the same number where it is given one, and returns its outcome or the code of its error. */
+/**
+ * Executes a client's command and returns its outcome or its error code. Passing the same sequence `number` again
+ * simulates a retry.
+ */
 function run(net: SmallNet, node: SmallNode, key: string, rest: Rest<Other>, number = ++sequence): Outcome | string {
   const command = CommandView.of({ cache: 'default', key: Buffer.from(key), ...rest } as Other)
   command.client = 1
   command.sequence = number
   const box = node.execute(command)
   net.run(10)
-  if (box.answer === undefined) throw new Error('there is no answer')
+  if (box.answer === undefined) throw new Error('The command received no reply')
   return box.answer instanceof RingholdError ? box.answer.code : box.answer.outcome
 }
 
-test('a number is created, counted within its range, and keeps its time to live', async (t) => {
+test('increment creates a counter, enforces its range and keeps its TTL', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   const key = net.keyOf('a', ['a', 'b'])
@@ -46,7 +49,7 @@ test('a number is created, counted within its range, and keeps its time to live'
   }
 })
 
-test('what is sent at once is counted without waiting, and what is sent again once, also after a crash', async (t) => {
+test('concurrent increments are pipelined, and a retried increment counts once, even after a crash', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [a, b] = [net.node('a'), net.node('b')]
   const key = net.keyOf('a', ['a', 'b'])
@@ -66,7 +69,7 @@ test('what is sent at once is counted without waiting, and what is sent again on
   t.equal(b.holding(key), '206')
 })
 
-test('a touch changes the time to live and the version; what is taken is gone, and told again to who asks again', async (t) => {
+test('touch changes the TTL and version, take deletes the key, and a retried take returns the same value', async (t) => {
   const net = fleet(['a', 'b'])
   const [a, b] = [net.node('a'), net.node('b')]
   const key = net.keyOf('a', ['a', 'b'])
@@ -85,7 +88,7 @@ test('a touch changes the time to live and the version; what is taken is gone, a
   t.match(run(net, a, key, { type: 'take' }), { type: 'miss' })
 })
 
-test('a replica that gets a number late knows all increments that are counted in it', async (t) => {
+test('a replica that receives a counter late can deduplicate all increments included in its value', async (t) => {
   const net = fleet(['a', 'b'])
   const [a, b] = [net.node('a'), net.node('b')]
   const key = net.keyOf('a', ['a', 'b'])
@@ -104,7 +107,7 @@ test('a replica that gets a number late knows all increments that are counted in
   t.equal(b.holding(key), '2')
 })
 
-test('a value that is read and touched goes to its replica once', async (t) => {
+test('get-and-touch sends the value to the replica only once', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('a', ['a', 'b'])
   net.node('a').set(key, 'x')
@@ -116,7 +119,7 @@ test('a value that is read and touched goes to its replica once', async (t) => {
   t.equal(copy?.identity?.savedReply, undefined)
 })
 
-test('a take that comes again when its value had to make room is refused, and takes nothing else', async (t) => {
+test('a retried take whose saved value was dropped fails, and does not take the new value', async (t) => {
   const net = fleet(['a'])
   const a = net.node('a')
   const value = 'x'.repeat(65_536)

@@ -1,4 +1,6 @@
-/** Who decides what goes when memory is full, and that nobody sends it back. */
+/**
+ * Tests that evictions propagate from a coordinator to its replicas, and that repair does not restore evicted entries.
+ */
 import { test } from 'tap'
 import { Peers } from './peers.ts'
 
@@ -17,7 +19,7 @@ function write(peers: Peers, key: string, version: number): void {
   }
 }
 
-test('what a coordinator evicts its replicas evict too', async (t) => {
+test('replicas evict the entries that their coordinator evicts', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   for (let index = 0; index < 2_500; index++) {
@@ -28,13 +30,13 @@ test('what a coordinator evicts its replicas evict too', async (t) => {
   let held = 0
   for (let index = 0; index < 2_500; index++) {
     const there = ['a', 'b'].filter((name) => peers.version(name, `key-${index}`) !== undefined)
-    if (there.length === 1) t.fail(`key-${index} is on ${there} alone`)
+    if (there.length === 1) t.fail(`key-${index} is only on ${there}`)
     held += there.length
   }
-  t.ok(held > 2 * 800, `${held} copies are there`)
+  t.ok(held > 2 * 800, `${held} copies remain`)
 })
 
-test('a full fleet stays calm: comparison moves nothing back and forth', async (t) => {
+test('repair does not send entries back and forth when the memory of every node is full', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c'] })
   peers.claim()
   let version = 0
@@ -59,7 +61,7 @@ test('a full fleet stays calm: comparison moves nothing back and forth', async (
   t.ok(peers.runUntil(isRepaired(peers), 30_000))
 })
 
-test('what a coordinator evicted and had no room to list is evicted by its replicas after a comparison', async (t) => {
+test('if the list of evictions overflows, replicas evict the unlisted entries after the next repair', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
@@ -75,10 +77,10 @@ test('what a coordinator evicted and had no room to list is evicted by its repli
   t.equal(peers.version('a', key), undefined)
   write(peers, key, 4)
   peers.run(15_000)
-  t.equal(peers.version('b', key), 4, 'until it is written again')
+  t.equal(peers.version('b', key), 4, 'a new write to the key is kept')
 })
 
-test('a replica to which a late copy brings back what it was told to evict is told again', async (t) => {
+test('a replica gets a second eviction notice if a delayed record restores the evicted entry', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
@@ -96,11 +98,11 @@ test('a replica to which a late copy brings back what it was told to evict is to
   peers.put('b', key, { version: 3, value })
   t.ok(
     peers.runUntil(() => peers.version('b', key) === undefined, 30_000),
-    'and again',
+    'evicted a second time',
   )
 })
 
-test('a delete that only a replica has comes to its coordinator, also where that one had evicted the entry', async (t) => {
+test('a tombstone held only by a replica reaches the coordinator, even if the coordinator evicted the entry', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
@@ -117,31 +119,32 @@ test('a delete that only a replica has comes to its coordinator, also where that
   t.equal(peers.version('b', key), -5)
 })
 
-test('what was written to a key after the version that was evicted comes, whatever else was evicted since', async (t) => {
+test('repair delivers a version newer than the evicted one, regardless of later evictions of other keys', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const names = Array.from({ length: 20 }, (_, index) => `k${index}`)
   const coordinated = names.find((name) => place(peers, name) === 'a') as string
   const replicated = names.find((name) => place(peers, name) === 'b') as string
   for (const key of [coordinated, replicated]) write(peers, key, 3)
-  // Keys of both kinds, so that it evicts them as coordinator and as replica.
+  // Fill node a with keys that it coordinates and keys that it replicates, so that it evicts entries in both roles.
   for (let index = 0; index < 2_500; index++) peers.put('a', `filling-${index}`, { version: 100 + index, value })
   for (const key of [coordinated, replicated]) t.equal(peers.version('a', key), undefined)
   for (const key of [coordinated, replicated]) peers.put('b', key, { version: 5, value })
   const isThere = (key: string) => () => peers.version('a', key) === 5
-  t.ok(peers.runUntil(isThere(coordinated), 30_000), 'to its coordinator')
-  t.ok(peers.runUntil(isThere(replicated), 30_000), 'to its replica')
+  t.ok(peers.runUntil(isThere(coordinated), 30_000), 'it reaches the coordinator')
+  t.ok(peers.runUntil(isThere(replicated), 30_000), 'it reaches the replica')
 })
 
-test('who syncs has a source let go of a value that another followed here and has expired since', async (t) => {
+test('a syncing node makes its source drop a value that was superseded by a now expired version', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
-  // As after a split: each side wrote, and the clock of 'a' is ahead.
+  // Set up the state after a network partition: both sides wrote the key, and the clock of node a is ahead.
   peers.put('a', key, { version: 20, ttlMs: 50 })
   peers.put('b', key, { version: 10 })
   peers.run(100)
   t.equal(peers.version('a', key), undefined)
-  // What differed before the sync counts as looked at by it.
+  // Compare digests before the sync. The sync must handle the difference, because repair will regard it as already
+  // examined.
   const { token } = peers.place(key)
   const digests = [{ token, ...peers.node('b').store.digest(token) }]
   t.match(peers.node('a').parts.peerRequests.serve({ type: 'compare', digests }, 'b'), { differing: [{ token }] })
@@ -151,7 +154,7 @@ test('who syncs has a source let go of a value that another followed here and ha
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
 })
 
-test('a node does not evict for others what it coordinates itself', async (t) => {
+test('a node ignores eviction notices for keys that it coordinates', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const key = ['k1', 'k2', 'k3', 'k4', 'k5'].find((name) => place(peers, name) === 'a') as string
@@ -163,7 +166,7 @@ test('a node does not evict for others what it coordinates itself', async (t) =>
   t.equal(peers.version('b', key), undefined)
 })
 
-test('a node that leaves lets go of what was written or evicted since, and of nothing else', async (t) => {
+test('a leaving node drops only the entries that their new coordinator has since overwritten or evicted', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c'] })
   peers.status('c', 'leaving')
   peers.ring(['a', 'b'])
@@ -183,10 +186,10 @@ test('a node that leaves lets go of what was written or evicted since, and of no
   t.equal(peers.version('c', written), undefined)
   t.equal(peers.version('c', evicted), undefined)
   t.equal(peers.version('c', newer), 12)
-  t.equal(peers.version('c', same), 9, 'it was a replica when that was written')
+  t.equal(peers.version('c', same), 9, 'the leaving node keeps its copy of the same version')
 })
 
-test('a node is quiet when it has evicted nothing since the tick before', async (t) => {
+test('eviction notices are idle if the node has evicted nothing since the previous tick', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const { evictions } = peers.node('a').parts

@@ -17,7 +17,7 @@ class Sink implements HitSink {
   }
 }
 
-test('a hit that was put off for want of room counts once, when it is executed again', async (t) => {
+test('a hit that is deferred for lack of buffer space is counted once, when it is executed again', async (t) => {
   const net = new SmallNet(['a'])
   net.tell(net.all)
   const a = net.node('a')

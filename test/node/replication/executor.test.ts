@@ -8,7 +8,7 @@ const get = { type: 'get', cache: 'default', key } as const
 const set = (ttlMs: number) =>
   ({ type: 'set', cache: 'default', key, value: key, contentType: 'text/plain', ttlMs }) as const
 
-/** A node on a virtual clock, and whether a get that was heard at a time hits. */
+/** Creates a node on a virtual clock, and a function that reports whether a get received at a given time is a hit. */
 function node(t: Parameters<typeof restApp>[0]) {
   const rest = restApp(t)
   const sink = new HitFrame(new FrameWriter())
@@ -17,15 +17,15 @@ function node(t: Parameters<typeof restApp>[0]) {
   return { rest, sink, hits }
 }
 
-test('a get is answered as of when it was heard, also when the process was stopped after that', async (t) => {
+test('a get checks expiry at the time it was received, even if the process was paused afterwards', async (t) => {
   const { rest, hits } = node(t)
   rest.execute(set(100), 'plain')
   rest.now = 200
   t.ok(hits(50))
-  t.notOk(hits(), 'as of now there is nothing left')
+  t.notOk(hits(), 'at the current time the entry has expired')
 })
 
-test('what changes something is executed as of now, whenever it was heard', async (t) => {
+test('a write executes at the current time, regardless of when it was received', async (t) => {
   const { rest, sink, hits } = node(t)
   rest.now = 200
   rest.execute(set(100), 'plain', sink, 50)
@@ -35,7 +35,7 @@ test('what changes something is executed as of now, whenever it was heard', asyn
   t.notOk(hits())
 })
 
-test('time never goes back, whenever a get was heard', async (t) => {
+test('the receive time of a get never moves the clock backwards', async (t) => {
   const { rest, sink, hits } = node(t)
   rest.execute(set(100), 'plain')
   rest.now = 200

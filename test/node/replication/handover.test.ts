@@ -1,4 +1,4 @@
-/** When a node that leaves may go. */
+/** Tests when a leaving node has completed its handover and may exit. */
 import type { Status, View } from '@ringhold/sdk/membership'
 import { test } from 'tap'
 import { isHandedOver } from '#node/replication/handover.js'
@@ -15,18 +15,22 @@ const nothing = { held: 0, claiming: 0, provisional: 0 }
 const all = { tokens: { ...nothing, held: 16_384 }, strayTokens: 0 }
 const free = { tokens: nothing, strayTokens: 0 }
 
-test('a node goes when others coordinate its tokens and nothing lies here that they may lack', async (t) => {
+test('a leaving node may exit once it has no tokens and no stray copies', async (t) => {
   for (const status of ['alive', 'suspect', 'joining'] as const) {
     const view = viewOf({ a: 'leaving', b: status })
     t.equal(isHandedOver('a', view, all), false, status)
     t.equal(isHandedOver('a', view, { ...free, tokens: { ...nothing, claiming: 1 } }), false)
     t.equal(isHandedOver('a', view, { ...free, tokens: { ...nothing, provisional: 1 } }), false)
-    t.equal(isHandedOver('a', view, { ...free, strayTokens: 1 }), false, 'tombstones too')
+    t.equal(
+      isHandedOver('a', view, { ...free, strayTokens: 1 }),
+      false,
+      'stray tokens block the exit, even with only tombstones',
+    )
     t.equal(isHandedOver('a', view, free), true)
   }
 })
 
-test('a node goes at once when nobody is left who could take over', async (t) => {
+test('a leaving node may exit immediately if no other node can take over', async (t) => {
   for (const status of ['leaving', 'left', 'dead'] as const) {
     t.equal(isHandedOver('a', viewOf({ a: 'leaving', b: status }), all), true, status)
   }

@@ -6,7 +6,10 @@ import { encodeTag, packTags } from '#sdk/protocol/index.js'
 const place = (key: string, cache = 'default', token = 1) => ({ token, cache, key: new TextEncoder().encode(key) })
 const a = place('a')
 
-/** Asks for a lease of 1,000 ms, and waits for 300 at most; returns what it was told, at once or later. */
+/**
+ * Returns a function that requests a 1,000 ms lease and by default waits up to 300 ms for it. That function returns an
+ * array that receives the result, immediately or later.
+ */
 function asker(leases: Leases) {
   return (lease: number, { now = 0, key = a, waitMs = 300 } = {}): LeaseResult[] => {
     const told: LeaseResult[] = []
@@ -16,11 +19,11 @@ function asker(leases: Leases) {
   }
 }
 
-test('the first that asks has the lease, and all others wait until its key is written to', async (t) => {
+test('the first requester gets the lease, and the others wait until the key is written', async (t) => {
   const leases = new Leases()
   const ask = asker(leases)
   t.strictSame(ask(1), ['given'])
-  t.strictSame(ask(1), ['given'], 'whoever asks again still has it')
+  t.strictSame(ask(1), ['given'], 'the holder keeps the lease when it requests it again')
   const waiting = [ask(2), ask(3)]
   t.strictSame(waiting, [[], []])
   t.strictSame(ask(4, { waitMs: 0 }), ['held'])
@@ -34,25 +37,25 @@ test('the first that asks has the lease, and all others wait until its key is wr
   t.strictSame(ask(2), ['given'])
 })
 
-test('a lease that is not prolonged goes to the first who waits, and one that is given up frees all', async (t) => {
+test('an expired lease passes to the first waiter, and releasing a lease wakes all waiters', async (t) => {
   const leases = new Leases()
   const ask = asker(leases)
   ask(1)
   ask(1, { now: 500 })
   const [second, third, late] = [ask(2, { now: 1300 }), ask(3, { now: 1300 }), ask(4, { now: 1100 })]
   leases.tick(1400)
-  t.strictSame([second, third, late], [[], [], ['held']], 'whoever has waited long enough may ask again')
+  t.strictSame([second, third, late], [[], [], ['held']], 'a waiter that times out is told that the lease is held')
   leases.tick(1500)
   t.strictSame([second, third], [['given'], []])
   t.notOk(leases.isHeld(a, 1, 1500))
   leases.release(a, 1)
-  t.ok(leases.isHeld(a, 2, 1500), 'only its holder can end it')
+  t.ok(leases.isHeld(a, 2, 1500), 'only the holder can release the lease')
   leases.release(a, 2)
   t.strictSame(third, ['free'])
   t.equal(leases.size, 0)
 })
 
-test('a lease that is over is as good as none', async (t) => {
+test('an expired lease is treated as absent', async (t) => {
   const leases = new Leases()
   const ask = asker(leases)
   ask(1)
@@ -60,7 +63,7 @@ test('a lease that is over is as good as none', async (t) => {
   t.strictSame(ask(2, { now: 1000 }), ['given'])
 })
 
-test('leases of tokens that go elsewhere, and of a cache that is cleared, are gone', async (t) => {
+test('leases end when their token moves to another node or their cache is cleared', async (t) => {
   const leases = new Leases()
   const ask = asker(leases)
   const [moved, cleared, kept] = [place('a', 'default', 7), place('b', 'sessions'), place('c')]
@@ -77,7 +80,7 @@ test('leases of tokens that go elsewhere, and of a cache that is cleared, are go
   )
 })
 
-test('leases and those who wait are bounded: the oldest lease gives way, and whoever comes last asks again', async (t) => {
+test('at the limits, the oldest lease is dropped and an additional waiter must retry', async (t) => {
   const leases = new Leases({ leasesMax: 2, waitersMax: 1 })
   const ask = asker(leases)
   const [first, second, third] = ['a', 'b', 'c'].map((key) => place(key)) as [typeof a, typeof a, typeof a]
@@ -89,16 +92,16 @@ test('leases and those who wait are bounded: the oldest lease gives way, and who
   t.strictSame(waiting, ['held'])
   t.equal(leases.size, 2)
   t.ok(leases.isHeld(third, 1, 0))
-  t.strictSame(ask(2, { key: third }), [], 'there is room again')
+  t.strictSame(ask(2, { key: third }), [], 'the wait queue has capacity again')
 })
 
-test('what was loaded is refused when one of its tags was invalidated since, and who waits asks again', async (t) => {
+test('a loaded value is rejected if one of its tags was invalidated during the load, and waiters retry', async (t) => {
   const leases = new Leases()
   const ask = asker(leases)
   const [shop, list] = [packTags(['shop']), packTags(['shop', 'list'])]
   leases.invalidated('default', tagHash(encodeTag('list')))
   ask(1)
-  t.ok(leases.isHeld(a, 1, 0, list), 'that was before the load')
+  t.ok(leases.isHeld(a, 1, 0, list), 'an invalidation before the load has no effect')
   leases.invalidated('default', tagHash(encodeTag('list')))
   leases.invalidated('other', tagHash(encodeTag('shop')))
   ask(1, { now: 500 })
@@ -126,7 +129,7 @@ test('a client that fills the lease table loses its own leases, not those of oth
   )
 })
 
-test('a lease and a wait for it are shortened to their limits', async (t) => {
+test('the lease duration and the wait time are capped at their limits', async (t) => {
   const leases = new Leases()
   leases.request(a, { lease: 1, ttlMs: 3_600_000, waitMs: 0, now: 0 }, () => {})
   const told = asker(leases)(2, { waitMs: 10_000 })
@@ -137,14 +140,14 @@ test('a lease and a wait for it are shortened to their limits', async (t) => {
   t.strictSame([leases.isHeld(a, 1, 59_999), leases.isHeld(a, 1, 60_000)], [true, false])
 })
 
-test('a load outlasts thousands of invalidations of other tags', async (t) => {
+test('a lease survives thousands of invalidations of other tags', async (t) => {
   const leases = new Leases()
   asker(leases)(1)
   for (let tag = 0; tag < 30_000; tag++) leases.invalidated('default', tag)
   t.ok(leases.isHeld(a, 1, 0, packTags(['shop'])))
 })
 
-test('when invalidations are forgotten, only older loads of tagged values in that cache are refused', async (t) => {
+test('dropping old invalidations rejects only older loads of tagged values in the same cache', async (t) => {
   const leases = new Leases({ invalidatedTagsMax: 10 })
   const ask = asker(leases)
   const tags = packTags(['shop'])
@@ -155,7 +158,7 @@ test('when invalidations are forgotten, only older loads of tagged values in tha
   for (let tag = 0; tag < 100; tag++) leases.invalidated('default', tag)
   ask(1, { key: recent })
   leases.invalidated('default', 100)
-  t.notOk(leases.isHeld(a, 1, 0, tags), 'its invalidation was forgotten, and still counts')
+  t.notOk(leases.isHeld(a, 1, 0, tags), 'the dropped invalidation still applies')
   t.ok(leases.isHeld(untagged, 1, 0))
   t.ok(leases.isHeld(elsewhere, 1, 0, tags))
   t.ok(leases.isHeld(recent, 1, 0, tags))

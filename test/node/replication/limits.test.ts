@@ -1,4 +1,4 @@
-/** What the replication engine does beyond the limits of its queues and tables. */
+/** Tests how the replication engine behaves when its queues and tables are full. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { EvictionNotices } from '#node/replication/rebalance/evictions.js'
@@ -20,7 +20,7 @@ function pair(settings: Partial<ReplicationSettings>, owners: readonly string[])
 const succeeded = ({ answer }: { answer: unknown }): boolean =>
   answer !== undefined && !(answer instanceof RingholdError)
 
-test('a command that would exceed the bytes of waiting commands is refused, and smaller ones are not', async (t) => {
+test('a command that would exceed the byte limit for waiting commands is rejected, but smaller ones are not', async (t) => {
   const { net, a, key } = pair({ waitingBytesMax: 1_000 }, ['b', 'a'])
   const first = a.set(key(0), 'x'.repeat(600))
   t.match(a.set(key(1), 'x'.repeat(600)).answer, overloaded)
@@ -88,7 +88,7 @@ test('an old value does not return during a sync when the table of fetched keys 
   t.capture(store, 'evictionFloor', () => undefined)
   t.notOk(parts.sync.isSettled(place.token))
   fetch()
-  t.equal(peers.version('b', key), undefined, 'a second fetch does not restore it')
+  t.equal(peers.version('b', key), undefined, 'a second fetch does not restore the old value')
   t.ok(peers.runUntil(() => parts.sync.syncingTokens === 0, 120_000))
   t.strictSame(
     keys.filter((name) => peers.version('b', name) !== 10),
@@ -108,10 +108,10 @@ test('a full table of fetched keys recognizes every key, and rarely one that was
   fetched.forget(7)
   const next = { token: 8, cache: 'c', key: Buffer.from('next') }
   fetched.add(next)
-  t.ok(fetched.has(next), 'a token that has finished frees its memory')
+  t.ok(fetched.has(next), 'a token that has finished syncing frees its memory')
 })
 
-test('eviction notices beyond the queue for one peer are dropped', async (t) => {
+test('eviction notices that exceed the queue limit for a peer are dropped', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const { core, holder } = peers.node('a')
   const evictions = new EvictionNotices(core, holder)

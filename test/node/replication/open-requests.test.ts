@@ -4,7 +4,7 @@ import { test } from 'tap'
 import { OpenRequests, ringBufferSize } from '#node/replication/open-requests.js'
 import { holds } from '../../property.ts'
 
-test('open requests are what a Map of them would be, however long one stays open', async (t) => {
+test('the table of open requests behaves like a Map, however long a request stays open', async (t) => {
   const step = fc.record({
     added: fc.nat(ringBufferSize),
     takenBack: fc.array(fc.nat(3 * ringBufferSize), { maxLength: 40 }),
@@ -24,5 +24,5 @@ test('open requests are what a Map of them would be, however long one stays open
       return open.size === map.size && isDeepStrictEqual(open.numbers(), [...map.keys()])
     })
   })
-  holds(t, 'they are equal', isAsMap, 200)
+  holds(t, 'the table matches the Map', isAsMap, 200)
 })

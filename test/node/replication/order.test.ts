@@ -1,4 +1,6 @@
-/** Commands that one client sends to one key, none of them awaited, come to what they would one after another. */
+/**
+ * Tests that commands which one client pipelines to one key have the same results as if it had sent them one at a time.
+ */
 import fc from 'fast-check'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
@@ -19,7 +21,7 @@ function commandOf(kind: Kind, key: string, value: string): ByteCommand {
   return kind === 'ack one' ? { ...set, ack: 'one' } : set
 }
 
-/** Returns what sends the commands of a client. */
+/** Returns a function that sends one client's commands for a key to a node. */
 function clientOf(node: SmallNode, key: string, client = 4_711) {
   let sequence = 0
   return (kind: Kind, value = '') => {
@@ -43,19 +45,23 @@ function fleet(): SmallNet {
   return net
 }
 
-test('a write that waits until all members have said that they keep tags is not overtaken', async (t) => {
+test('a tagged write that waits for the capability check is not reordered with later writes', async (t) => {
   const net = fleet()
   const key = net.keyOf('a', ['a', 'b'])
   const send = clientOf(net.node('a'), key)
   send('tagged', 'first')
   send('set', 'second')
   t.equal(found(clientOf(net.node('a'), key, 4_712)('get').answer), 'nothing', 'another client does not wait')
-  t.equal(found(clientOf(net.node('a'), net.keyOf('a', ['a', 'b'], 1))('get').answer), 'nothing', 'nor another key')
+  t.equal(
+    found(clientOf(net.node('a'), net.keyOf('a', ['a', 'b'], 1))('get').answer),
+    'nothing',
+    'another key does not wait',
+  )
   net.run(100)
   t.strictSame([net.node('a').holding(key), net.node('b').holding(key)], ['second', 'second'])
 })
 
-test('a read between two writes finds the first', async (t) => {
+test('a read between two writes returns the first value', async (t) => {
   const net = fleet()
   const send = clientOf(net.node('a'), net.keyOf('a', ['a', 'b']))
   send('set', 'first')
@@ -65,7 +71,7 @@ test('a read between two writes finds the first', async (t) => {
   t.equal(found(read.answer), 'first')
 })
 
-test('what stands behind a write that is to be sent again is not executed ahead of it', async (t) => {
+test('a command queued behind a write that must be retried does not execute before that write', async (t) => {
   const net = fleet()
   const key = net.keyOf('a', ['a', 'b'])
   const send = clientOf(net.node('a'), key)
@@ -79,7 +85,7 @@ test('what stands behind a write that is to be sent again is not executed ahead 
   t.equal(net.node('a').copies.status.waiting, 0)
 })
 
-test('the order holds at any node while a newcomer takes the key over', async (t) => {
+test('commands stay in order at any node while a new node takes over the key', async (t) => {
   const step = fc.record({ kind: fc.constantFrom(...kinds), pauseMs: fc.constantFrom(0, 0, 1, 2, 7) })
   const steps = fc.array(step, { minLength: 10, maxLength: 30 })
   const isInOrder = fc.property(fc.constantFrom('a', 'b', 'c'), fc.nat(20), steps, (asked, nth, steps) => {
@@ -98,5 +104,5 @@ test('the order holds at any node while a newcomer takes the key over', async (t
     })
     return sent.every(({ box, expected }) => found(box.answer) === expected)
   })
-  holds(t, 'each finds what those before it left', isInOrder, 25)
+  holds(t, 'each command sees the result of the preceding ones', isInOrder, 25)
 })

@@ -20,10 +20,10 @@ const {
 const someClients = fc.constantFrom(1, 2, Number.MAX_SAFE_INTEGER)
 const anyIdentity = fc.record({ client: someClients, sequence: fc.integer({ min: 1, max: 2_000 }) })
 
-test('what was noted is found with its outcome, as long as it is young', async (t) => {
+test('the deduplication table returns the outcome of every recent write', async (t) => {
   holds(
     t,
-    'all is found',
+    'every write is found',
     fc.property(fc.array(anyIdentity, { minLength: 300, maxLength: 1_500 }), (identities) => {
       const outcomes = new DedupTable()
       const versions = new Map<string, number>()
@@ -42,7 +42,7 @@ test('what was noted is found with its outcome, as long as it is young', async (
   )
 })
 
-test('what is old makes room, and of what is young there is a most', async (t) => {
+test('the deduplication table drops entries when they get old or when it is full', async (t) => {
   const slow = new DedupTable()
   for (let sequence = 1; sequence <= 1_000; sequence++) {
     slow.add({ client: 1, sequence }, 0, sequence, 'created')
@@ -56,7 +56,7 @@ test('what is old makes room, and of what is young there is a most', async (t) =
   t.not(quick.find({ client: 1, sequence: 2 }), 0)
 })
 
-test('a write that came to nothing is not known, and what another node knows is learnt once', async (t) => {
+test('failed and unfinished writes are not exported, and importing an entry twice stores it once', async (t) => {
   const [first, second] = [new DedupTable(), new DedupTable()]
   first.complete(first.add({ client: 1, sequence: 1 }, 7, 10, 'under way'), undefined)
   first.add({ client: 1, sequence: 2 }, 7, 20, 'under way')
@@ -68,7 +68,7 @@ test('a write that came to nothing is not known, and what another node knows is 
   t.strictSame(second.exportFor(TokenSet.of([7])), known)
 })
 
-test('an outcome gets old with time, however far versions leap', async (t) => {
+test('deduplication entries expire by elapsed time, however far versions jump', async (t) => {
   const outcomes = new DedupTable()
   const hour = 3_600_000 * versionsPerMs
   for (let sequence = 1; sequence <= 1_000; sequence++)
@@ -81,7 +81,7 @@ test('an outcome gets old with time, however far versions leap', async (t) => {
   ])
 })
 
-test('a count is told again as it was', async (t) => {
+test('the saved reply of an increment is returned unchanged', async (t) => {
   const anyCount = fc.record({
     value: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
     created: fc.boolean(),
@@ -94,13 +94,13 @@ test('a count is told again as it was', async (t) => {
     outcomes.add({ ...identity, savedReply: answer }, 7, count.version, 'replaced')
     assert.deepStrictEqual(outcomes.savedReplyOf(outcomes.find(identity)), answer)
   })
-  holds(t, 'counts are kept', isKept)
+  holds(t, 'increment replies are kept', isKept)
   for (let sequence = 1; sequence <= outcomesMax; sequence++) outcomes.add({ client: 9, sequence }, 7, 1, 'created')
   const last = outcomes.find({ client: 9, sequence: outcomesMax })
-  t.equal(outcomes.savedReplyOf(last), undefined, 'the write that has its place now is no count')
+  t.equal(outcomes.savedReplyOf(last), undefined, 'a write that reuses the slot has no saved reply')
 })
 
-test('a touch is told again as one, also by a replica to which the entry was new', async (t) => {
+test('a retried touch gets its original reply, even from a replica that did not have the entry before', async (t) => {
   const outcomes = new DedupTable()
   const answer = { type: 'replaced', version: 5, copies: 1 } as const
   t.strictSame(
@@ -109,7 +109,7 @@ test('a touch is told again as one, also by a replica to which the entry was new
   )
 })
 
-test('values that were taken make room for newer ones, and go with their outcomes', async (t) => {
+test('saved values of takes are dropped for newer ones, and are freed with their deduplication entries', async (t) => {
   const outcomes = new DedupTable()
   const value = new Uint8Array(answerBytesMax / 2 - overheadBytes)
   const answer = { type: 'hit', value, contentType: 'text/plain', version: 1 } as const
@@ -123,29 +123,29 @@ test('values that were taken make room for newer ones, and go with their outcome
   t.strictSame(areKept(), [false, false, true])
 })
 
-test('of a token in heavy use the newest outcomes are handed over, and those of other tokens all the same', async (t) => {
+test('a handover includes only the newest outcomes of a busy token, without crowding out other tokens', async (t) => {
   const outcomes = new DedupTable()
   outcomes.add({ client: 2, sequence: 1 }, 8, 1, 'created')
   for (let sequence = 1; sequence <= handedOverMax + 5; sequence++)
     outcomes.add({ client: 1, sequence }, 7, 1, 'created')
   const handed = outcomes.exportFor(TokenSet.of([7, 8]))
   t.equal(handed.length, handedOverMax + 2)
-  t.match(handed.at(-1), { type: 'floor', client: 1, sequence: 5 }, 'a floor stands for the older ones')
+  t.match(handed.at(-1), { type: 'floor', client: 1, sequence: 5 }, 'a floor replaces the older outcomes')
   t.match(handed.slice(0, 2), [{ token: 8 }, { token: 7, sequence: 6 }])
 })
 
-test('a noted write is either found or covered by a floor, also after a shortened handover', async (t) => {
+test('a recorded write is either found or covered by a floor, even after a shortened handover', async (t) => {
   const anyLimits = fc.record({ dedupWritesMax: fc.integer({ min: 1, max: 600 }), dedupHandoverMax: fc.nat(50) })
   const anyWrites = fc.array(fc.tuple(someClients, fc.nat(3), fc.nat(400)), { maxLength: 700, size: 'max' })
   const isNeverNew = fc.property(anyLimits, anyWrites, (limits, writes) => {
     const settings = { ...defaultReplicationSettings, ...limits }
     const [first, next] = [new DedupTable(settings), new DedupTable(settings)]
     let now = 0
-    // The sequence numbers wrap around on the way.
+    // Start near the maximum, so that the sequence numbers wrap around during the test.
     const sequenceAt = (at: number) => ((0xffff_ff00 + at) % 0xffff_ffff) + 1
     const identities = writes.map(([client, token, pauseMs], at) => {
       const identity = { client, sequence: sequenceAt(at) }
-      assert.ok(!first.mayBeForgotten(identity), 'a new write is not refused')
+      assert.ok(!first.mayBeForgotten(identity), 'a new write is not rejected')
       first.add(identity, token, at + 1, 'created')
       now += pauseMs / 4
       first.tick(now)
@@ -156,19 +156,19 @@ test('a noted write is either found or covered by a floor, also after a shortene
       for (const identity of identities) assert.ok(table.find(identity) !== 0 || table.mayBeForgotten(identity))
     }
   })
-  holds(t, 'no retry looks new', isNeverNew, 100)
+  holds(t, 'no retry is mistaken for a new write', isNeverNew, 100)
 })
 
-/** An outcome that makes sure a handover has something else to drop than floors. */
+/** An extra deduplication entry, so that a shortened handover always has something other than floors to drop. */
 const spare: DedupEntry = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
 
-test('floors are handed only to peers that can read them', async (t) => {
+test('sequence floors are sent only to peers that support them', async (t) => {
   const floor: DedupEntry = { ...spare, type: 'floor' }
   t.strictSame(readableBy(allCapabilities, [spare, floor]), [spare, floor])
   t.strictSame(readableBy(allCapabilities & ~capabilities.exactReplies, [spare, floor]), [spare])
 })
 
-test('a floor lasts for one to two generations, by time or by the number of clients', async (t) => {
+test('a sequence floor lasts one to two generations, which end by time or by the number of clients', async (t) => {
   const timed = new SequenceFloors()
   timed.raise(1, 5)
   for (const now of [0, floorKeptMs, floorKeptMs + 1]) timed.tick(now)
@@ -182,7 +182,7 @@ test('a floor lasts for one to two generations, by time or by the number of clie
   t.strictSame([crowded.covers(1, 5), crowded.all().length], [false, floorClientsMax + 1])
 })
 
-test('the table grows with the memory of the node, within bounds', async (t) => {
+test('the deduplication table scales with the memory of the node, within bounds', async (t) => {
   const sizes = [16, 512, 1_024, 2_048, 65_536].map((mebibytes) => dedupWritesFor(mebibytes * 1_048_576))
   t.strictSame(sizes, [262_144, 262_144, 524_288, 1_048_576, 1_048_576])
 })

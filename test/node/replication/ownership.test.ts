@@ -7,29 +7,29 @@ import { SmallNet, type SmallNode } from './small-net.ts'
 
 const held = (node: SmallNode): number => node.copies.status.tokens.held
 
-test('a node alone holds every token at once', async (t) => {
+test('a single node holds every token immediately', async (t) => {
   const net = new SmallNet(['a'])
   net.tell(net.all)
   t.equal(held(net.node('a')), tokenCount)
   t.equal(net.sent.length, 0)
 })
 
-test('tokens are held once everybody has answered under the same ring, and each by one node', async (t) => {
+test('each token is held by exactly one node once all members have replied with the same ring', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
   net.tell(net.all, ['a', 'b'])
   net.run(200)
-  t.equal(held(net.node('a')), 0, 'c has another ring: nothing is held')
+  t.equal(held(net.node('a')), 0, 'no token is held while c has a different ring')
   net.tell(net.all, ['c'])
   net.run(300)
   let sum = 0
   for (const [name, node] of net.nodes) {
     sum += held(node)
-    t.equal(held(node), node.copies.ring.tokensOf().get(name), `${name} holds what the ring gives it`)
+    t.equal(held(node), node.copies.ring.tokensOf().get(name), `${name} holds the tokens that the ring assigns to it`)
   }
   t.equal(sum, tokenCount)
 })
 
-test('a dead member needs not answer, a suspect one does', async (t) => {
+test('a claim waits for a suspect member, but not for a dead one', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
   net.node('c').isDown = true
   net.tell({ a: 'alive', b: 'alive', c: 'suspect' }, ['a', 'b'])
@@ -40,7 +40,7 @@ test('a dead member needs not answer, a suspect one does', async (t) => {
   t.equal(held(net.node('a')) + held(net.node('b')), tokenCount)
 })
 
-test('a newcomer takes its tokens from whoever held them, and nobody holds one at the same time', async (t) => {
+test('a new node takes its tokens from their previous holders, and no token ever has two holders', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.tell(net.all)
   net.run(100)
@@ -54,23 +54,24 @@ test('a newcomer takes its tokens from whoever held them, and nobody holds one a
   for (const [name, node] of net.nodes) t.equal(held(node), node.copies.ring.tokensOf().get(name))
 })
 
-test('the answer of the only holder is enough', async (t) => {
+test('a claim needs only the reply of the current holder of the token', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
   net.tell({ a: 'alive', b: 'alive' }, ['a', 'b'])
   net.run(100)
-  // b has died, but nobody knows: of the tokens that a held c needs nobody else.
+  // Node b is down, but no peer has noticed yet. Node c can still claim the tokens that node a held, because only a has
+  // to reply.
   net.node('b').isDown = true
   net.tell({ a: 'alive', b: 'alive', c: 'alive' }, ['a', 'c'])
   net.run(100)
   const fromB = net.node('c').copies.status.tokens.claiming
   t.ok(held(net.node('c')) > 0)
-  t.ok(fromB > 0, 'what b held waits for b')
+  t.ok(fromB > 0, 'the tokens that b held are still waiting for b')
   net.tell({ a: 'alive', b: 'dead', c: 'alive' }, ['a', 'c'])
   net.run(100)
   t.equal(held(net.node('a')) + held(net.node('c')), tokenCount)
 })
 
-test('commands for tokens that are being claimed wait, and are executed when the claim is answered', async (t) => {
+test('commands for a token that is being claimed wait, and execute when the claim completes', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.fate = () => 50
   net.tell(net.all)
@@ -80,14 +81,14 @@ test('commands for tokens that are being claimed wait, and are executed when the
   t.equal(box.answer, undefined)
   t.equal(copies.status.waiting, 1)
   net.run(101)
-  t.equal(copies.status.waiting, 0, 'the claim is answered, the replica is not yet')
+  t.equal(copies.status.waiting, 0, 'the claim is complete, but the replica has not replied yet')
   t.equal(box.answer, undefined)
   net.run(100)
   t.match(box.answer, { by: 'a', outcome: { type: 'created', copies: 2 } })
   t.equal(copies.status.waiting, 0)
 })
 
-test('commands that wait are bounded in number and in time', async (t) => {
+test('waiting commands are limited in number and time out', async (t) => {
   const net = new SmallNet(['a', 'b'], { settings: { waitingMax: 2 } })
   net.node('b').isDown = true
   net.tell(net.all, ['a'])
@@ -99,11 +100,11 @@ test('commands that wait are bounded in number and in time', async (t) => {
   t.equal(net.node('a').copies.status.waiting, 0)
 })
 
-test('a released token finishes its writes first', async (t) => {
+test('a node completes the writes in flight for a token before releasing it', async (t) => {
   const net = new SmallNet(['a', 'b'], { copies: 2 })
   net.tell(net.all)
   net.run(100)
-  // Replicas are slow; the claim of a newcomer is quick.
+  // Delay the replicas' acknowledgements, so that the new node's claim arrives while writes are in flight.
   net.fate = ({ request, isReply }) => (request.type === 'apply' && isReply ? 100 : 1)
   net.add('c')
   const a = net.node('a')
@@ -120,7 +121,7 @@ test('a released token finishes its writes first', async (t) => {
   for (const { answer } of boxes) t.ok(answer !== undefined)
 })
 
-test('who stood still holds nothing until its owners have answered', async (t) => {
+test('a node that resumes after a pause holds no tokens until their owners have replied', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
   net.tell(net.all)
   net.run(100)
@@ -132,7 +133,7 @@ test('who stood still holds nothing until its owners have answered', async (t) =
   t.equal(held(a), had)
 })
 
-test('who refuted may have been declared dead: it holds nothing until everybody has answered', async (t) => {
+test('a node that refuted a suspicion holds no tokens until all members have replied', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
   net.tell(net.all)
   net.run(100)
@@ -148,7 +149,7 @@ test('who refuted may have been declared dead: it holds nothing until everybody 
   t.equal(held(a), had)
 })
 
-test('a write in flight holds up the portion of its token, and what else is claimed is held meanwhile', async (t) => {
+test('a write in flight delays only the batch containing its token, not the rest of the claim', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.tell(net.all)
   net.run(100)
@@ -166,7 +167,7 @@ test('a write in flight holds up the portion of its token, and what else is clai
   t.equal(held(c), c.copies.ring.tokensOf().get('c'))
 })
 
-test('a newcomer has those answer for its tokens that have them, until it claims them', async (t) => {
+test('a new node forwards commands to the previous coordinator until it has claimed the token', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.tell(net.all)
   net.run(100)
@@ -184,10 +185,10 @@ test('a newcomer has those answer for its tokens that have them, until it claims
   t.equal(c.copies.ownershipOf(ring.token(key)), 'claiming')
   const passedOn = c.get(key, 'forwarded')
   net.run(1_000)
-  t.match(passedOn.answer, { by: 'c', outcome: { type: 'hit' } }, 'what was passed on has it claimed at once')
+  t.match(passedOn.answer, { by: 'c', outcome: { type: 'hit' } }, 'a forwarded command triggers an immediate claim')
 })
 
-test('a newcomer claims a token ahead of its turn when commands line up for one of its keys', async (t) => {
+test('a new node claims a token early when commands queue up for one of its keys', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.tell(net.all)
   net.run(100)
@@ -206,14 +207,14 @@ test('a newcomer claims a token ahead of its turn when commands line up for one 
   t.match(boxes.at(-1)?.answer, { by: 'c', outcome: { value: 200n } })
 })
 
-test('what a holder said before it released a token does not have it claimed once more', async (t) => {
+test('a failback request sent before a token was released does not trigger a second claim', async (t) => {
   const net = new SmallNet(['a', 'b'], { settings: { claimTokensMax: tokenCount } })
   net.tell(net.all)
   net.run(1_000)
   const c = net.add('c')
   const sentBefore = net.sent.length
   const recalledAt: number[] = []
-  // What is said of the tokens at once comes after the answers to the claim.
+  // Delay the failback requests so that they arrive after the replies to the claim.
   net.fate = ({ to, request, isReply }) => {
     if (request.type === 'claim') return 260
     if (isReply || to !== 'c' || request.type !== 'reclaim') return 1
@@ -223,20 +224,20 @@ test('what a holder said before it released a token does not have it claimed onc
   net.tell(net.all)
   const begun = net.now
   net.run(530)
-  t.equal(held(c), c.copies.ring.tokensOf().get('c'), 'it is claimed')
+  t.equal(held(c), c.copies.ring.tokensOf().get('c'), 'the tokens are claimed')
   const claims = () =>
     net.sent.slice(sentBefore).filter(({ from, request }) => from === 'c' && request.type === 'claim').length
   const claimsBefore = claims()
   net.run(70)
   t.ok(
     recalledAt.some((at) => at > begun + 530 && at <= net.now),
-    'it was called back afterwards',
+    'a failback request arrived afterwards',
   )
   t.equal(claims(), claimsBefore)
   t.equal(held(c), c.copies.ring.tokensOf().get('c'))
 })
 
-test('what another goes on to coordinate is claimed anew a moment later', async (t) => {
+test('a node claims a token again if a peer keeps reporting that it coordinates the token', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.tell(net.all)
   net.run(settings.failbackIntervalMs + 100)
@@ -249,7 +250,11 @@ test('what another goes on to coordinate is claimed anew a moment later', async 
   net.run(10)
   t.equal(a.copies.ownershipOf(token), 'held')
   a.perform(a.copies.receive(9_002, envelope, reclaim, a.moment))
-  t.equal(a.copies.ownershipOf(token), 'held', 'that may have crossed with the answer to the claim')
+  t.equal(
+    a.copies.ownershipOf(token),
+    'held',
+    'an early report is ignored, because it may have crossed the reply to the claim',
+  )
   net.run(settings.failbackIntervalMs)
   a.perform(a.copies.receive(9_003, envelope, reclaim, a.moment))
   t.equal(a.copies.ownershipOf(token), 'claiming')
