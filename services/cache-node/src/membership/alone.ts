@@ -1,8 +1,9 @@
-/** Says in the log that a node which has seeds knows of nobody else: at once, again and again, and when that is over. */
+/** How often the warning that this node has no peers is repeated. */
 import type { Core } from './core.ts'
 
 const repeatMs = 60_000
 
+/** Logs a periodic warning while a node that has seeds knows no other live member, and logs again when it finds one. */
 export class Alone {
   readonly #core: Core
   #isAlone = false
@@ -12,7 +13,7 @@ export class Alone {
     this.#core = core
   }
 
-  /** `seeds` are those that could lead to others. */
+  /** `seeds` lists the configured seed URLs, without this node's own. */
   tick(seeds: readonly string[]): void {
     const { liveCount, awake } = this.#core
     if (liveCount > 1 || seeds.length === 0) {

@@ -1,13 +1,16 @@
 /**
- * The exchanges under way. The deadline of each is judged here, in waking time and only in ticks: at the deadline its
- * sender hears 'late'; a reply that comes after that still counts as a sign of life, so the entry stays until the
- * shell reports the end.
+ * Tracks exchanges, which are the requests to peers that are in flight. Deadlines are measured in awake time and
+ * checked on each tick. At the deadline, the sender's callback receives 'late'. A reply after the deadline still counts
+ * as a sign of life, so the entry is kept until the transport reports a result.
  */
 import type { Effect, Settlement } from './effect.ts'
 import type { Missed } from './investigation.ts'
 import type { Gossip, PeerMessage, Probed, Refusal } from './messages/message.ts'
 
-/** Outcome is what the sender of an exchange hears. 'foreign': something else than our node answers there. */
+/**
+ * The result that the sender of a request receives. 'foreign' means that the reply did not come from a node of this
+ * fleet.
+ */
 export type Outcome =
   | { readonly type: 'reply'; readonly message: Gossip | Probed }
   | { readonly type: 'foreign'; readonly refusal: Refusal | undefined }
@@ -17,19 +20,19 @@ export interface Letter {
   readonly to: string
   readonly message: PeerMessage
   readonly deadlineMs: number
-  /** Called once with how it ended; after 'late' once more if a reply comes nevertheless. */
+  /** Called once with the outcome of the request. After 'late', it is called a second time if a reply still arrives. */
   readonly done: (outcome: Outcome) => void
 }
 
 export interface Sent extends Letter {
-  /** Real time. */
+  /** When the request was sent, in real time. */
   readonly sentAt: number
-  /** Waking time. */
+  /** When the request times out, in awake time. */
   readonly dueAt: number
   late: boolean
 }
 
-/** An exchange that the shell has not settled after this many deadlines is given up for good. */
+/** A request is discarded if the transport has reported no result after this many times its timeout. */
 const abandonedAfter = 8
 
 export class Exchanges {
@@ -47,7 +50,9 @@ export class Exchanges {
     return this.#sent.size
   }
 
-  /** send returns false, and does nothing, when too many exchanges are under way. */
+  /**
+   * Emits an 'exchange' effect for the request. Returns false, and does nothing, if too many requests are in flight.
+   */
   send(letter: Letter, now: number, awake: number): boolean {
     if (this.#sent.size >= this.#max) return false
     const deadlineMs = Math.round(letter.deadlineMs)
@@ -57,7 +62,10 @@ export class Exchanges {
     return true
   }
 
-  /** take takes an exchange off the table; undefined when it is not there. The caller tells its sender by settle(). */
+  /**
+   * Removes and returns a request in flight, or returns undefined for an unknown id. The caller then passes its outcome
+   * to `complete()`.
+   */
   take(id: number): Sent | undefined {
     const sent = this.#sent.get(id)
     this.#sent.delete(id)
@@ -79,7 +87,7 @@ export class Exchanges {
   }
 }
 
-/** outcomeOf turns what the shell reports into what the sender hears. */
+/** Converts the transport's result for a request into the outcome that the sender receives. */
 export function outcomeOf(settlement: Settlement): Outcome {
   if (settlement.type !== 'reply') return { type: settlement.type }
   const { message } = settlement
@@ -87,7 +95,10 @@ export function outcomeOf(settlement: Settlement): Outcome {
   return { type: 'foreign', refusal: message.type === 'refusal' ? message : undefined }
 }
 
-/** missedOf tells what a failed exchange shows: something else at the address means that nobody of that name listens there. */
+/**
+ * Classifies a failed request as 'silent' or 'refused'. A reply from some other process counts as refused, since the
+ * member no longer listens at that address.
+ */
 export function missedOf(outcome: Outcome): Missed {
   return outcome.type === 'failed' || outcome.type === 'late' ? 'silent' : 'refused'
 }

@@ -1,8 +1,8 @@
 /**
- * Writes messages: never longer than messageBytesMax, the most useful first.
+ * Builds outgoing messages of at most `messageBytesMax` bytes, adding the most useful content first.
  *
- *   gossip   own record │ what the peer must hear │ news, least sent first │ heartbeats, newest first │
- *   page     own record │ records in order of names, as many as fit                                   │
+ *    gossip   own record │ records for this peer │ broadcasts, least sent first │ heartbeats, newest first │
+ *    page     own record │ as many records as fit, sorted by name                                          │
  */
 import { isGone } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -10,12 +10,12 @@ import { jsonBytes, memberBytes, pulseBytes, rumourBytes } from './messages/json
 import { type Envelope, type Gossip, messageBytesMax, type Pulse, type Rumour } from './messages/message.ts'
 import { rumourBudget } from './settings.ts'
 
-/** What news leave to heartbeats, however many news there are. */
+/** The bytes of each gossip message that are reserved for heartbeats, however many broadcasts are queued. */
 const heartbeatBytesMin = 2_048
 
 export interface Page {
   readonly message: Gossip
-  /** The name after which the next page begins; undefined when this is the last one. */
+  /** The member name after which the next page starts, or undefined if this is the last page. */
   readonly next: string | undefined
 }
 
@@ -31,7 +31,10 @@ export class MessageBuilder {
     return { fleet: fleet.name, copies: fleet.copies, from: self, heartbeat }
   }
 
-  /** gossip composes an ordinary message to the member of that name; the records of `lead` come before all news. */
+  /**
+   * Builds a regular gossip message for the member `to`. The records of the members in `lead` go before all queued
+   * broadcasts.
+   */
   gossip(to: string, lead: Iterable<string> = []): Gossip {
     const { rumours, settings, liveCount, self } = this.#core
     const sheet = new Sheet(this.#emptyBytes())
@@ -53,14 +56,17 @@ export class MessageBuilder {
     return this.#message(sheet)
   }
 
-  /** page composes a page of the whole view: the records after the name `send` (none when undefined), asking for those after `ask`. */
+  /**
+   * Builds a push/pull request. It carries the records after the name `send` (none if undefined), and requests the
+   * peer's records after the name `ask`.
+   */
   page(send: string | undefined, ask: string | undefined): Page {
     const sheet = new Sheet(this.#emptyBytes() + pageBytes(ask))
     const next = this.#fill(sheet, send)
     return { message: { ...this.#message(sheet), page: pageAfter(ask) }, next }
   }
 
-  /** answerPage answers the member of that name, which asked for the page after the name `wanted`. */
+  /** Builds the push/pull response for the member `to`, with the records after the name `wanted`. */
   answerPage(to: string, wanted: string | undefined): Gossip {
     const sheet = new Sheet(this.#emptyBytes() + pageBytes(undefined))
     this.#addObituary(sheet, to)
@@ -68,14 +74,17 @@ export class MessageBuilder {
     return { ...this.#message(sheet), page: pageAfter(next) }
   }
 
-  /** Fills a page with the records after a name, and returns the last one when there are more. */
+  /**
+   * Fills a page with the records after the given name. Returns the last name added if more records remain, and
+   * undefined otherwise.
+   */
   #fill(sheet: Sheet, after: string | undefined): string | undefined {
     const { names } = this.#core.roster
     if (after === undefined) return undefined
     let last = after
     for (let index = firstAfter(names, after); index < names.length; index++) {
       const name = names[index] as string
-      // The cursor of an answer is the last name written, so there must be room for that too.
+      // A response uses the last name in the page as its cursor, so space must be reserved for that name too.
       if (!this.#tell(sheet, name, pageBytes(name))) return last
       last = name
     }
@@ -123,7 +132,7 @@ export class MessageBuilder {
   }
 }
 
-/** A message being filled. */
+/** Collects the updates and heartbeats of one outgoing message, and keeps its size within the limit. */
 class Sheet {
   readonly rumours: Rumour[] = []
   readonly heartbeats: Pulse[] = []
@@ -150,7 +159,10 @@ class Sheet {
   }
 }
 
-/** An empty message with the longest numbers it may hold, without the fleet's name and the sender's record. */
+/**
+ * The size of an empty gossip message with the largest possible numbers, excluding the fleet name and the sender's
+ * record.
+ */
 const emptyBytes = jsonBytes({
   type: 'gossip',
   fleet: 0,
@@ -170,7 +182,7 @@ function pageBytes(after: string | undefined): number {
   return ',"page":{"after":}'.length + jsonBytes(after ?? '')
 }
 
-/** The index of the first name behind `after` in a sorted list. */
+/** Returns the index of the first name greater than `after` in a sorted list, by binary search. */
 function firstAfter(names: readonly string[], after: string): number {
   let low = 0
   let high = names.length

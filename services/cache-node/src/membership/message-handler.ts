@@ -1,25 +1,31 @@
-/** Takes in what messages say: records into the view, heartbeats beside it, and what follows from either. */
+/**
+ * Applies incoming messages: merges member records and heartbeats, queues changes for broadcast, and notifies the
+ * failure detector.
+ */
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
 import type { Detector } from './detector.ts'
 import type { Gossip, Probe, Probed, Pulse, Rumour } from './messages/message.ts'
 
 export interface MessageEvents {
-  /** A record bears the name of this node, which the sender has held gone for so long. */
+  /**
+   * Called for a received record that has this node's name. `goneMs` is how long the sender has had it marked dead or
+   * left.
+   */
   readonly ownName: (heard: Member, goneMs: number) => void
   readonly viewChanged: () => void
-  /** A member that was held dead is not. */
+  /** Called when a member that this node had marked dead turns out to be alive. */
   readonly returned: (name: string) => void
-  /** Something must be passed on without delay. */
+  /** Called when an update must be broadcast without waiting for the next gossip round. */
   readonly news: () => void
 }
 
 interface Source {
-  /** False for our own verdicts. Default: true. */
+  /** True if the record came from a peer, and false if this node's failure detector produced it. Default: true. */
   readonly heard?: boolean
-  /** Whether it is part of a whole view. Default: false. */
+  /** Whether the record arrived as part of a push/pull. Default: false. */
   readonly full?: boolean
-  /** Collects the names of records that are older than ours. */
+  /** Collects the names of members whose received record is older than the local one. */
   readonly outdated?: Set<string>
 }
 
@@ -34,7 +40,10 @@ export class MessageHandler {
     this.#events = events
   }
 
-  /** absorb merges all that a message says, and returns the names of which its sender knows less than we do. */
+  /**
+   * Merges all records and heartbeats in a message. Returns the names of the members for which the sender has outdated
+   * records.
+   */
   absorb(message: Gossip | Probe | Probed): Set<string> {
     const outdated = new Set<string>()
     this.#core.speaker = message.from.name
@@ -53,7 +62,7 @@ export class MessageHandler {
     return outdated
   }
 
-  /** pronounce takes in a verdict of our own. */
+  /** Applies a status change that this node's own failure detector decided on. */
   pronounce(verdict: Member): void {
     this.#hear({ member: verdict }, { heard: false })
   }
@@ -73,7 +82,8 @@ export class MessageHandler {
     if (merged.type === 'news') {
       this.#note(member, merged.before)
       if (heard && merged.before?.status !== member.status) this.#log(member)
-      // What a joining node reads in the view of a seed is news to nobody else.
+      // A joining node does not broadcast the records that it pulls from a seed, because the rest of the fleet already
+      // has them.
       if (!(full && self.status === 'joining')) this.#passOn(member)
       this.#detector.changed(member, heard)
     }

@@ -1,6 +1,7 @@
 /**
- * The order in which a node turns to its peers: a shuffled round, then a new one. Everyone is met once a round, which
- * bounds how long a silent one goes unnoticed (random choice alone does not; SWIM, Das et al. 2002, §4.3).
+ * Selects gossip targets round-robin from a list that is reshuffled after each pass. Every peer is contacted once per
+ * pass, which bounds the time to detect a failure. Purely random selection has no such bound (SWIM, Das et al. 2002,
+ * §4.3).
  */
 export class PeersOrder {
   readonly #random: () => number
@@ -10,7 +11,7 @@ export class PeersOrder {
     this.#random = random
   }
 
-  /** add puts a newcomer at a random place of the present round. */
+  /** Inserts a new member at a random position in the current pass. */
   add(name: string): void {
     const at = Math.floor(this.#random() * (this.#round.length + 1))
     const displaced = this.#round[at]
@@ -18,7 +19,10 @@ export class PeersOrder {
     if (displaced !== undefined) this.#round.push(displaced)
   }
 
-  /** next takes up to `count` names of the round for which `accept` holds; names that left meanwhile are not accepted. */
+  /**
+   * Returns the next peers, up to `count`, that satisfy `accept`. The predicate must reject members that have left
+   * since the shuffle.
+   */
   next(count: number, peers: Iterable<string>, accept: (name: string) => boolean): string[] {
     const chosen = new Set<string>()
     this.#take(count, chosen, accept)
@@ -38,7 +42,7 @@ export class PeersOrder {
   }
 }
 
-/** shuffle reorders the list in place, every order being equally likely (Fisher–Yates), and returns it. */
+/** Shuffles the list in place with the Fisher–Yates algorithm, and returns it. */
 export function shuffle<T>(list: T[], random: () => number): T[] {
   for (let last = list.length - 1; last > 0; last--) {
     const other = Math.floor(random() * (last + 1))
@@ -49,7 +53,7 @@ export function shuffle<T>(list: T[], random: () => number): T[] {
   return list
 }
 
-/** sample draws up to `count` distinct elements for which `accept` holds. The list is shuffled as far as needed. */
+/** Returns up to `count` distinct random elements that satisfy `accept`. Partially shuffles the list in place. */
 export function sample<T>(
   list: T[],
   count: number,

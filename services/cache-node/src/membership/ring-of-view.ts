@@ -1,21 +1,24 @@
-/** The ring that follows from the view of this node, computed anew only when something changed that a ring depends on. */
+/** Derives the hash ring from this node's member list, and recomputes it only when a change affects the ring. */
 import type { View } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
 import { Ring, type RingInput } from '@ringhold/sdk/ring'
 
-/** Rings that are remembered: what a restart of one member, or of two at a time, goes through. */
+/** How many rings are cached. Four covers the rings that occur while one or two members restart. */
 const ringsMax = 4
 
 export class RingOfView {
   readonly #seed: number
   readonly #copies: number
   readonly #ringOf: (input: RingInput) => Ring
-  /** The present one. */
+  /** The ring for the current member list. */
   ring: Ring
-  /** By what they were computed from, as text: far cheaper to compare than rings are to compute. A member that returns brings back the ring that it left. */
+  /**
+   * Recent rings, keyed by the JSON of their members. Comparing keys is far cheaper than computing a ring, and a member
+   * that rejoins restores an earlier ring.
+   */
   readonly #rings = new Map<string, Ring>()
 
-  /** `ringOf` computes a ring; whoever runs many nodes in one process passes one that remembers. */
+  /** `ringOf` computes a ring. Callers that run many nodes in one process can pass a memoized function. */
   constructor(
     fleet: { readonly seed: number; readonly copies: number },
     ringOf: (input: RingInput) => Ring = (input) => new Ring(input),
@@ -26,7 +29,7 @@ export class RingOfView {
     this.ring = ringOf({ members: [], seed: fleet.seed, copies: fleet.copies })
   }
 
-  /** update takes the new view and tells whether the ring changed with it. */
+  /** Updates the ring for a new view of the members, and returns true if the ring changed. */
   update(view: View): boolean {
     const members = [...view.values()]
       .filter(({ status }) => isOnRing(status))
@@ -42,7 +45,7 @@ export class RingOfView {
     return isNew
   }
 
-  /** The latest comes last. */
+  /** Caches a ring as the most recently used one, and evicts the least recently used ring if the cache is full. */
   #remember(basis: string, ring: Ring): void {
     this.#rings.delete(basis)
     this.#rings.set(basis, ring)

@@ -1,9 +1,9 @@
 /**
- * The view as a node keeps it: one winning record for each name, which of them are live, how long the gone ones have
- * been gone, and a digest of the live ones that two nodes compare to see whether they know the same.
+ * A node's member list. It holds the newest record for each name, the set of live members, the time at which each other
+ * member died or left, and a digest of the live records that two nodes compare to detect differences.
  *
- * Merging is that of the view (winner by compareMembers), so the order of arrival does not matter. Bounded: at
- * membersMax records the longest gone one makes room; when all live, unknown names are refused.
+ * `compareMembers` decides which of two records wins, so the order of arrival does not matter. At `membersMax` records,
+ * the member that died or left earliest is evicted. If all members are live, new names are rejected.
  */
 import { compareMembers, isGone, type Member, type View } from '@ringhold/sdk/membership'
 import { hash32 } from '@ringhold/sdk/ring'
@@ -11,21 +11,23 @@ import { hash32 } from '@ringhold/sdk/ring'
 export interface RosterOptions {
   readonly self: Member
   readonly membersMax: number
-  /** How long gone members are remembered, in real milliseconds. */
+  /** How long members that died or left are kept, in milliseconds of real time. */
   readonly rememberMs: number
 }
 
-/** Hearing tells how a record was heard. */
+/** The circumstances in which a member record was received. */
 export interface Hearing {
-  /** Real time. */
+  /** The current real time, in milliseconds. */
   readonly now: number
-  /** How long ago a gone member went. Default: 0. */
+  /** How long ago the member died or left, if it did. Default: 0. */
   readonly ageMs?: number
-  /** Whether a gone member that is not known shall be taken in. Default: false. */
+  /** Whether to add a dead or left member that is not yet in the member list. Default: false. */
   readonly adoptGone?: boolean
 }
 
-/** Merged tells what became of a record: news, known already, older than what is known, or not wanted. */
+/**
+ * The result of merging a member record: it was newer than the stored one ('news'), equal to it, older, or rejected.
+ */
 export type Merged =
   | { readonly type: 'news'; readonly before: Member | undefined }
   | { readonly type: 'known' | 'older' | 'unwanted' }
@@ -33,7 +35,7 @@ export type Merged =
 export class Roster {
   readonly #options: RosterOptions
   readonly #members = new Map<string, Member>()
-  /** When each gone member went, in the node's real time. */
+  /** When each dead or left member entered that state, in this node's real time. */
   readonly #goneAt = new Map<string, number>()
   readonly #live = new Set<string>()
   #self: Member
@@ -51,7 +53,10 @@ export class Roster {
     return this.#self
   }
 
-  /** digest is equal on two nodes exactly when they hold the same live records, but for one chance in 2^32. */
+  /**
+   * A 32-bit hash of the live records. Two nodes with equal digests have the same live records, except for a 1 in 2^32
+   * chance of a collision.
+   */
   get digest(): number {
     return this.#digest >>> 0
   }
@@ -61,12 +66,12 @@ export class Roster {
     return this.#snapshot
   }
 
-  /** live are the names of all members that may run, the node itself included. */
+  /** The names of all members that have neither died nor left, including this node. */
   get live(): ReadonlySet<string> {
     return this.#live
   }
 
-  /** names are all names in order. */
+  /** The names of all members, sorted. */
   get names(): readonly string[] {
     this.#names ??= [...this.#members.keys()].sort()
     return this.#names
@@ -76,12 +81,12 @@ export class Roster {
     return this.#members.get(name)
   }
 
-  /** livePeer returns the record of another member that may run. */
+  /** Returns a member's record, or undefined if the member is unknown, has died or left, or is this node. */
   livePeer(name: string): Member | undefined {
     return name !== this.#self.name && this.#live.has(name) ? this.#members.get(name) : undefined
   }
 
-  /** dead are the names of the members that crashed, longest gone first. */
+  /** Yields the records of dead members, in the order in which they were marked dead. */
   *dead(): Generator<Member> {
     for (const name of this.#goneAt.keys()) {
       const member = this.#members.get(name)
@@ -89,22 +94,22 @@ export class Roster {
     }
   }
 
-  /** goneMs tells how long ago a gone member went. */
+  /** Returns how many milliseconds ago a member died or left, or undefined if it is live or unknown. */
   goneMs(name: string, now: number): number | undefined {
     const goneAt = this.#goneAt.get(name)
     return goneAt === undefined ? undefined : Math.max(0, Math.floor(now - goneAt))
   }
 
-  /** become replaces the node's own record: only the node itself may say what it is. */
+  /** Replaces this node's own record, which gossip from other nodes never overwrites. */
   become(self: Member): void {
     this.#self = self
     this.#put(self)
   }
 
   /**
-   * merge takes in what was heard of another member. A gone member that is not known is taken in only where whole views
-   * are exchanged and while it is worth remembering: otherwise those that one node has forgotten already would come
-   * back from the next one for ever.
+   * Merges a record about another member. An unknown member that has died or left is added only during a push/pull, and
+   * only if it is within `rememberMs`. Otherwise nodes would keep reintroducing records that their peers have already
+   * expired.
    */
   merge(record: Member, { now, ageMs = 0, adoptGone = false }: Hearing): Merged {
     const before = this.#members.get(record.name)
@@ -118,7 +123,7 @@ export class Roster {
     return { type: 'news', before }
   }
 
-  /** forget drops the members that have been gone for the time of remembering, and returns their names. */
+  /** Removes the members that died or left at least `rememberMs` ago, and returns their names. */
   forget(now: number): string[] {
     const forgotten: string[] = []
     for (const [name, goneAt] of this.#goneAt) {
@@ -164,7 +169,10 @@ export class Roster {
 
 const hashes = new WeakMap<Member, number>()
 
-/** Records live long and are hashed often, so their hash is remembered as long as they live. */
+/**
+ * Returns the hash of a member record. The result is cached per record, because records are long-lived and hashed
+ * often.
+ */
 function recordHash(record: Member): number {
   let hash = hashes.get(record)
   if (hash === undefined) {

@@ -1,17 +1,17 @@
 /**
- * The news that a node still passes on: names whose records changed, each with how often it has been sent. What was
- * sent least goes first, the newest of these before older ones; after its budget a rumour is dropped, everyone has
- * heard it in all likelihood, and comparing digests finds who has not.
+ * The queue of member updates that this node is still broadcasting, like memberlist's TransmitLimitedQueue. Updates
+ * with the fewest transmissions go first, and the newest wins a tie. An update is dropped at its retransmit limit. By
+ * then it has very likely reached all nodes, and digest comparison finds any node that missed it.
  */
 export class Rumours {
-  /** In order of arrival, the newest last. */
+  /** The number of transmissions for each queued member name, in insertion order. */
   readonly #sent = new Map<string, number>()
 
   get size(): number {
     return this.#sent.size
   }
 
-  /** add makes a name news (again). */
+  /** Queues a broadcast of the member's record. If one is already queued, its transmission count is reset. */
   add(name: string): void {
     this.#sent.delete(name)
     this.#sent.set(name, 0)
@@ -21,13 +21,13 @@ export class Rumours {
     this.#sent.delete(name)
   }
 
-  /** next returns the names in the order in which they should be put into a message. */
+  /** Returns the queued member names in the order in which they should be added to a message. */
   next(): string[] {
     const newestFirst = [...this.#sent].reverse()
     return newestFirst.sort(([, sentA], [, sentB]) => sentA - sentB).map(([name]) => name)
   }
 
-  /** sent counts one more transmission against the budget. */
+  /** Counts one transmission of a broadcast, and removes it from the queue when it reaches the retransmit limit. */
   sent(name: string, budget: number): void {
     const sent = this.#sent.get(name)
     if (sent === undefined) return

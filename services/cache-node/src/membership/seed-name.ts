@@ -1,19 +1,19 @@
-/**
- * One configured seed: a name that is looked up anew for as long as the node lives. It may have many addresses, which come
- * and go: those of a headless Service in Kubernetes, of `compose --scale`, of Swarm's tasks.NAME.
- */
 import { shuffle } from './peers-order.ts'
 
-/** Of a name with more addresses than these, some are drawn at each look-up. */
+/** If a seed name has more addresses than this, each DNS lookup picks a random subset. */
 const addressesMax = 64
 
-/** Four numbers, or IPv6 as URLs have it: nothing to look up. */
+/** Matches an IPv4 address or a bracketed IPv6 address, neither of which needs a DNS lookup. */
 const isAddress = /^(\d+\.\d+\.\d+\.\d+|\[.*\])$/
 
+/**
+ * One configured seed, whose host name is resolved periodically for the life of the node. The name may have many
+ * changing addresses, as with a headless Kubernetes Service, `docker compose --scale` or Docker Swarm's `tasks.NAME`.
+ */
 export class SeedName {
   readonly url: string
   readonly host: string
-  /** Where the seed is at present, as URLs. Undefined until it was looked up. */
+  /** The seed's current addresses as URLs, or undefined before the first successful DNS lookup. */
   urls: readonly string[] | undefined
   isBusy = false
   dueAt: number
@@ -30,7 +30,10 @@ export class SeedName {
     }
   }
 
-  /** found takes in what the name stands for now. Undefined: nobody could tell, so what was known still holds. */
+  /**
+   * Stores the result of a DNS lookup. If the lookup failed (`addresses` is undefined), the previous addresses are
+   * kept.
+   */
   found(addresses: readonly string[] | undefined, random: () => number): void {
     if (addresses === undefined) return
     const drawn = shuffle([...new Set(addresses)], random).slice(0, addressesMax)
@@ -38,7 +41,7 @@ export class SeedName {
   }
 }
 
-/** urlAt puts an address in the place of a name. */
+/** Returns the URL with its host name replaced by the given IP address. */
 function urlAt(url: string, address: string): string {
   const { protocol, port } = new URL(url)
   const host = address.includes(':') ? `[${address}]` : address

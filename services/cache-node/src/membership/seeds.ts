@@ -1,11 +1,11 @@
 /**
- * How a node finds its fleet. Seeds are names for ever: each is looked up again and again, and whoever listens at one of
- * its addresses and is not a live member is contacted. So parts of a fleet that started apart, or all moved to new
- * addresses while this node was cut off, become one by themselves.
+ * Discovers the fleet through the configured seeds. Each seed's host name is resolved periodically for the life of the
+ * node, and every address that does not belong to a live member is contacted. Groups of nodes therefore merge
+ * automatically if they started separately, or if they all moved to new addresses while this node was partitioned.
  *
- *      seed ──look-up──► addresses ──contact──► a member                join by it
- *       ▲                                       one that joins too      join together, once all addresses were tried
- *       └────────────── later ◄──────────────── ourselves, or nobody    start the fleet alone when it stays so
+ *       seed ──DNS──► addresses ──push/pull──► a live member          join through it
+ *        ▲                                     another joining node   join together, once all addresses were tried
+ *        └────────────── retry ◄────────────── this node, or no reply start a fleet alone after a timeout
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -14,27 +14,28 @@ import { SeedName } from './seed-name.ts'
 import { syncPauseMs } from './settings.ts'
 import type { Sync, Walked } from './sync.ts'
 
-/** Contacts under way at once. */
+/** The maximum number of seed addresses that are contacted concurrently. */
 const parallelMax = 8
-/** Peers that contacted us while we were joining, kept beside the configured seeds. */
+/** The maximum number of peers that are used as extra seeds because they contacted this node while it was joining. */
 const strangersMax = 8
 
-/** Place is an address at which somebody of the fleet may listen. */
+/** One resolved address of a seed, with its retry state. */
 interface Place {
   readonly url: string
   dueAt: number
   pauseMs: number
   isBusy: boolean
-  /** When it last answered, or did not. */
+  /** When the last attempt to contact this address ended, successfully or not. */
   triedAt: number | undefined
-  /** Who answered there last. */
+  /** The member that replied to the last attempt, or undefined if that attempt failed. */
   answeredBy: Member | undefined
 }
 
 export interface SeedEvents {
   /**
-   * The views were exchanged in full with a seed that is a member; or with one that is joining as this node is, or leaves,
-   * once every other address had its turn too: there may be a fleet of which neither has heard yet.
+   * Called after a completed push/pull with a seed that is a live member. If only joining or leaving nodes have
+   * replied, it is not called until every address has been tried, because there may be a fleet that none of them knows
+   * about yet.
    */
   readonly met: () => void
   readonly refused: (url: string, refusal: Refusal) => void
@@ -47,7 +48,7 @@ export class Seeds {
   #names: readonly SeedName[] = []
   readonly #strangers = new Set<string>()
   readonly #places = new Map<string, Place>()
-  /** Whether somebody else answered so far, and whether one of them was a member. */
+  /** Whether any other node has replied at a seed address so far, and whether one of them had the status alive. */
   #hasMet = false
   #hasMetMember = false
 
@@ -57,7 +58,7 @@ export class Seeds {
     this.#events = events
   }
 
-  /** begin sets the configured seeds; our own address among them is left out. */
+  /** Sets the configured seed URLs, leaving out this node's own. */
   begin(urls: readonly string[]): void {
     const { self } = this.#core
     const others = new Set(urls.filter((url) => url !== self.urls.peer))
@@ -65,19 +66,21 @@ export class Seeds {
     this.#sortPlaces()
   }
 
-  /** stranger is a peer that contacted us before we had joined: it is as good as a seed. */
+  /** Adds a peer that contacted this node before it had joined as an extra seed. */
   stranger(url: string): void {
     if (this.#places.has(url) || this.#strangers.size >= strangersMax) return
     this.#strangers.add(url)
     this.#sortPlaces()
   }
 
-  /** none tells whether there is nobody to look for. */
+  /** True if there are no seeds to contact. */
   get none(): boolean {
     return this.#names.length === 0 && this.#strangers.size === 0
   }
 
-  /** isOursAlone tells whether nobody but this node is known under any of the names: they have no address, or it answers there itself. */
+  /**
+   * True if the seeds show no sign of another node: each seed name either has no addresses or resolves to this node.
+   */
   get isOursAlone(): boolean {
     const { instance } = this.#core.self
     const isOurs = (url: string): boolean => this.#places.get(url)?.answeredBy?.instance === instance
@@ -88,7 +91,7 @@ export class Seeds {
     return this.#names.map(({ url }) => url)
   }
 
-  /** lookedUp takes in the addresses of a host; undefined when nobody could tell them. */
+  /** Applies the result of a DNS lookup for a seed host. `addresses` is undefined if the lookup failed. */
   lookedUp(host: string, addresses: readonly string[] | undefined): void {
     for (const name of this.#names) {
       if (name.host !== host || !name.isBusy) continue
@@ -122,7 +125,9 @@ export class Seeds {
     return { dueAt: this.#core.awake, pauseMs: this.#core.settings.seedRetryMs }
   }
 
-  /** Keeps a place for each address that a seed has now, and for no other. */
+  /**
+   * Updates the table of seed addresses to match the latest DNS results, adding new addresses and removing old ones.
+   */
   #sortPlaces(): void {
     const urls = new Set([...this.#names.flatMap((name) => name.urls ?? []), ...this.#strangers])
     for (const url of this.#places.keys()) if (!urls.has(url)) this.#places.delete(url)
@@ -137,7 +142,8 @@ export class Seeds {
     place.triedAt = this.#core.awake
     place.answeredBy = walked.type === 'done' ? walked.peer : undefined
     this.#tryLater(place)
-    // Behind one address there may be several nodes, us among them: next time somebody else may answer.
+    // One address may be load-balanced across several nodes, including this one, so a different node may reply next
+    // time.
     if (walked.type === 'done' && walked.peer.instance !== this.#core.self.instance) {
       place.pauseMs = this.#core.settings.seedRetryMs
       this.#hasMet = true
@@ -162,8 +168,8 @@ export class Seeds {
   }
 
   /**
-   * Whether a place has nothing new to tell: it is the address of a live member, or one answered there not long ago. Later
-   * somebody of another part of the fleet may listen there.
+   * Returns true if a seed address need not be contacted now, because it belongs to a live member or a live member
+   * replied there recently. It is checked again later, since a node from a separate group may take over the address.
    */
   #isSettled(place: Place): boolean {
     const { roster, self, settings, awake, liveCount } = this.#core

@@ -1,6 +1,7 @@
 /**
- * Spreads what this node knows: a round of push–pull gossip each interval, and status news at once instead of with the
- * next round, so that a crash, a leave or a join is known to all in milliseconds.
+ * Disseminates membership updates. In each gossip interval, the node exchanges gossip with a few peers, and queued
+ * broadcasts are piggybacked on those messages. Status changes are sent immediately, without waiting for the next
+ * round, so that the whole fleet learns of a crash, a leave or a join within milliseconds.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -9,13 +10,13 @@ import type { Missed } from './investigation.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import { sample } from './peers-order.ts'
 
-/** With so few peers news go to all of them at once. */
+/** With at most this many peers, an urgent broadcast goes to all of them directly. */
 const fewPeers = 8
 
 export interface SpreadEvents {
-  /** An exchange with a live member failed. */
+  /** Called when a gossip exchange with a live member fails. */
   readonly missed: (name: string, how: Missed) => void
-  /** A peer replied; what it said has been merged. */
+  /** Called after a peer's gossip reply has been merged into the member list. */
   readonly replied: (peer: Member, digest: number) => void
 }
 
@@ -23,7 +24,7 @@ export class Spread {
   readonly #core: Core
   readonly #builder: MessageBuilder
   readonly #events: SpreadEvents
-  /** Peers whose reply is being waited for. */
+  /** The peers to which a gossip request is in flight. */
   readonly #busy = new Set<string>()
   #roundAt = 0
   #forwardedAt = Number.NEGATIVE_INFINITY
@@ -35,12 +36,15 @@ export class Spread {
     this.#events = events
   }
 
-  /** news notes that something must be passed on without delay. */
+  /** Marks that an update must be broadcast without waiting for the next gossip round. */
   news(): void {
     this.#news = true
   }
 
-  /** wake is called after this node stood still: it gossips at once, also with those who owe it a reply from before. */
+  /**
+   * Schedules immediate gossip after this node resumes from a pause, including with peers that have an earlier request
+   * in flight.
+   */
   wake(): void {
     this.#busy.clear()
     this.#news = true
@@ -55,7 +59,7 @@ export class Spread {
     this.#round()
   }
 
-  /** forward passes news on, if there are any and the last ones were not just now. */
+  /** Sends pending urgent broadcasts, at most once per `urgentGapMs`. */
   forward(): void {
     const { awake, settings } = this.#core
     if (this.#news && awake - this.#forwardedAt >= settings.urgentGapMs) this.forwardNow()
@@ -70,7 +74,10 @@ export class Spread {
     for (const name of sample([...roster.live], count, { random, accept })) this.contact(name)
   }
 
-  /** contact exchanges gossip with a member now. Its own record leads when it has something to refute. */
+  /**
+   * Exchanges gossip with a member now. If the member is not marked alive, its own record goes first so that it can
+   * refute it.
+   */
   contact(name: string): void {
     const member = this.#core.roster.get(name)
     if (!member) return

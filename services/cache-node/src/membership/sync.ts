@@ -1,12 +1,13 @@
 /**
- * Exchanging whole views, page by page in order of names: at join, with a peer whose digest stays different after
- * news had time to spread, with a peer that computed another ring, and now and then with anyone.
+ * Push/pull: exchanges the full member list with one peer, in pages sorted by name. It runs when a node joins, when a
+ * peer's digest still differs after broadcasts had time to spread, when a peer computed a different ring, and
+ * periodically with a random peer.
  *
- *   us                                     peer
- *    │ our records a…f, asking for any  ──►  │      Each request carries our next page and asks for the peer's next
- *    │ ◄──────────────  its records a…d      │      one; it ends when both have no more. The peer keeps nothing in
- *    │ our records g…k, asking after d  ──►  │      mind between two pages, so that any loss costs one repetition.
- *    │ ◄──────────────  its records e…m      │
+ *    this node                               peer
+ *     │ records a…f, requests first page ──►  │      Each request carries this node's next page and requests the peer's
+ *     │ ◄────────────────── records a…d       │      next page, until neither side has more. The peer keeps no state
+ *     │ records g…k, requests after d    ──►  │      between pages, so a lost message only costs a retry.
+ *     │ ◄────────────────── records e…m       │
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
@@ -15,7 +16,7 @@ import type { MessageBuilder } from './message-builder.ts'
 import type { Gossip } from './messages/message.ts'
 import { spreadMs, syncPauseMs } from './settings.ts'
 
-/** Walked is how an exchange of views ended: with the peer's record, or with the outcome of the exchange that failed. */
+/** The result of a push/pull: the peer's record on success, or the outcome of the request that failed. */
 export type Walked =
   | { readonly type: 'done'; readonly peer: Member }
   | { readonly type: 'failed'; readonly outcome: Outcome }
@@ -24,7 +25,10 @@ export class Sync {
   readonly #core: Core
   readonly #builder: MessageBuilder
   #running = false
-  /** Waking times of the next unprompted sync, of the last one, and of the last change of our view. */
+  /**
+   * When the next periodic push/pull is due, when the last one started, and when the member list last changed, all in
+   * awake time.
+   */
   #dueAt = 0
   #startedAt = Number.NEGATIVE_INFINITY
   #changedAt = 0
@@ -34,18 +38,21 @@ export class Sync {
     this.#builder = builder
   }
 
-  /** begin is called when the node has joined. */
+  /** Schedules the first periodic push/pull at a random offset. Called when the node has joined. */
   begin(): void {
     const { awake, random, settings, liveCount } = this.#core
     this.#dueAt = awake + random() * syncPauseMs(settings, liveCount)
   }
 
-  /** changed notes that our own view has changed: differences are to be expected for a while. */
+  /** Records that the local member list changed, so that digest mismatches are tolerated while the change spreads. */
   changed(): void {
     this.#changedAt = this.#core.awake
   }
 
-  /** compare looks at the digest in the reply of a peer, after its news were merged. */
+  /**
+   * Starts a push/pull if a peer's digest still differs from the local one after its gossip was merged, unless a change
+   * or a push/pull was recent.
+   */
   compare(peer: Member, digest: number): void {
     const { roster, settings, liveCount, awake } = this.#core
     if (digest === roster.digest) return
@@ -55,7 +62,7 @@ export class Sync {
     this.#start(peer.urls.peer)
   }
 
-  /** hint starts a sync at once, unless one has just begun. */
+  /** Starts a push/pull with the peer immediately, unless one started within the last `hintGapMs`. */
   hint(peerUrl: string): void {
     if (this.#core.awake - this.#startedAt >= this.#core.settings.hintGapMs) this.#start(peerUrl)
   }
@@ -78,7 +85,7 @@ export class Sync {
     })
   }
 
-  /** walk exchanges all pages with the peer at that address. */
+  /** Exchanges all pages of the member list with the peer at the given URL, and then calls `done`. */
   walk(peerUrl: string, done: (walked: Walked) => void): void {
     this.#step({ peerUrl, send: '', ask: '', done })
   }
@@ -92,7 +99,7 @@ export class Sync {
       const reply = gossipOf(outcome)
       if (!reply) return done({ type: 'failed', outcome })
       const answered = reply.page?.after
-      // A cursor that does not move on would never end.
+      // Stop if the peer's cursor does not advance, because the exchange would otherwise never end.
       const askNext = ask !== undefined && answered !== undefined && answered > ask ? answered : undefined
       if (next === undefined && askNext === undefined) return done({ type: 'done', peer: reply.from })
       this.#step({ peerUrl, send: next, ask: askNext, done })
@@ -103,7 +110,10 @@ export class Sync {
 
 interface Walk {
   readonly peerUrl: string
-  /** The names after which our next page begins and the peer's shall begin; undefined when there are no more. */
+  /**
+   * The cursors for the next page to send and the next page to request. Each is the member name after which the page
+   * starts, or undefined if there are no more pages.
+   */
   readonly send: string | undefined
   readonly ask: string | undefined
   readonly done: (walked: Walked) => void

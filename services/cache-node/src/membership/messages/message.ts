@@ -1,43 +1,47 @@
 /**
- * What peers say to each other. A message and its answer are plain data, at most messageBytesMax as JSON.
+ * The messages of the membership protocol, and functions that measure their size. Every request and response is plain
+ * data of at most `messageBytesMax` bytes as JSON.
  *
- *   gossip   who I am and that I live; news; heartbeats; a digest of my view         answered by gossip
- *   probe    please contact this member for me: I could not                          answered by probed
- *   refusal  the answer to whoever does not belong here
+ *    gossip    member updates, heartbeats and a digest of the sender's member list; the response is also gossip
+ *    probe     a request for an indirect probe of a member (SWIM's ping-req); the response is probed
+ *    refusal   the response to a request that is rejected, for example because it comes from another fleet
  *
- * Every message names its fleet, so that two fleets never merge by accident, and carries the record and heartbeat of
- * its sender, so that every message is a sign of life.
+ * All messages except refusals name their fleet, so that two fleets never merge by accident. They also carry the
+ * sender's record and heartbeat, so each one is a sign of life.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { ErrorCode } from '@ringhold/sdk/protocol'
 
-/** messageBytesMax bounds every message, in bytes of JSON. */
+/** The maximum size of a membership message, in bytes of JSON. */
 export const messageBytesMax = 16_384
 
-/** recordBytesMax bounds one record, in bytes of JSON, so that a message always has room for several. */
+/** The maximum size of one member record, in bytes of JSON. It ensures that several records always fit in a message. */
 export const recordBytesMax = 2_048
 
-/** fleetBytesMax bounds the name of a fleet, in bytes of JSON. */
+/** The maximum size of a fleet name, in bytes of JSON. */
 export const fleetBytesMax = 256
 
-/** accusersMax is how many accusers of a suspect travel with its record: the first one and those that can shorten the timeout. */
+/**
+ * The maximum number of accusers sent with a suspect's record: the first one, plus the three whose confirmations can
+ * shorten the timeout.
+ */
 export const accusersMax = 4
 
-/** Rumour is a record and what travels beside it. */
+/** A gossiped member record, with details about its suspicion or death. */
 export interface Rumour {
   readonly member: Member
-  /** Names of those that could not reach this suspect themselves. */
+  /** The names of the nodes whose own probes of this suspect failed. */
   readonly accusers?: readonly string[]
-  /** How long ago a dead or left member was declared so. */
+  /** How many milliseconds ago the member was marked dead or left. */
   readonly ageMs?: number
 }
 
-/** Pulse is the heartbeat of a member in one of its incarnations, as [name, incarnation, heartbeat]. */
+/** The heartbeat counter of one incarnation of a member, as [name, incarnation, heartbeat]. */
 export type Pulse = readonly [name: string, incarnation: number, heartbeat: number]
 
 export interface Envelope {
   readonly fleet: string
-  /** Owners per token; the whole fleet must agree, for the ring depends on it. */
+  /** The replication factor. All nodes must agree on it, because the ring depends on it. */
   readonly copies: number
   readonly from: Member
   readonly heartbeat: number
@@ -45,13 +49,14 @@ export interface Envelope {
 
 export interface Gossip extends Envelope {
   readonly type: 'gossip'
-  /** Digest of the live part of the sender's view. */
+  /** A hash of the live records in the sender's member list. */
   readonly digest: number
   readonly rumours: readonly Rumour[]
   readonly heartbeats: readonly Pulse[]
   /**
-   * Present when views are exchanged in full, page by page in order of names. In a request: the name after which the
-   * answer shall begin. In the answer: the name after which its next page begins. Absent name: no more pages.
+   * The paging cursor, present only in a push/pull. In a request, `after` is the member name after which the response
+   * should start. In a response, it is the name after which the next page starts. If `after` is absent, there are no
+   * more pages.
    */
   readonly page?: { readonly after?: string }
 }
@@ -59,17 +64,20 @@ export interface Gossip extends Envelope {
 export interface Probe extends Envelope {
   readonly type: 'probe'
   readonly target: { readonly name: string; readonly peer: string }
-  /** How long the asking node waits. */
+  /** How long the requesting node waits for the result of the indirect probe. */
   readonly deadlineMs: number
 }
 
-/** ProbeOutcome: 'unknown' says nothing of the target (the relay does not know it, or has too much to do). */
+/**
+ * The result of an indirect probe. 'unknown' means that no probe was sent, because the relaying node does not know the
+ * target or is too busy.
+ */
 export type ProbeOutcome = 'reply' | 'refused' | 'silent' | 'unknown'
 
 export interface Probed extends Envelope {
   readonly type: 'probed'
   readonly outcome: ProbeOutcome
-  /** What the target said of itself, when it replied. */
+  /** The record and heartbeat from the target's reply, if it replied. */
   readonly target?: { readonly member: Member; readonly heartbeat: number }
 }
 

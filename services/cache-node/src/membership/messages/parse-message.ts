@@ -1,6 +1,6 @@
 /**
- * The gate for what peers send. A message passes whole, rebuilt field by field from what was checked (so nothing else
- * rides along, __proto__ included), or not at all: a bad one changes nothing.
+ * Validates membership messages from peers. A valid message is rebuilt field by field, so unknown properties such as
+ * `__proto__` are dropped. If any field is invalid, the whole message is rejected and has no effect.
  */
 import { type Member, type Status, statuses } from '@ringhold/sdk/membership'
 import { isErrorCode } from '@ringhold/sdk/protocol'
@@ -21,9 +21,12 @@ const nameCharsMax = 255
 const urlCharsMax = 255
 const otherCharsMax = 128
 const detailCharsMax = 1_000
-/** No message of messageBytesMax holds more records or heartbeats than this. */
+/** The maximum length of an array in a message. No message within `messageBytesMax` has more records or heartbeats. */
 const rowsMax = 1_024
-/** Far above what restarts and refutations reach, far enough below 2^53 that a node can always raise it again. */
+/**
+ * The highest accepted incarnation. It is far above what restarts and refutations reach, and far enough below 2^53 that
+ * incrementing it stays exact.
+ */
 const incarnationMax = 2 ** 40
 const deadlineMsMax = 60_000
 const ageMsMax = 2 ** 40
@@ -32,7 +35,7 @@ const outcomes: readonly ProbeOutcome[] = ['reply', 'refused', 'silent', 'unknow
 
 type Plain = Record<string, unknown>
 
-/** parsePeerMessage returns the message in `body`, checked and copied; undefined when it is not one. */
+/** Returns a validated copy of the message in `body`, or undefined if it is malformed. */
 export function parsePeerMessage(body: unknown): PeerMessage | undefined {
   try {
     return message(plain(body))
@@ -136,7 +139,10 @@ function status(value: unknown): Status {
   return known
 }
 
-/** A URL as a node advertises it: scheme and authority, perhaps a path; no credentials, query, fragment or final slash. */
+/**
+ * Validates an advertised node URL: a scheme, a host and an optional port and path, without credentials, query,
+ * fragment or trailing slash.
+ */
 function url(value: unknown): string {
   const address = text(value, urlCharsMax)
   if (!/^https?:\/\/[^\s?#@\\]*[^\s?#@\\/]$/.test(address) || !URL.canParse(address)) throw new Malformed()
