@@ -1,24 +1,26 @@
 /**
- * The events of a node: the last of each type are kept for whoever comes later, and all go to those who follow.
+ * A node's event log. Subscribers receive every new event, and recent events are retained for subscribers that connect
+ * later.
  *
- *      add ─┬─► kept, so many of each type: a burst of one never pushes out another      since(id) ─► what is later
- *           └─► followers
+ *      add ─┬─► retained events, limited per type      since(id) returns the ones after `id`
+ *           └─► subscribers
  *
- * Events have consecutive numbers behind a word that differs with each start of the node: a gap shows, and so does a restart.
+ * The limit is per type, so a burst of one type never pushes out events of another. An event ID is a random prefix,
+ * chosen at start-up, followed by a sequence number, so subscribers can detect both gaps and restarts.
  */
 import type { NodeEvent } from './node-event.ts'
 
-/** keptMax is how many events of each type are kept. */
+/** The maximum number of retained events of each type. */
 export const keptMax = 128
 
-/** LoggedEvent is an event with its place, when it happened, and at which node. */
+/** An event with its ID, its timestamp and the name of the node that observed it. */
 export type LoggedEvent = NodeEvent & { readonly id: string; readonly time: string; readonly node: string }
 
 export interface EventLogOptions {
   readonly node: string
-  /** Differs from that of any other start; without a dash. */
+  /** The prefix of event IDs. It must be unique for each start of the node and must not contain a dash. */
   readonly start: string
-  /** The time as a text, by ISO 8601. */
+  /** Returns the current time as an ISO 8601 string. */
   readonly time: () => string
 }
 
@@ -50,7 +52,9 @@ export class EventLog {
     for (const follower of this.#followers) follower(logged)
   }
 
-  /** since returns what is kept of the events behind the one with that id: all, if it is not of this start. */
+  /**
+   * Returns the retained events after `id`, or all of them if `id` is undefined or predates the node's last restart.
+   */
   since(id: string | undefined): LoggedEvent[] {
     const [start, number] = id?.split('-') ?? []
     const last = start === this.#options.start ? Number(number) : 0
@@ -58,7 +62,7 @@ export class EventLog {
     return later.sort((a, b) => a.number - b.number).map(({ event }) => event)
   }
 
-  /** follow tells of each event from now on, until what it returns is called. */
+  /** Subscribes to all future events, and returns a function that unsubscribes. */
   follow(follower: Follower): () => void {
     this.#followers.add(follower)
     return () => this.#followers.delete(follower)

@@ -1,8 +1,8 @@
-/** Histogram counts durations by upper bounds, as Prometheus reads them. */
+/** A histogram of durations with fixed upper bounds, for export to Prometheus. */
 export class Histogram {
-  /** In seconds, rising. What takes longer is in `count` alone. */
+  /** The upper bounds of the buckets in seconds, ascending. Longer durations count only toward the totals. */
   readonly bounds: readonly number[]
-  /** How many took longer than the bound before, and no longer than this one. */
+  /** The number of durations in each bucket. Unlike Prometheus buckets, these counts are not cumulative. */
   readonly counts: number[]
   count = 0
   sumSeconds = 0
@@ -12,7 +12,7 @@ export class Histogram {
     this.counts = bounds.map(() => 0)
   }
 
-  /** add counts one duration, which may stand for several. */
+  /** Records a duration. `weight` is the number of observations that this sample represents. */
   add(ms: number, weight = 1): void {
     const seconds = ms / 1_000
     this.count += weight

@@ -1,13 +1,16 @@
 /**
- * Hot keys: which keys take a large share of the commands. Some commands are noted, the fewer the more there are; of what is noted
- * the space-saving sketch (Metwally, Agrawal, El Abbadi 2005) keeps the heaviest, in a fixed number of counters:
+ * Detects hot keys, which receive a large share of the commands. Commands are sampled at a rate that falls as the load
+ * rises. The Space-Saving sketch (Metwally, Agrawal and El Abbadi, 2005) tracks the most frequent sampled keys in a
+ * fixed number of counters:
  *
- *      known key ─► its counter rises         unknown key ─► takes over the smallest counter, whose value is its error
+ *      tracked key ─► increments its counter
+ *      new key     ─► takes over the smallest counter, and records the old count as its error bound
  *
- * Every key with more than 1/countersMax of the commands is among them. Counts halve again and again, so that what was hot fades.
+ * Every key with more than 1/countersMax of the samples is tracked. Counts are halved periodically, so keys that are no
+ * longer hot fade out.
  */
 
-/** HotKey is a key and how many commands for it come in a second, at least. */
+/** A hot key, with a lower bound for the number of commands per second that it receives. */
 export interface HotKey {
   readonly cache: string
   readonly key: string
@@ -22,40 +25,43 @@ interface Counter {
 }
 
 const countersMax = 256
-/** Commands that are noted from one look to the next, which is half a second; beyond, half as many of the rest are. */
+/** The number of samples within one tick (half a second) after which the sampling rate is halved. */
 const notedMax = 100
 const halveEveryMs = 10_000
-/** Keys with a smaller share of the commands are not hot. */
+/** A key must receive at least this fraction of all commands to count as hot. */
 const shareMin = 0.01
-/** hotKeysMax is how many are listed. */
+/** The maximum number of hot keys that are reported. */
 export const hotKeysMax = 10
 
 export class HotKeys {
   readonly #random: () => number
   readonly #counters = new Map<string, Counter>()
-  /** One command in so many is noted. */
+  /** The sampling interval: on average, one in this many commands is sampled. */
   #every = 1
-  /** How many are let pass until the next is. */
+  /** The number of commands until the next sample. */
   #left = 1
   #noted = 0
   #total = 0
-  /** No counter is smaller. */
+  /** A lower bound for the smallest counter, which lets the search for that counter stop early. */
   #least = 0
   #halvedAt: number
-  /** What the counts are of: the time before the last halving, which halves with them. */
+  /** The time span that the counts covered at the last halving. It is halved along with them, so rates stay correct. */
   #pastMs = 0
 
-  /** `random` gives numbers in [0, 1). */
+  /** `random` must return numbers in [0, 1). */
   constructor(random: () => number, now: number) {
     this.#random = random
     this.#halvedAt = now
   }
 
-  /** next counts a command, and tells for how many it stands if it is to be noted; 0: it is not. Cheap: ask for each command. */
+  /**
+   * Decides whether to sample the next command. Returns the number of commands that the sample represents, or 0 to skip
+   * it. This is cheap enough to call for every command.
+   */
   next(): number {
     if (--this.#left > 0) return 0
     const every = this.#every
-    // Not each nth: clients go round their keys, too.
+    // Randomize the interval, because sampling every nth command would be biased when clients cycle through their keys.
     this.#left = 1 + Math.floor(this.#random() * (2 * every - 1))
     if (++this.#noted >= notedMax) {
       this.#noted = 0
@@ -66,7 +72,7 @@ export class HotKeys {
 
   note(cache: string, key: string, weight: number): void {
     this.#total += weight
-    // No cache name has a slash.
+    // Cache names cannot contain a slash, so this ID is unambiguous.
     const id = `${cache}/${key}`
     const known = this.#counters.get(id)
     if (known !== undefined) {
@@ -82,7 +88,7 @@ export class HotKeys {
     this.#counters.set(id, { cache, key, count: error + weight, error })
   }
 
-  /** look is to be called twice a second. */
+  /** Adapts the sampling rate and decays the counts. Call it twice per second. */
   look(now: number): void {
     if (this.#noted < notedMax / 4 && this.#every > 1) {
       this.#every /= 2
@@ -101,7 +107,7 @@ export class HotKeys {
     }
   }
 
-  /** top lists the hottest first. */
+  /** Returns the hot keys, hottest first. */
   top(now: number): HotKey[] {
     const seconds = Math.max(1, (this.#pastMs + now - this.#halvedAt) / 1_000)
     return [...this.#counters.values()]
@@ -112,7 +118,7 @@ export class HotKeys {
       .map(({ cache, key, count }) => ({ cache, key, perSecond: Math.round((10 * count) / seconds) / 10 }))
   }
 
-  /** Mostly the first: what takes over a counter stands behind the others. */
+  /** Returns the smallest counter. It is usually the first in the map, because a reused counter moves to the end. */
   #smallest(): [id: string, counter: Counter] {
     let smallest: [string, Counter] | undefined
     for (const each of this.#counters) {

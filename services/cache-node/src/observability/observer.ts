@@ -1,17 +1,17 @@
-/** An observer makes events of what a node's parts tell, and of figures that it looks at now and then. */
+/** Produces events for the event log from membership changes, invalidations and periodically polled counters. */
 import type { View } from '@ringhold/sdk/membership'
 import type { BurstState, NodeEvent } from './node-event.ts'
 
-/** Figures are counters that only rise, and whether more is on its way. */
+/** The monotonic counters that the observer polls, and whether the node is still fetching entries from peers. */
 export interface Figures {
   readonly pulledEntries: number
   readonly isPulling: boolean
   readonly evictions: number
 }
 
-/** What begins again sooner is one burst. */
+/** A burst of activity ends after this much idle time. Activity that resumes sooner belongs to the same burst. */
 const quietMsMin = 5_000
-/** Caches that are told of from one look to the next; more are left out. */
+/** The maximum number of caches whose invalidations are reported per poll. Further caches are omitted. */
 const cutCachesMax = 32
 
 export class Observer {
@@ -19,7 +19,7 @@ export class Observer {
   readonly #moves: Burst
   readonly #evictions: Burst
   #view: View = new Map()
-  /** Of each cache that was cut since the last look, how many of its tags, or that it was cut as a whole. */
+  /** For each cache invalidated since the last poll, the number of invalidated tags, or 'whole' if it was cleared. */
   readonly #cuts = new Map<string, number | 'whole'>()
 
   constructor(tell: (event: NodeEvent) => void) {
@@ -54,7 +54,7 @@ export class Observer {
   }
 }
 
-/** Burst makes two events of a counter that rises for a while, however long that is. */
+/** Watches a counter, and emits one event when it starts rising and another when it stops. */
 class Burst {
   readonly #tell: (state: BurstState) => void
   #count = 0

@@ -1,17 +1,19 @@
 /**
- * Upkeep is what a store has to do beside reads and writes, in slices: free what has expired, settle what drops and
- * changes of roles left to do, close holes. After a slice it rests three times as long as that took, so that it
- * takes a quarter of the time at most, however much there is to do: memory that is touched for the first time can cost
- * ten times what a slice was measured with.
+ * Runs the store's background work in short slices: freeing expired entries, cleaning up after dropped data and
+ * ownership changes, and compacting memory.
+ *
+ * After each slice it waits three times as long as the slice took, so maintenance uses at most a quarter of the event
+ * loop's time. The wait is based on measured time, because a slice that touches memory for the first time can take ten
+ * times longer than usual.
  */
 
 import type { ByteStore } from '../store/byte-store.ts'
 import type { NodeClock } from './node-clock.ts'
 import type { SharedTimer } from './shared-timer.ts'
 
-/** How often it looks whether there is anything to do. */
+/** How often to check whether the store needs maintenance. */
 const lookIntervalMs = 100
-/** Expired entries that are freed in one go. */
+/** The maximum number of expired entries that one maintenance slice frees. */
 const sweepBudget = 2_000
 const restsPerSlice = 3
 
@@ -52,7 +54,7 @@ export class Upkeep {
     if (hasMore) this.#nextSlice = setTimeout(() => this.#work(), restMs)
   }
 
-  /** slice returns whether more may follow at once. */
+  /** Runs one slice of maintenance, and returns whether more work may be pending. */
   #slice(now: number): boolean {
     if (this.#store.sweep(now, sweepBudget) === sweepBudget || this.#store.cleanUp()) return true
     if (this.#store.isFragmented) this.#store.compact()

@@ -1,25 +1,29 @@
 /**
- * The clock by which a node tells how old things are. The monotonic clock of Node.js stands still while the machine does;
- * two others show that:
+ * The clock that a node uses for TTLs and timeouts. Node's monotonic clock stops while the machine is suspended or
+ * paused, so this class detects such gaps by comparing it with two other clocks:
  *
- *      time since the machine started   goes on while it sleeps, and nobody sets it        what it gained is added
- *      wall clock                       goes on, also where a virtual machine was paused,  what it gained beyond that is a
- *                                       but may have been set                              doubt: only peers can tell
+ * - System uptime advances during a suspend and cannot be set. A gap that it shows is added to this clock.
+ * - The wall clock also advances while a virtual machine is paused, but it may have been set. A gap that only the wall
+ *   clock shows is a suspected pause, which the node must verify with its peers.
  *
- * It looks at them when it is asked, so that nothing that waited in a socket is judged by the time before the sleep.
+ * The comparison happens when the clock is read, not on a timer, so a request that waited in a socket during the pause
+ * is never evaluated against the time from before the pause.
  */
 import { uptime } from 'node:os'
 
-/** ClockSources are the clocks of a machine, in milliseconds. */
+/** The machine's clocks, each in milliseconds. */
 export interface ClockSources {
   readonly monotonicMs: () => number
   readonly wallMs: () => number
   readonly uptimeMs: () => number
 }
 
-/** The wall clock is read once in so long, since that costs as much as a look-up. */
+/** The minimum interval between reads of the wall clock, because one read costs as much as a key lookup. */
 const lookEveryMs = 1
-/** Less is no gap: clocks are corrected in small steps, and nobody misses a node so soon. */
+/**
+ * Smaller clock jumps are ignored: time synchronization makes small corrections, and peers do not declare a node dead
+ * after so short a pause.
+ */
 const gapMsMin = 1_000
 
 const clocksOfMachine: ClockSources = {
@@ -31,11 +35,11 @@ const clocksOfMachine: ClockSources = {
 export class NodeClock {
   readonly #sources: ClockSources
   #lookedAt: number
-  /** By how much the other clocks are ahead of the monotonic one. */
+  /** The offsets of the wall clock and the system uptime from the monotonic clock. */
   #wallLeadMs: number
   #uptimeLeadMs: number
   #addedMs = 0
-  /** For how long the machine may have stood still besides what is in now(). */
+  /** The length of a suspected pause that only the wall clock shows. It is not included in `now()`. */
   doubtMs = 0
 
   constructor(sources: ClockSources = clocksOfMachine) {
@@ -49,20 +53,20 @@ export class NodeClock {
     return this.at(this.#sources.monotonicMs())
   }
 
-  /** at turns a time just read from the monotonic clock into one of this clock. */
+  /** Converts a fresh reading of the monotonic clock to this clock's time. */
   at(monotonicMs: number): number {
     if (monotonicMs - this.#lookedAt >= lookEveryMs) this.#look(monotonicMs)
     return monotonicMs + this.#addedMs
   }
 
-  /** takeDoubt returns doubtMs, and ends the doubt: whoever takes it asks the peers. */
+  /** Returns the length of the suspected pause and resets it to 0. The caller must verify the pause with the peers. */
   takeDoubt(): number {
     const ms = this.doubtMs
     this.doubtMs = 0
     return ms
   }
 
-  /** skip adds time in which the machine stood still for certain. */
+  /** Advances the clock by the length of a confirmed pause. */
   skip(ms: number): void {
     this.#addedMs += ms
   }
@@ -71,7 +75,7 @@ export class NodeClock {
     const { monotonicMs: monotonic, wallMs, uptimeMs } = this.#sources
     this.#lookedAt = monotonicMs
     let leadMs = wallMs() - monotonicMs
-    // The process itself may have been stopped between the two clocks.
+    // The process may have been paused between the two clock reads, so read both again.
     if (Math.abs(leadMs - this.#wallLeadMs) >= gapMsMin) leadMs = wallMs() - monotonic()
     const gapMs = leadMs - this.#wallLeadMs
     this.#wallLeadMs = leadMs

@@ -1,22 +1,22 @@
 /**
- * A shared timer is the one timer of what a node does now and then. At rest a node does next to nothing but wake up, and to
- * wake up takes most of the time of what is then done: whatever can wait for the next beat is done in one go with the rest.
+ * A single timer for all of a node's periodic tasks. Waking up accounts for most of an idle node's CPU time, so the
+ * tasks run together on shared ticks:
  *
- *      beats     │     │     │     │     │     │        every 100 ms
- *      gossip    ●     ●     ●     ●     ●     ●
- *      rooms     ●                             ●        every 500 ms
+ *      ticks          │     │     │     │     │     │        every 100 ms
+ *      gossip         ●     ●     ●     ●     ●     ●
+ *      buffer pools   ●                             ●        every 500 ms
  */
 
 import { Histogram } from '../observability/histogram.ts'
 
-/** beatMs is the time between two beats, in milliseconds. */
+/** The interval between ticks, in milliseconds. */
 export const beatMs = 100
 
-/** A beat that comes so much too late shows that the event loop is behind; it counts as such until so long afterwards. */
+/** A tick that is `behindMs` late marks the event loop as lagging for the next `behindForMs`. */
 const behindMs = 100
 const behindForMs = 5_000
 
-/** In seconds. */
+/** Histogram bucket bounds for event-loop delay, in seconds. */
 const delayBounds = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5]
 
 interface Part {
@@ -25,7 +25,7 @@ interface Part {
 }
 
 export class SharedTimer {
-  /** By how much beats come too late, since the event loop has other things to do. */
+  /** Event-loop delay, measured as how late each tick fires. */
   readonly delays = new Histogram(delayBounds)
   readonly #parts = new Set<Part>()
   #beats = 0
@@ -33,17 +33,20 @@ export class SharedTimer {
   #beatAt = 0
   #lateAt = Number.NEGATIVE_INFINITY
 
-  /** Whether the event loop is behind, or was a moment ago: what comes from sockets may have waited there for long. */
+  /**
+   * Whether the event loop is lagging or was recently, so that incoming data may have waited in sockets for a long
+   * time.
+   */
   get isBehind(): boolean {
-    // Sockets may be read before the late beat comes.
+    // Sockets may be read before the overdue tick fires, so also check whether a tick is overdue right now.
     const isLate = this.#timer !== undefined && performance.now() - this.#beatAt >= beatMs + behindMs
     return isLate || this.#beatAt - this.#lateAt < behindForMs
   }
 
   /**
-   * every calls `play` every `ms` milliseconds, rounded to whole beats, one at least: the first time with the beat that all
-   * parts of that interval share, that long from now at the latest. It returns what ends that. The process stays alive until
-   * every part has ended.
+   * Calls `run` every `ms` milliseconds, rounded to whole ticks (at least one), and returns a function that cancels it.
+   * Tasks with the same interval share their ticks, so the first call may come early. The timer keeps the process alive
+   * until all tasks are cancelled.
    */
   every(ms: number, play: () => void): () => void {
     const part = { everyBeats: Math.max(1, Math.round(ms / beatMs)), play }

@@ -1,8 +1,7 @@
 /**
- * Scans: what is in a cache, for the faces of a node. Each answer is a page, found in the whole fleet (replication/scans),
- * and says where the next one begins: in a text that is good at every node, also after others joined or went.
- *
- *      cursor   token of a place, or token.key in base64url
+ * Lists, counts, clears and invalidates the keys of a cache for the HTTP API. Each page is collected from the whole
+ * fleet by the replication engine, and has a cursor for the next page. A cursor is valid on any node, even after nodes
+ * join or leave. Its format is `<ring token>` or `<ring token>.<last key in base64url>`.
  */
 import {
   type ByteCommand,
@@ -25,30 +24,30 @@ export interface ScansOptions {
   readonly copies: ReplicationEngine
   readonly execute: (command: ByteCommand, origin: Origin) => unknown
   readonly moment: () => Moment
-  /** Called when there are effects to take from the copies. */
+  /** Called when the replication engine has queued effects, such as messages to send. */
   readonly onEffects: () => void
 }
 
 export interface KeysRequest {
   readonly cache: string
-  /** What the keys begin with. Default: anything. */
+  /** Selects only keys with this prefix. Default: all keys. */
   readonly prefix?: string | undefined
-  /** Keys of a page at most, from 1 to 10,000. Default: 1,000. */
+  /** The maximum number of keys per page, from 1 to 10,000. Default: 1,000. */
   readonly limit?: number | undefined
-  /** Where the page before ended. Default: from the beginning. */
+  /** The cursor from the previous page. Omit it for the first page. */
   readonly cursor?: string | undefined
 }
 
-/** Selection is a cache, or its keys that begin with a prefix. */
+/** Selects all keys of a cache, or those with a prefix. */
 export type Selection = Pick<KeysRequest, 'cache' | 'prefix'>
 
-/** Requester is the connection of whoever asks: once it is destroyed, no more work is begun for it. */
+/** The client's connection. Once it is destroyed, the node starts no further work for the request. */
 type Requester = CommandView['caller']
 
-/** KeysPage may have fewer keys than asked for, also none, and not be the last. */
+/** One page of keys. Any page may have fewer keys than requested, or none, without being the last. */
 export interface KeysPage {
   readonly keys: string[]
-  /** Where to go on; undefined: that was the last page. */
+  /** The cursor for the next page, or undefined on the last page. */
   readonly cursor: string | undefined
 }
 
@@ -60,7 +59,10 @@ interface PageOptions {
 
 const keysMax = 10_000
 const keysDefault = 1_000
-/** How long a page waits for nodes that do not answer, as long as it takes to find out that one is dead, and the pause between two tries. */
+/**
+ * How long a page is retried while a node does not answer, which is long enough to detect a dead node, and the delay
+ * between attempts.
+ */
 const patienceMs = 3_000
 const pauseMs = 50
 
@@ -72,7 +74,7 @@ export class Scans {
     this.#options = options
   }
 
-  /** keys returns the next keys of a cache. Rejects with a RingholdError. */
+  /** Returns one page of a cache's keys. Rejects with a RingholdError. */
   async keys({ cache, prefix = '', limit = keysDefault, cursor }: KeysRequest, caller?: Requester): Promise<KeysPage> {
     checkCacheName(cache)
     if (!Number.isInteger(limit) || limit < 1 || limit > keysMax) throw bad(`a page has 1 to ${keysMax} keys`)
@@ -81,7 +83,7 @@ export class Scans {
     return { keys: keys.map(textOf), cursor: next && cursorOf(next) }
   }
 
-  /** count returns how many keys a cache has, or how many begin with a prefix. */
+  /** Counts the keys of a cache, or those with a prefix. */
   async count(what: Selection, caller?: Requester): Promise<number> {
     let count = 0
     const visit = (keys: readonly Uint8Array[]): void => {
@@ -91,7 +93,10 @@ export class Scans {
     return count
   }
 
-  /** clear deletes everything in a cache at once, or key by key what begins with a prefix. What is written meanwhile may stay. */
+  /**
+   * Clears a whole cache with one invalidation, or deletes the keys with a prefix one by one. Entries that are written
+   * concurrently may survive.
+   */
   async clear(what: Selection, caller?: Requester): Promise<void> {
     const { cache, prefix } = what
     const { execute } = this.#options
@@ -104,7 +109,7 @@ export class Scans {
     await this.#eachPage(what, { keysMax: keysDefault, caller, visit: (keys) => Promise.all(keys.map(remove)) })
   }
 
-  /** invalidate deletes all entries of a cache that have one of these tags. */
+  /** Deletes all entries of a cache that have at least one of the tags. */
   async invalidate(cache: string, tags: readonly string[], caller?: Requester): Promise<void> {
     if (tags.length === 0) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'there is no tag' })
     return this.#cut({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) }, caller)
@@ -151,7 +156,10 @@ export class Scans {
   }
 }
 
-/** Who has hung up may have had another node do it, and written new entries since. */
+/**
+ * Throws if the client has disconnected. It may have retried on another node and written new entries since, which this
+ * request must not delete.
+ */
 function checkWaiting(caller: Requester): void {
   if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the caller has hung up' })
 }

@@ -1,10 +1,11 @@
 /**
- * A fleet for the tests of an application. Each node is a thread of the test's own process, and runs the program that people run:
+ * Runs a real Ringhold fleet (cluster) for an application's tests. Each node runs the production program in a worker
+ * thread of the test process.
  *
  *      await using fleet = await createTestFleet({ nodes: 3 })
  *      const cache = await Ringhold.connect({ nodes: fleet.urls })
- *      await fleet.kill('node-2')      as SIGKILL does: its sockets break, and what it held is gone
- *      await fleet.freeze('node-1')    as SIGSTOP does: it can be connected to, and does not answer until thaw
+ *      await fleet.kill('node-2')      // like SIGKILL: its connections break and its data is lost
+ *      await fleet.freeze('node-1')    // like SIGSTOP: it accepts connections, but does not answer until thaw()
  */
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -13,32 +14,41 @@ import { RingholdError, type Topology } from '@ringhold/sdk/protocol'
 import type { NodeStats } from '../http/admin/stats-route.ts'
 
 export interface TestFleetOptions {
-  /** How many nodes to start with, 1 to 16. Default: 3. */
+  /** The initial number of nodes, from 1 to 16. Default: 3. */
   readonly nodes?: number | undefined
-  /** Variables of the nodes, as in production, e.g. `{ RINGHOLD_COPIES: '3' }`. */
+  /**
+   * Environment variables for every node, as in production, such as `{ RINGHOLD_COPIES: '3' }`. By default, nodes use
+   * free ports and 64 MiB of memory, and do not log. RINGHOLD_NAME and RINGHOLD_SEEDS are always set by the fleet.
+   */
   readonly env?: Readonly<Record<string, string>> | undefined
 }
 
-/** What a node of a test is unless it is told otherwise: it takes little, finds its ports itself, and says nothing. */
+/** The default configuration of a test node: free ports, little memory and no logging. */
 const usual = { RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0', RINGHOLD_MEMORY: '64MiB', RINGHOLD_LOG_LEVEL: 'silent' }
 const nodesMax = 16
-/** Until all nodes agree who belongs to the fleet. Only what never comes is to run into it. */
+/** How long to wait for all nodes to agree on membership. It is generous, so that a slow machine does not reach it. */
 const agreeMsMax = 60_000
 
 interface Thread {
   readonly worker: Worker
   readonly urls: { readonly client: string; readonly peer: string }
-  /** Set while it is frozen: what holds the thread. */
+  /** The shared memory on which a frozen node's thread blocks. Undefined unless the node is frozen. */
   gate?: Int32Array | undefined
 }
 
-/** createTestFleet resolves when all nodes serve, and have copies of each other's entries. Rejects with RINGHOLD_BAD_OPTION. */
+/**
+ * Starts a fleet whose nodes are named `node-1`, `node-2` and so on. Resolves when all nodes are serving and
+ * replication is in sync.
+ *
+ * Rejects with RINGHOLD_BAD_OPTION if `nodes` is out of range, RINGHOLD_INTERNAL if a node exits during start-up (for
+ * example because of an invalid `env`), or RINGHOLD_TIMEOUT if the nodes do not converge within 60 s.
+ */
 export async function createTestFleet({ nodes = 3, env = {} }: TestFleetOptions = {}): Promise<TestFleet> {
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > nodesMax)
     throw badOption(`\`nodes\` must be a whole number from 1 to ${nodesMax}, not ${String(nodes)}`)
   const fleet = new TestFleet(env)
   try {
-    // The others need its address.
+    // Start the first node alone, because the other nodes need its address as their seed.
     await fleet.start('node-1')
     await Promise.all(Array.from({ length: nodes - 1 }, (_, at) => fleet.start(`node-${at + 2}`)))
     return fleet
@@ -48,34 +58,41 @@ export async function createTestFleet({ nodes = 3, env = {} }: TestFleetOptions 
   }
 }
 
+/**
+ * A running test fleet, created by `createTestFleet`. Methods that act on a running node fail with RINGHOLD_BAD_OPTION
+ * if no node of that name is running.
+ */
 export class TestFleet {
   readonly #env: Readonly<Record<string, string>>
   readonly #threads = new Map<string, Thread>()
-  /** Those that are on their way to be members. */
+  /** The names of the nodes that are still starting. */
   readonly #starting = new Set<string>()
 
-  /** @internal Use createTestFleet. */
+  /** @internal Use `createTestFleet` instead. */
   constructor(env: Readonly<Record<string, string>>) {
     this.#env = env
   }
 
-  /** URLs of the nodes that run, by name. */
+  /** The client URLs of the running nodes, including frozen ones, keyed by node name. */
   get nodes(): Readonly<Record<string, string>> {
     return Object.fromEntries([...this.#threads].map(([name, { urls }]) => [name, urls.client]))
   }
 
-  /** What a client takes as its `nodes`. */
+  /** The client URLs of the running nodes, to pass as the `nodes` option of `Ringhold.connect`. */
   get urls(): string[] {
     return Object.values(this.nodes)
   }
 
-  /** start adds a node of this name, or brings back one that was killed: empty. Resolves when it has its share of the entries. */
+  /**
+   * Adds a node, or restarts a killed node with an empty store. Resolves when the node has received its share of the
+   * entries. Rejects with RINGHOLD_BAD_OPTION if the node is already running, and otherwise like `createTestFleet`.
+   */
   async start(name: string): Promise<void> {
     if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} runs already`)
     this.#starting.add(name)
     const seeds = [...this.#threads.values()].map(({ urls }) => urls.peer).join()
     const env = { ...usual, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
-    // Hooks of a test runner are for the test, and not for its nodes.
+    // Clear `execArgv` so that the nodes do not inherit the test runner's loader hooks.
     const worker = new Worker(new URL('./thread.js', import.meta.url), { env, execArgv: [] })
     try {
       const urls = (await answerOf(worker)) as Thread['urls']
@@ -86,14 +103,14 @@ export class TestFleet {
     await this.#agreed()
   }
 
-  /** kill ends a node at once, without a word to anyone. */
+  /** Terminates a node immediately, like SIGKILL. Its peers are not notified, and its data is lost. */
   async kill(name: string): Promise<void> {
     const { worker } = this.#thread(name)
     this.#threads.delete(name)
     await worker.terminate()
   }
 
-  /** freeze holds a node where it is, until thaw. */
+  /** Pauses a node until `thaw` is called, like SIGSTOP. It still accepts connections, but does not answer. */
   async freeze(name: string): Promise<void> {
     const thread = this.#thread(name)
     if (thread.gate) return
@@ -102,7 +119,7 @@ export class TestFleet {
     await answerOf(thread.worker)
   }
 
-  /** thaw lets a frozen node go on. */
+  /** Resumes a frozen node, like SIGCONT. Does nothing if the node is not frozen. */
   thaw(name: string): void {
     const thread = this.#thread(name)
     if (!thread.gate) return
@@ -111,12 +128,12 @@ export class TestFleet {
     thread.gate = undefined
   }
 
-  /** close ends all nodes. */
+  /** Terminates all nodes. */
   async close(): Promise<void> {
     await Promise.all([...this.#threads.keys()].map((name) => this.kill(name)))
   }
 
-  /** Ends all nodes at the end of an `await using` block. */
+  /** Terminates all nodes at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
@@ -127,7 +144,10 @@ export class TestFleet {
     throw badOption(`no node ${JSON.stringify(name)} runs; there are ${[...this.#threads.keys()].join(', ')}`)
   }
 
-  /** Resolves when each node that can answer has all that run on its ring, no others, and the copies that are its: any one may be killed. */
+  /**
+   * Resolves when every unfrozen node has exactly the running nodes on its ring and has synced its replicas. After
+   * that, any single node can be killed safely.
+   */
   async #agreed(): Promise<void> {
     const endMs = performance.now() + agreeMsMax
     while (!(await this.#isAgreed())) {
@@ -153,7 +173,10 @@ async function isSettled(url: string, names: string): Promise<boolean> {
   return tokens.claiming + tokens.provisional + underReplicatedTokens + syncingTokens === 0
 }
 
-/** What a node says next; a process does not stay for its nodes alone. Rejects if it ends instead. */
+/**
+ * Waits for a worker's next message, and rejects if the worker exits first. The worker keeps the process alive only
+ * during this wait.
+ */
 async function answerOf(worker: Worker): Promise<unknown> {
   worker.ref()
   const over = new AbortController()

@@ -1,38 +1,46 @@
 /**
- * Giving memory back at once. What Node allocates for each read of a socket lies about until the garbage collector comes,
- * which goes by the small objects that stand for it: up to 32 MiB on Node 20, 128 MiB on Node 24. Memory that is
- * transferred to a closed port is nobody's any more, by the standard, and the engine gives it back before it returns.
- * What it costs: from the first transfer on, the engine looks at each use of a typed array whether it was transferred, 3 % of
- * the processor time of a small command.
+ * Frees large buffers immediately. Node.js allocates a buffer for each socket read, and V8 schedules garbage collection
+ * by the small wrapper objects, so dead buffers pile up: to 32 MiB on Node 20 and 128 MiB on Node 24. Transferring an
+ * ArrayBuffer to a closed MessagePort detaches it, and V8 frees its memory before the call returns.
+ *
+ * The cost is that, after the first transfer, V8 checks every typed array access for detachment. That adds 3% to the
+ * CPU time of a small command.
  */
 import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { MessageChannel } from 'node:worker_threads'
 
-/** Less is not worth the call, which takes one or two microseconds. */
+/** Smaller buffers are not worth freeing explicitly, which takes one or two microseconds. */
 const bytesMin = 16_384
 
 /**
- * What was read is given back where it held fewer things than one for each so many bytes: the objects of more have the
- * collector come soon enough, and a process that has never given memory back reads and writes bytes a little faster.
+ * A chunk is freed explicitly only if it averaged more than this many bytes per command or record. Many small items
+ * allocate enough objects to trigger garbage collection soon anyway, and typed arrays are slightly faster in a process
+ * that has never detached a buffer.
  */
 const bytesPerThingMin = 2_048
 
 const { port1: nowhere } = new MessageChannel()
 nowhere.close()
 
-/** free gives back the memory of bytes that nobody needs any more, if it is large and all theirs; they have no length after that. */
+/**
+ * Frees the memory of a byte array immediately, if the array is large and spans its whole ArrayBuffer. A freed array
+ * has length 0, so the caller must be its last user.
+ */
 export function free({ byteLength, buffer }: Uint8Array): void {
   if (byteLength < bytesMin || byteLength !== buffer.byteLength || !(buffer instanceof ArrayBuffer)) return
   nowhere.postMessage(undefined, [buffer])
 }
 
-/** freeRead gives back what was read, and held so many commands or copies, where that is worth it. */
+/** Frees a chunk that was read from a socket and held `items` commands or records, if the items were large. */
 export function freeRead(chunk: Uint8Array, things: number): void {
   if (chunk.length > bytesPerThingMin * things) free(chunk)
 }
 
-/** isFromWire tells whether what is read of a request was allocated for it: where one is injected, it is the caller's. */
+/**
+ * Returns whether a request came from a real socket. The body of an injected request belongs to the caller and must not
+ * be freed.
+ */
 export function isFromWire({ socket }: IncomingMessage): boolean {
   return socket instanceof Socket
 }

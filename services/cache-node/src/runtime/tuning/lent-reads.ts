@@ -1,22 +1,22 @@
 /**
- * Lent reads: what an accepted socket reads goes to whoever listens out of one buffer for the whole process, which the
- * next read overwrites. By itself Node allocates 64 KiB for every read, however little that brings, passes it through a
- * readable stream and leaves it to the garbage collector: a quarter of what a node takes for a lone command.
+ * Makes accepted sockets read into one process-wide buffer, which each read overwrites. By default, Node.js allocates
+ * 64 KiB for every read, however small, passes it through a readable stream and leaves it to the garbage collector.
+ * That is a quarter of the node's CPU time for a single command.
  *
- * net.connect() has an option for that, `onread`; for a connection that a server accepted there is none, as of Node 24.
- * So a socket is given what the option would have given it. Where a version of Node has these parts no more, chunks come
- * as 'data', which listeners must therefore take all the same.
+ * `net.connect()` has the `onread` option for this, but as of Node 24 accepted connections have no equivalent. This
+ * module therefore sets the internal socket fields that the option would set. If a Node.js version lacks them, chunks
+ * arrive as 'data' events, so callers must handle those too.
  */
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net'
 import type { Duplex } from 'node:stream'
 
-/** What Node reads at a time by itself. */
+/** The default read size of Node.js sockets. */
 const readBytes = 65_536
 
-/** No read fills all of its memory, so none is taken for one that may be given back (free.ts). */
+/** One byte larger than any read, so that `free()`, which only frees views of a whole ArrayBuffer, never frees it. */
 const memory = new ArrayBuffer(readBytes + 1)
 const buffer = Buffer.from(memory, 0, readBytes)
-/** The option works for any socket; its types know only of connect(). */
+/** The `onread` option works for any socket, but the type definitions declare it only for `connect()`. */
 const options: SocketConstructorOpts & { readonly onread: OnReadOpts } = { onread: { buffer, callback: () => true } }
 const model = new Socket(options)
 const [bufferKey, callbackKey] = ['kBuffer', 'kBufferCb'].map((name) =>
@@ -29,13 +29,13 @@ interface Lending extends Duplex {
 }
 
 /**
- * lendReads has what a socket reads from now on go to `receive`, each chunk good until that returns. What was read before
- * still comes as 'data'. False, and nothing has changed, where reads cannot be lent: then everything does.
+ * Passes a socket's future reads to `receive`. Each chunk is valid only until `receive` returns. Data that was read
+ * earlier still arrives as 'data' events. Returns false and changes nothing if the socket cannot use the shared buffer.
  */
 export function lendReads(socket: Duplex, receive: (chunk: Uint8Array) => void): boolean {
   const lending = socket as Lending
   const { _handle: handle } = lending
-  // What TLS has decrypted does not come in reads.
+  // TLS sockets deliver decrypted data, which does not come directly from socket reads.
   if ('encrypted' in socket) return false
   if (bufferKey === undefined || callbackKey === undefined || typeof handle?.useUserBuffer !== 'function') return false
   lending[bufferKey] = buffer

@@ -1,22 +1,22 @@
 /**
- * The JavaScript engine of this process stays small: import this first. The memory setting of a node has no room for a
- * large one, and nothing in its heap grows with the number of entries.
+ * Sets V8 flags that keep the heap small. Import this module first. A node's memory budget does not allow for a large
+ * heap, and nothing on the heap grows with the number of entries.
  *
- *   young generation     keeps the size that it has when this is loaded. By itself it grows to 32 MiB (Node 20) or
- *                        128 MiB (Node 24)
- *   old generation       is collected when it has grown by a quarter, or 8 MiB. By itself, when it is up to four times
- *                        as large
- *   what is new          is always young. By itself the engine takes writes that wait for replicas for long-lived, and makes
- *                        all later ones in the old generation
- *   young collections    take one thread: waking others takes longer than so small a collection
- *   middle compiler      is left out: its code takes 10 MiB, and code that is hot gets to the last compiler all the same
+ * - The young generation keeps the size that it has when this module loads. By default it grows to 32 MiB (Node 20) or
+ *   128 MiB (Node 24).
+ * - The old generation is collected after growing by 25% or 8 MiB. By default it may grow to four times its size.
+ * - Pretenuring is off. Otherwise V8 sees writes that wait for replicas as long-lived, and allocates all later writes
+ *   in the old generation.
+ * - Scavenges use one thread, because waking more threads takes longer than such a small collection.
+ * - The Maglev compiler is off. Its code takes 10 MiB, and hot functions still reach TurboFan.
  *
- * An engine that does not know one of these flags says so on stderr, and takes more memory.
+ * A V8 version that does not know one of these flags prints a warning on stderr and uses more memory.
  */
 import { setFlagsFromString } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 
-// The flags are for all threads of a process, and that of a test fleet is another's.
+// V8 flags apply to the whole process. A test fleet runs its nodes in worker threads, and must not change the flags of
+// the application's process.
 if (isMainThread) {
   setFlagsFromString('--semi-space-growth-factor=1')
   setFlagsFromString('--heap-growing-percent=25')
