@@ -11,7 +11,7 @@ const kindsMax = 1_000
 
 export interface AuditOptions {
   readonly logger: Pick<FastifyBaseLogger, 'info' | 'warn'>
-  /** Milliseconds on the monotonic clock. Default: performance.now. */
+  /** Returns the monotonic time in milliseconds. Default: performance.now. */
   readonly now?: () => number
 }
 

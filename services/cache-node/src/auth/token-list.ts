@@ -1,7 +1,8 @@
 /**
- * The file of tokens: a line for each, which `ringhold token` writes. The file has no token, only what is made of it.
+ * Parses the access token file, which has one line per access token, as written by `ringhold token`. The file stores
+ * only hashes.
  *
- *      # name      SHA-256 of the token    rights               most commands a second
+ *      # name      SHA-256 of the token    permissions          rate limit
  *      shop        sha256:9f86d081…        write
  *      reports     sha256:60303ae2…        read stock:write     500/s
  *      anonymous                           read

@@ -1,11 +1,11 @@
-/** GET /openapi.json and GET /docs: what the routes take and answer, as it was written when the program was built. */
+/** Serves the API reference (GET /openapi.json and GET /docs), which is generated at build time, and the root page. */
 import { readFile } from 'node:fs/promises'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { NoQuery } from '../schema.ts'
 
 export interface DocumentRoutesOptions {
-  /** Where scripts/http-document.js has written them. */
+  /** The folder into which scripts/http-document.js has written the generated files. */
   readonly folder: URL
 }
 
@@ -24,7 +24,7 @@ export const documentRoutes: FastifyPluginCallbackTypebox<DocumentRoutesOptions>
     const schema = { summary, querystring: NoQuery, replies: { 200: type } }
     app.get(url, { schema }, async (_request, reply) => {
       const bytes = await readFile(new URL(file, folder))
-      // No script, and nothing from elsewhere.
+      // The Content Security Policy forbids scripts and external resources.
       reply.header('content-security-policy', "default-src 'none'; style-src 'unsafe-inline'")
       return reply.header('content-type', `${type}; charset=utf-8`).send(bytes)
     })
@@ -34,7 +34,7 @@ export const documentRoutes: FastifyPluginCallbackTypebox<DocumentRoutesOptions>
 
 export interface RootRouteOptions {
   readonly self: string
-  /** The console of the fleet, if somebody said where it is. */
+  /** The URL of the fleet's web console, if one is configured. */
   readonly consoleUrl: string | undefined
 }
 
@@ -43,7 +43,7 @@ const schema = {
   replies: { 200: 'text/plain', 302: 'Redirect to the console.' },
 }
 
-/** GET / is for people who open a node in a browser. For programs there is nothing here, and they are told so. */
+/** GET / redirects a browser to the console or lists the main routes. Clients that do not accept HTML get a 404. */
 export const rootRoute: FastifyPluginCallbackTypebox<RootRouteOptions> = (app, { self, consoleUrl }, done) => {
   app.get('/', { schema }, async ({ headers }, reply) => {
     if (!headers.accept?.includes('text/html')) throw new RingholdError('RINGHOLD_ROUTE_NOT_FOUND')

@@ -11,17 +11,17 @@ import { NoQuery } from '../schema.ts'
 
 export interface EventsRouteOptions {
   readonly events: Pick<EventLog, 'since' | 'follow'>
-  /** Has `end` called when who sent a request may not listen any more, and returns what forgets that. */
+  /** Calls `end` when the request's access token is revoked. Returns a function that unsubscribes. */
   readonly whenRevoked: (request: IncomingMessage, end: () => void) => () => void
 }
 
-/** followersMax is how many may listen at a time; more are told to come later. */
+/** The most concurrent event subscribers. Further requests get RINGHOLD_OVERLOADED. */
 export const followersMax = 64
-/** Who leaves more unread is cut off, and can come back for it. All that is kept fits in. */
+/** A subscriber with more unread bytes is disconnected, and can resume with Last-Event-ID. All retained events fit. */
 const unreadBytesMax = 524_288
-/** Below the silence after which a listener closes a connection, and that of most proxies. */
+/** The keep-alive interval. It is shorter than the idle timeout of the listener and of most proxies. */
 const pingEveryMs = 15_000
-/** Until a browser that lost the connection comes back. */
+/** How long a browser waits before it reconnects. */
 const retryMs = 1_000
 
 const schema = {
@@ -67,7 +67,7 @@ export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (ap
     })
     const past = events.since(request.headers['last-event-id']?.toString())
     write(`retry: ${retryMs}\n\n${past.map(textOf).join('')}`)
-    // Nothing follows on the connection; proxies must not wait for more.
+    // Close the connection when the stream ends, and tell proxies not to buffer events.
     reply.headers({ 'cache-control': 'no-store', connection: 'close', 'x-accel-buffering': 'no' })
     return reply.type('text/event-stream').send(stream)
   })

@@ -5,7 +5,7 @@ import * as Type from 'typebox'
 import { rawKeyOf } from '../keys/exchange.ts'
 import { NoQuery } from '../schema.ts'
 
-/** Explanation is the body of GET /v1/explain: where a key belongs by the ring of the node that answers. */
+/** The body of GET /v1/explain: a key's ring token and owners, according to the node that replies. */
 export type Explanation = Static<typeof Explanation>
 
 const Explanation = Type.Object({
@@ -31,7 +31,7 @@ export interface ExplainRouteOptions {
   readonly explain: (cache: string, key: string) => Explanation
 }
 
-/** GET /v1/explain/{cache}/{key}: which nodes own a key, and why. The key need not exist. */
+/** GET /v1/explain/{cache}/{key} shows how a key maps to its owners. The key need not exist. */
 export const explainRoute: FastifyPluginCallbackTypebox<ExplainRouteOptions> = (app, { explain }, done) => {
   app.get('/v1/explain/:cache/:key', { schema }, async (request, reply) => {
     const { cache } = request.params

@@ -2,7 +2,7 @@ import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebo
 import { RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 
-/** Why the node should get no requests now; undefined when it should. */
+/** The reason why the node is not ready for requests, or undefined if it is ready. */
 export type Unreadiness = 'joining' | 'fenced' | 'leaving' | undefined
 
 const Live = Type.Object({ status: Type.Literal('live') })
@@ -10,11 +10,14 @@ const Ready = Type.Object({ status: Type.Literal('ready'), warnings: Type.Option
 
 export interface HealthOptions {
   readonly unreadiness: () => Unreadiness
-  /** What is to be put right though the node serves, in sentences. Default: nothing. */
+  /** Returns messages about problems that need attention but do not stop the node from serving. Default: none. */
   readonly warnings?: () => readonly string[]
 }
 
-/** GET /livez: the process answers. GET /readyz: it is a member of its fleet and not about to go. Neither asks a peer. */
+/**
+ * The health probes. GET /livez succeeds while the process responds, and GET /readyz while the node is a serving member
+ * of its fleet. Neither contacts a peer.
+ */
 export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, options, done) => {
   app.get(
     '/livez',

@@ -1,21 +1,21 @@
-/** GET /metrics: what GET /v1/stats tells, as Prometheus reads it. No key is ever a label. */
+/** GET /metrics exposes the statistics of GET /v1/stats in the Prometheus text format. Keys never appear in labels. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import type { Histogram } from '../../observability/histogram.ts'
 import { NoQuery } from '../schema.ts'
 import type { NodeStats } from './stats-route.ts'
 
-/** ProcessFigures are those of the process, in seconds and bytes. */
+/** The resource usage of the node's process. */
 export interface ProcessFigures {
   readonly cpuSeconds: number
   readonly residentBytes: number
   readonly heapBytes: number
-  /** Since 1970. */
+  /** The start time of the process, in seconds since the Unix epoch. */
   readonly startedSeconds: number
-  /** How long the event loop has been at work. */
+  /** The total time that the event loop has been busy. */
   readonly busySeconds: number
 }
 
-/** Durations are of commands, and of what the event loop lets wait. */
+/** Histograms of read latency, write latency and event-loop delay. */
 export interface Durations {
   readonly reads: Histogram
   readonly writes: Histogram
@@ -24,7 +24,7 @@ export interface Durations {
 
 export interface MetricsOptions {
   readonly stats: () => NodeStats
-  /** How many members there are of each status. */
+  /** Returns the number of fleet members with each status. */
   readonly members: () => ReadonlyMap<string, number>
   readonly process: () => ProcessFigures
   readonly durations: Durations
@@ -34,7 +34,7 @@ type Labels = Readonly<Record<string, string>>
 type Sample = readonly [value: number, labels?: Labels]
 type Type = 'counter' | 'gauge'
 
-/** Caches with figures of their own, the largest: each is a time series for whoever stores them. */
+/** Only this many of the largest caches get their own metrics, to limit the number of time series. */
 const cachesMax = 100
 
 const schema = {

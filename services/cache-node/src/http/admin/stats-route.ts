@@ -4,13 +4,13 @@ import type { Static } from 'typebox'
 import * as Type from 'typebox'
 import { Count, NoQuery, strict } from '../schema.ts'
 
-/** NodeStats is the body of GET /v1/stats. */
+/** The body of GET /v1/stats. */
 export type NodeStats = Static<typeof NodeStats>
 
 const share = (description: string) => Type.Number({ minimum: 0, maximum: 1, description })
 const count = (description: string) => Type.Integer({ minimum: 0, description })
 
-/** listedMax is how many caches are listed; any other can be asked for. */
+/** The most caches that a reply lists. Any other cache can be requested by name. */
 export const listedMax = 1_000
 
 const CacheStats = Type.Object({
@@ -135,11 +135,11 @@ const cachesSchema = {
 }
 
 export interface StatsRouteOptions {
-  /** Lists the largest caches, or the one that is named, and what of the rest the sender of the request may see. */
+  /** Returns the statistics that the request's sender may see, listing either the named cache or the largest ones. */
   readonly stats: (cache: string | undefined, request: IncomingMessage) => NodeStats
 }
 
-/** GET /v1/stats: what this one node holds and did since its start; GET /v1/caches: of that, its caches. */
+/** GET /v1/stats returns this node's statistics since it started. GET /v1/caches returns only the per-cache part. */
 export const statsRoute: FastifyPluginCallbackTypebox<StatsRouteOptions> = (app, { stats }, done) => {
   app.get('/v1/stats', { schema: statsSchema }, async ({ query, raw }, reply) => {
     reply.header('cache-control', 'no-store')

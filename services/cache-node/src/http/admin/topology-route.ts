@@ -6,13 +6,13 @@ import { NoQuery } from '../schema.ts'
 
 export interface TopologyRouteOptions {
   readonly feed: TopologyFeed
-  /** Checksum of the present ring. */
+  /** Returns the checksum of the current ring. */
   readonly ringChecksum: () => string
-  /** Has `end` called when who sent a request may not wait any more, and returns what forgets that. */
+  /** Calls `end` when the request's access token is revoked. Returns a function that unsubscribes. */
   readonly whenRevoked: (request: IncomingMessage, end: () => void) => () => void
 }
 
-/** waitSecondsMax is the longest that a request may ask to wait for a change. */
+/** The longest time that a long poll may wait for a topology change. */
 export const waitSecondsMax = 30
 
 const schema = {
@@ -25,7 +25,10 @@ const schema = {
   replies: { 200: 'application/json', 304: 'The topology has not changed.' },
 }
 
-/** GET /v1/topology: all that a client needs to compute the ring; with Prefer: wait=N it answers when that changes. */
+/**
+ * GET /v1/topology returns everything that a client needs to compute the ring. With `Prefer: wait=N` it is a long poll
+ * that replies when the topology changes.
+ */
 export const topologyRoute: FastifyPluginCallbackTypebox<TopologyRouteOptions> = (
   app,
   { feed, ringChecksum, whenRevoked },
@@ -51,7 +54,7 @@ export const topologyRoute: FastifyPluginCallbackTypebox<TopologyRouteOptions> =
   done()
 }
 
-/** Weak comparison, as RFC 9110 §13.1.2 has it. */
+/** Returns whether an If-None-Match header lists an ETag, using weak comparison (RFC 9110 §13.1.2). */
 function lists(ifNoneMatch: string, etag: string): boolean {
   return ifNoneMatch.split(',').some((tag) => tag.trim() === '*' || tag.trim().replace(/^W\//, '') === etag)
 }
@@ -61,8 +64,7 @@ function waitMsOf(prefer: string | string[] | undefined): number {
   return Math.min(Number(seconds ?? 0), waitSecondsMax) * 1000
 }
 
-/** The serialized topology with its ETag, and the long-poll requests that wait for it to change. */
-/** waitersMax is how many requests may wait for a change at a time; more are answered at once. */
+/** The most long polls that may wait at a time. Further requests are answered immediately. */
 export const waitersMax = 1_024
 
 export interface TopologyText {
@@ -70,18 +72,19 @@ export interface TopologyText {
   readonly body: Buffer
 }
 
+/** Caches the serialized topology and its ETag, and wakes the long polls that wait for it to change. */
 export class TopologyFeed {
   readonly #topology: () => Topology
   readonly #waiters = new Set<() => void>()
   #current: TopologyText | undefined
   #isClosed = false
 
-  /** `topology` is called anew after each change. */
+  /** `topology` returns the current topology. It is called again after each change. */
   constructor(topology: () => Topology) {
     this.#topology = topology
   }
 
-  /** How many wait for a change now. */
+  /** The number of long polls that are waiting for a change. */
   get waiting(): number {
     return this.#waiters.size
   }
@@ -95,14 +98,17 @@ export class TopologyFeed {
     return this.#current
   }
 
-  /** changed must be called whenever the topology may have changed; who waits is woken if it really has. */
+  /** Must be called whenever the topology may have changed. Wakes the waiting long polls if it did. */
   changed(): void {
     const before = this.#current?.etag
     this.#current = undefined
     if (this.#waiters.size > 0 && this.current().etag !== before) this.#wake()
   }
 
-  /** nextChange resolves when the topology has changed, the time is up, `signal` aborts, or too many wait already. */
+  /**
+   * Resolves when the topology changes, `waitMs` elapses or `signal` aborts. Resolves at once if too many requests are
+   * already waiting.
+   */
   nextChange(waitMs: number, signal: AbortSignal): Promise<void> {
     if (this.#isClosed || signal.aborted || this.#waiters.size >= waitersMax) return Promise.resolve()
     return new Promise((resolve) => {
@@ -118,7 +124,7 @@ export class TopologyFeed {
     })
   }
 
-  /** close wakes all who wait, and lets nobody wait any more. */
+  /** Wakes all waiting long polls, and makes later ones return immediately. */
   close(): void {
     this.#isClosed = true
     this.#wake()
