@@ -232,7 +232,7 @@ export class Cache<Value = unknown> {
     options: SetOptions & ManyOptions = noOptions,
   ): Promise<SetResult[]> {
     const settings = callSettingsOf(options, this.#settings)
-    const given = listOf(entries, 'entries (of a record: Object.entries(record))')
+    const given = listOf(entries, 'entries (for an object, pass Object.entries(object))')
     const commands = given.map((entry) => setCommandOf(this.#target, entry, options))
     const ownSettings = new Map<CountedSet, CallSettings>()
     for (const [at, [, , own]] of given.entries()) {
@@ -282,7 +282,9 @@ export class Cache<Value = unknown> {
   ): (...args: Args) => Promise<T> {
     const { key, ...others } = options ?? {}
     if (typeof load !== 'function' || typeof key !== 'function') {
-      throw badOption('wrap needs a function, and `key`, which makes a key of its arguments')
+      throw badOption(
+        '`wrap` requires a function to cache, and a `key` option that derives the cache key from its arguments',
+      )
     }
     return async (...args) => getOrSet(this.#place, key(...args), () => load(...args), others)
   }

@@ -130,7 +130,7 @@ export function strictSettingsOf(options: CallOptions, cache: CallSettings): Cal
 
 /** Throws RINGHOLD_BAD_OPTION for an option that `increment` and `decrement` do not accept. */
 export function checkCountOptions(options: unknown): void {
-  checkNames(options, countNames, 'a count')
+  checkNames(options, countNames, 'increment or decrement')
 }
 
 /**
@@ -140,7 +140,7 @@ export function cacheSettingsOf(
   options: CacheOptions,
   client: Pick<CacheSettings, 'timeoutMs' | 'failOpen' | 'codec'>,
 ): CacheSettings {
-  checkNames(options, cacheNames, 'a key space')
+  checkNames(options, cacheNames, 'a cache')
   const { timeoutMs = client.timeoutMs, failOpen = client.failOpen, codec = client.codec, ttlMs } = options
   checkTimeoutMs(timeoutMs)
   checkCodec(codec)
@@ -161,7 +161,7 @@ export function checkCallOptions(options: unknown): void {
 export function checkTimeoutMs(timeoutMs: unknown, name = 'timeoutMs'): asserts timeoutMs is number {
   if (!isTimeoutMs(timeoutMs)) {
     throw badOption(
-      `\`${name}\` must be a number of milliseconds above 0 and at most ${timeoutMsMax}, not ${String(timeoutMs)}`,
+      `\`${name}\` must be a positive number of milliseconds, at most ${timeoutMsMax}, not ${String(timeoutMs)}`,
     )
   }
 }
@@ -181,6 +181,7 @@ export function checkNames(options: unknown, names: ReadonlySet<string>, whose: 
     throw badOption(`the options of ${whose} must be an object like { ttlMs: 60000 }, not ${String(options)}`)
   }
   for (const name in options) {
-    if (!names.has(name)) throw badOption(`${whose} has no option \`${name}\`; it has ${[...names].join(', ')}`)
+    if (!names.has(name))
+      throw badOption(`unknown option \`${name}\` for ${whose}; valid options are ${[...names].join(', ')}`)
   }
 }

@@ -190,7 +190,7 @@ export function incrementCommand(target: Target, key: unknown, by: unknown, opti
     type: 'increment',
     cache,
     key: storedKeyOf(key, limits),
-    by: integerOf(by, 'the number to add'),
+    by: integerOf(by, 'the amount to add or subtract'),
     initial: initial === undefined ? undefined : integerOf(initial, '`initial`'),
     min: min === undefined ? undefined : integerOf(min, '`min`'),
     max: max === undefined ? undefined : integerOf(max, '`max`'),
@@ -261,15 +261,15 @@ function ackOf({ ack }: WriteOptions): 'one' | 'none' | undefined {
 function integerOf(value: unknown, what: string): bigint {
   const number = typeof value === 'bigint' ? value : Number.isSafeInteger(value) ? BigInt(value as number) : undefined
   if (number !== undefined && BigInt.asIntN(64, number) === number) return number
-  throw badOption(`${what} must be a whole number, as a BigInt if it is above 2^53, not ${String(value)}`)
+  throw badOption(`${what} must be a signed 64-bit integer (use a BigInt above 2^53), not ${String(value)}`)
 }
 
 function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined {
   if (minCopies === undefined) return undefined
   if (!Number.isInteger(minCopies) || minCopies < 1 || minCopies > copiesMax) {
-    throw badOption(`\`minCopies\` must be a whole number from 1 to ${copiesMax}`)
+    throw badOption(`\`minCopies\` must be an integer from 1 to ${copiesMax}`)
   }
-  if (ack === 'one' || ack === 'none') throw badOption(`with \`ack: '${ack}'\` nobody waits for \`minCopies\``)
+  if (ack === 'one' || ack === 'none') throw badOption(`\`minCopies\` requires \`ack: 'all'\`, but \`ack\` is '${ack}'`)
   return minCopies
 }
 
@@ -309,7 +309,7 @@ function versionsOf(ifVersion: unknown): readonly Version[] {
   const isUsable = versions.length > 0 && versions.length <= conditionVersionsMax && versions.every(isVersion)
   if (isUsable) return versions as Version[]
   throw badCondition(
-    `ifVersion must be a version that a node returned, or a list of 1 to ${conditionVersionsMax} of them`,
+    `ifVersion must be a version that a node returned, or an array of 1 to ${conditionVersionsMax} such versions`,
   )
 }
 

@@ -59,7 +59,8 @@ export async function countOf(space: ListingContext, options: ListOptions): Prom
  */
 export async function clear(space: ListingContext, options: ListOptions): Promise<void> {
   const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
-  if ('prefix' in options && !prefix) throw badOption('`prefix` must not be empty; to clear everything, leave it out')
+  if ('prefix' in options && !prefix)
+    throw badOption('`prefix` must not be empty or undefined; omit it to clear the whole cache')
   await ask(space, { method: 'DELETE', path: pathOf(space, 'keys', { prefix }), settings })
 }
 

@@ -171,11 +171,12 @@ const names = new Set<string>([
 export function settingsOf(options: RingholdOptions): Settings {
   if (typeof options !== 'object' || options === null) throw badOption('the options must be an object with `nodes`')
   for (const name of Object.keys(options)) {
-    if (!names.has(name)) throw badOption(`there is no option \`${name}\`; there are ${[...names].join(', ')}`)
+    if (!names.has(name))
+      throw badOption(`unknown client option \`${name}\`; valid options are ${[...names].join(', ')}`)
   }
   const { addressMap = {}, failOpen = false, transport = 'stream', ttlMs } = options
   if (typeof addressMap !== 'function' && (typeof addressMap !== 'object' || addressMap === null)) {
-    throw badOption('`addressMap` must be an object from URL or node name to URL, or a function')
+    throw badOption('`addressMap` must be a function, or an object that maps node names or URLs to URLs')
   }
   if (typeof addressMap === 'object')
     for (const [from, to] of Object.entries(addressMap))
@@ -186,7 +187,7 @@ export function settingsOf(options: RingholdOptions): Settings {
   if (transport !== 'stream' && transport !== 'post') throw badOption("`transport` must be 'stream' or 'post'")
   const { token, tls } = options
   if (token !== undefined && typeof token !== 'function' && !(typeof token === 'string' && tokenPattern.test(token)))
-    throw badOption('`token` must be a token as `ringhold token` makes them, or a function that gives one')
+    throw badOption('`token` must be an access token created by `ringhold token`, or a function that returns one')
   if (tls !== undefined && (typeof tls !== 'object' || tls === null)) throw badOption('`tls` must be an object')
   return {
     token,
@@ -214,7 +215,7 @@ export function settingsOf(options: RingholdOptions): Settings {
 function seedsOf(nodes: unknown): string[] {
   const list = typeof nodes === 'string' ? [nodes] : nodes
   if (!Array.isArray(list) || list.length === 0 || list.length > seedsMax) {
-    throw badOption(`\`nodes\` must be a list of 1 to ${seedsMax} URLs, like ['http://127.0.0.1:7001']`)
+    throw badOption(`\`nodes\` must be a URL or an array of 1 to ${seedsMax} URLs, such as ['http://127.0.0.1:7001']`)
   }
   return [...new Set(list.map((address, index) => originOf(address, `nodes[${index}]`)))]
 }
@@ -223,7 +224,7 @@ function numberOf(options: RingholdOptions, name: NumberName): number {
   const { default: usual, min = 1, max } = numbers[name]
   const value = options[name] === undefined ? usual : options[name]
   if (!Number.isInteger(value) || value < min || value > max) {
-    throw badOption(`\`${name}\` must be a whole number from ${min} to ${max}, not ${String(value)}`)
+    throw badOption(`\`${name}\` must be an integer from ${min} to ${max}, not ${String(value)}`)
   }
   return value
 }

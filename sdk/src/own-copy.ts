@@ -29,7 +29,7 @@ export async function ownCopy<T extends object>(
   const request = { method: 'GET', path: `${keyPath(cache, key)}?copy=own`, headers: {} } as const
   const reply = await engine.plainCalls.run(settings, async (over) => {
     const peer = engine.fleet.node(node)
-    if (peer === undefined) throw badOption(`the fleet has no node ${JSON.stringify(node)}`)
+    if (peer === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
     const answer = await peer.connection.exchange(request, over)
     if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
     if (answer.type !== 'answered') throw answer.error

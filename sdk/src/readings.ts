@@ -214,7 +214,7 @@ function setResultOf(outcome: OutcomeOf<SetCommand>, { minCopies }: CountedSet):
 /** Throws RINGHOLD_TOO_FEW_COPIES. An outcome without a version wrote nothing, so it needs no copies. */
 function checkCopies({ version, copies }: Pick<Deleted, 'version' | 'copies'>, minCopies = 0): void {
   if (version === undefined || copies === undefined || copies >= minCopies) return
-  const detail = `the write has ${copies} of the ${minCopies} copies that were asked for`
+  const detail = `the write reached ${copies} of the ${minCopies} nodes that \`minCopies\` requires`
   throw new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, version, copies })
 }
 
@@ -231,7 +231,7 @@ export class RingholdPartialError extends RingholdError {
 
   constructor(failures: ReadonlyMap<string, RingholdError>, values: readonly unknown[]) {
     const [first] = failures as Map<string, RingholdError>
-    const detail = `${failures.size} of ${values.length} keys failed, the first: ${first?.[1].message}`
+    const detail = `${failures.size} of ${values.length} keys failed; first error: ${first?.[1].message}`
     super('RINGHOLD_PARTIAL', { detail, cause: first?.[1] })
     this.failures = failures
     this.values = values

@@ -40,17 +40,18 @@ export async function update<T>(
   compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
   options: UpdateOptions,
 ): Promise<T | undefined> {
-  if (typeof compute !== 'function') throw badOption('update needs a function that makes the new value of the old one')
+  if (typeof compute !== 'function')
+    throw badOption('`update` requires a function that computes the new value from the current one')
   const { engine, settings, target } = place
   const call = callSettingsOf(options, settings)
   for (const name of ownNames) {
     if ((options as SetOptions)[name] === undefined) continue
-    throw badOption(`update has no option \`${name}\`: it writes if nobody else has, and waits for all copies`)
+    throw badOption(`\`update\` does not accept \`${name}\`; it always uses compare-and-set and \`ack: 'all'\``)
   }
   const { cache, key: id } = getCommand(target, key)
   const round: Round<T> = { key, options, compute, isComputing: false, number: 0 }
   const late = () =>
-    `the update did not end within ${call.timeoutMs} ms, in which others wrote to the key ${round.number} times`
+    `the update timed out after ${call.timeoutMs} ms and ${round.number} conflicts with other writes to the key`
   const limit = { timeoutMs: call.timeoutMs, signal: call.signal, late, executed: 'unknown' } as const
   const work = (signal: AbortSignal) =>
     engine.turns.take(`${cache}/${id}`, () => repeat(place, round, { ...call, signal, failOpen: false }))
@@ -83,7 +84,7 @@ async function repeat<T>(place: CacheContext, round: Round<T>, call: CallSetting
   }
 }
 
-const taken = Symbol('somebody else has written')
+const taken = Symbol('write conflict')
 
 async function tryOnce<T>(
   { engine, target, readings }: CacheContext,

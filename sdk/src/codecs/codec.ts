@@ -111,11 +111,11 @@ export function checkCodec(codec: unknown): asserts codec is Codec | undefined {
   if (codec === undefined) return
   const { contentType, encode, decode } = (codec ?? {}) as Partial<Codec>
   if (typeof contentType !== 'string' || typeof encode !== 'function' || typeof decode !== 'function') {
-    throw badOption('`codec` must have a `contentType`, `encode` and `decode`, as typedJson has')
+    throw badOption('`codec` must be an object with a `contentType` string and `encode` and `decode` functions')
   }
   checkContentType(contentType, defaultLimits)
   if (/^(text\/|application\/(json|octet-stream|x-www-form-urlencoded)\b)|;/i.test(contentType)) {
-    throw badOption(`\`codec.contentType\` must be a type of its own without parameters, not ${contentType}`)
+    throw badOption(`\`codec.contentType\` must be a custom media type without parameters, not ${contentType}`)
   }
 }
 
@@ -165,7 +165,7 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     if (type === formType && isUtf8(stored.bytes, stored.at, stored.end)) return meantBy(textOf(stored))
   } catch (cause) {
     throw new RingholdError('RINGHOLD_BAD_REPLY', {
-      detail: `the stored value is not ${contentType}`,
+      detail: `the stored value cannot be decoded as ${contentType}`,
       cause,
       executed: 'no',
     })
@@ -223,22 +223,25 @@ function encodedBy(codec: Codec, value: unknown): Encoded {
     encoded = codec.encode(value)
   } catch (cause) {
     if (cause instanceof RingholdError) throw cause
-    throw badValue(`the codec refused it: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+    throw badValue(
+      `the codec failed to encode the value: ${cause instanceof Error ? cause.message : String(cause)}`,
+      cause,
+    )
   }
   if (typeof encoded === 'string' && isWellFormed(encoded)) encoded = ofText(encoded)
   else if (!(encoded instanceof Uint8Array))
-    throw badValue('the codec made neither a well-formed text nor a Uint8Array')
+    throw badValue("the codec's `encode` must return a well-formed string or a Uint8Array")
   return { value: encoded as Encoded['value'], contentType: codec.contentType }
 }
 
 function encodedOf(value: unknown, limits: Limits): Encoded {
   if (typeof value === 'string') {
     if (value.length > limits.valueBytesMax) throw tooLarge(utf8Length(value), limits)
-    if (!isWellFormed(value)) throw badValue('the text has a lone surrogate, which UTF-8 cannot express')
+    if (!isWellFormed(value)) throw badValue('the string contains a lone surrogate, which UTF-8 cannot encode')
     return { value: ofText(value), contentType: textType }
   }
   if (value instanceof Uint8Array) {
-    if (isTransferred(value)) throw badValue('the bytes have been transferred to somebody else')
+    if (isTransferred(value)) throw badValue("the array's buffer is detached, because it was transferred")
     return { value, contentType: Buffer.isBuffer(value) ? bufferType : bytesType }
   }
   return { value: ofText(jsonOf(value)), contentType: jsonType }
@@ -276,6 +279,6 @@ function isUtf8Type(contentType: string): boolean {
 }
 
 function tooLarge(bytes: number, limits: Limits): RingholdError {
-  const detail = `the value has ${bytes} bytes, more than the ${limits.valueBytesMax} of \`valueBytesMax\``
+  const detail = `the value is ${bytes} bytes, which exceeds \`valueBytesMax\` (${limits.valueBytesMax})`
   return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }

@@ -17,14 +17,18 @@ export function jsonOf(value: unknown): string {
   try {
     json = JSON.stringify(value)
   } catch (cause) {
-    throw badValue(`the value has no JSON: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+    throw badValue(
+      `the value cannot be serialized as JSON: ${cause instanceof Error ? cause.message : String(cause)}`,
+      cause,
+    )
   }
-  if (json === undefined) throw badValue('the value has no JSON')
+  if (json === undefined) throw badValue('the value cannot be serialized as JSON')
   // JSON.stringify escapes lone surrogates, except in text that comes from JSON.rawJSON.
-  if (!isWellFormed(json)) throw badValue('the JSON has a lone surrogate, which UTF-8 cannot express')
-  if (json === 'null' && value !== null) throw badValue(`JSON makes null of ${nameOf(value)}: check it, or store null`)
+  if (!isWellFormed(json)) throw badValue('the JSON contains a lone surrogate, which UTF-8 cannot encode')
+  if (json === 'null' && value !== null)
+    throw badValue(`JSON would turn ${nameOf(value)} into null: fix the value, or store null`)
   if (json === '{}' && isEmptied(value as object)) {
-    throw badValue(`JSON makes {} of ${nameOf(value)}: store an object of the fields that you need`)
+    throw badValue(`JSON would turn ${nameOf(value)} into {}: store a plain object with the fields that you need`)
   }
   if (json.includes('{}')) checkMembers(value as object)
   return json
@@ -51,19 +55,20 @@ interface Methods {
 
 /** Returns an error message if a value's type shows that JSON would lose its content, or undefined otherwise. */
 function lossOf(value: unknown): string | undefined {
-  if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${value} has no JSON`
-  if (typeof value === 'bigint') return 'a BigInt has no JSON: store String(value)'
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${value} cannot be serialized as JSON`
+  if (typeof value === 'bigint')
+    return 'a BigInt cannot be serialized as JSON: store String(value), or use the typedJson codec'
   if (typeof value !== 'object')
-    return typeof value === 'boolean' ? undefined : `a value of type ${typeof value} has no JSON`
+    return typeof value === 'boolean' ? undefined : `a value of type ${typeof value} cannot be serialized as JSON`
   if (value === null || Array.isArray(value)) return undefined
   if (isAwaitable(value)) return unawaited
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)) {
-    return `${nameOf(value)} has no JSON: store its bytes as a Uint8Array`
+    return `${nameOf(value)} cannot be serialized as JSON: store its bytes as a Uint8Array`
   }
   if (typeof (value as Methods).toJSON === 'function') return undefined
   if (types.isMap(value) || types.isSet(value)) return collectionLoss(value)
   if (value instanceof Error || types.isNativeError(value)) {
-    return `JSON leaves out the message of ${nameOf(value)}: store an object of the fields that you need`
+    return `JSON would drop the message of ${nameOf(value)}: store a plain object with the fields that you need`
   }
   return undefined
 }
@@ -73,7 +78,7 @@ function isAwaitable(value: unknown): boolean {
 }
 
 function collectionLoss(value: object): string {
-  return `JSON does not see what is in ${nameOf(value)}: store [...value] or Object.fromEntries(value)`
+  return `JSON would drop the contents of ${nameOf(value)}: store [...value] or Object.fromEntries(value)`
 }
 
 /**
@@ -112,7 +117,7 @@ function memberLossOf(member: object): string | undefined {
   if (typeof then === 'function') return lossOf(member)
   if (typeof toJSON === 'function' || Array.isArray(member) || Object.keys(member).length > 0) return undefined
   if (types.isAnyArrayBuffer(member)) return lossOf(member)
-  if (typeof arrayBuffer === 'function') return `JSON does not see what is in ${nameOf(member)}: read it first`
+  if (typeof arrayBuffer === 'function') return `JSON would drop the contents of ${nameOf(member)}: read it first`
   if (ArrayBuffer.isView(member) || types.isBoxedPrimitive(member)) return undefined
   return typeof iterator === 'function' ? collectionLoss(member) : undefined
 }

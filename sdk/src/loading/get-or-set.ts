@@ -122,7 +122,7 @@ export async function getOrSet<T>(
   load: (context: LoadContext) => T | Promise<T>,
   options: LoadOptions,
 ): Promise<T> {
-  if (typeof load !== 'function') throw badOption('getOrSet needs a function that loads the value')
+  if (typeof load !== 'function') throw badOption('`getOrSet` requires a function that loads the value')
   const settings = loadSettingsOf(options, place.settings)
   const search = { place, key, command: getWithTagsCommand(place.target, key), load, settings }
   const untilMs = now() + settings.loadTimeoutMs
@@ -294,13 +294,13 @@ function encodedOf(value: unknown, codec: Codec | undefined): Encoded | undefine
 const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 
 function loadInTime<T>(engine: Engine, load: (context: LoadContext) => T | Promise<T>, timeoutMs: number): Promise<T> {
-  const late = () => `the load did not end within ${timeoutMs} ms, its \`loadTimeoutMs\``
+  const late = () => `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
   return withinTime(engine, async (signal) => load({ signal }), { timeoutMs, executed: 'no', late })
 }
 
 function loadFailed(key: string, cause: unknown): RingholdError {
   return new RingholdError('RINGHOLD_LOAD_FAILED', {
-    detail: `${JSON.stringify(key.slice(0, 80))} could not be loaded anew`,
+    detail: `reloading the key ${JSON.stringify(key.slice(0, 80))} failed`,
     cause,
   })
 }
@@ -316,10 +316,11 @@ function loadSettingsOf(options: LoadOptions, usual: CacheSettings): LoadSetting
   for (const each of [ttlMs, missingTtlMs]) if (each !== undefined) checkTtlMs(each)
   for (const each of [staleMs, staleIfErrorMs]) if (each !== 0) checkTtlMs(each)
   if (ttlMs === undefined && (staleMs > 0 || staleIfErrorMs > 0)) {
-    throw badOption('`staleMs` and `staleIfErrorMs` begin after `ttlMs`, which is not given')
+    throw badOption('`staleMs` and `staleIfErrorMs` require `ttlMs`, on the call or on the cache')
   }
   checkTimeoutMs(loadTimeoutMs, 'loadTimeoutMs')
-  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1)) throw badOption('`jitter` must be from 0 to 1')
+  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1))
+    throw badOption('`jitter` must be a number from 0 to 1')
   if (tags !== undefined) packTags(tags)
   const call = callSettingsOf({ timeoutMs, signal, failOpen: true }, usual)
   return { call, ttlMs, staleMs, staleIfErrorMs, loadTimeoutMs, missingTtlMs, jitter, tags }

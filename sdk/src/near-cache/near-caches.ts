@@ -57,7 +57,7 @@ export class NearCaches {
     if (present !== undefined) {
       const { bytesMax, ttlMs } = present.settings
       if (bytesMax === settings.bytesMax && ttlMs === settings.ttlMs) return present
-      throw badOption(`the key space ${name} has a \`nearCache\` of ${bytesMax} bytes and ${ttlMs} ms already`)
+      throw badOption(`the cache ${name} already has a \`nearCache\` with bytesMax ${bytesMax} and ttlMs ${ttlMs}`)
     }
     this.#heard ??= new Float64Array(places)
     const near = new NearCache(settings, this.#dependencies)
@@ -124,11 +124,11 @@ function nearCacheSettingsOf(options: NearCacheOptions): NearCacheSettings {
   }
   for (const name of Object.keys(options)) {
     if (name !== 'bytesMax' && name !== 'ttlMs')
-      throw badOption(`\`nearCache\` has no \`${name}\`; it has bytesMax, ttlMs`)
+      throw badOption(`unknown option \`${name}\` for \`nearCache\`; valid options are bytesMax, ttlMs`)
   }
   const { bytesMax = bytesMaxUsual, ttlMs = ttlMsUsual } = options
   if (!Number.isInteger(bytesMax) || bytesMax < 1 || bytesMax > bytesMaxMax) {
-    throw badOption(`\`nearCache.bytesMax\` must be a whole number from 1 to ${bytesMaxMax}, not ${String(bytesMax)}`)
+    throw badOption(`\`nearCache.bytesMax\` must be an integer from 1 to ${bytesMaxMax}, not ${String(bytesMax)}`)
   }
   checkTtlMs(ttlMs)
   return { bytesMax, ttlMs }
