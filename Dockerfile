@@ -1,4 +1,4 @@
-# A node, and the command `ringhold`. `docker compose up --build` starts five; see docker-compose.yml for what each is told.
+# Image with the node and the `ringhold` CLI. `docker compose up --build` starts five nodes; see docker-compose.yml.
 
 FROM node:24-bookworm-slim AS build
 WORKDIR /app
@@ -6,7 +6,7 @@ COPY package.json package-lock.json ./
 COPY sdk/package.json sdk/
 COPY services/cache-node/package.json services/cache-node/
 COPY cli/package.json cli/
-# What only tests, formats or compares would take longer to install than all the rest.
+# Skip the test and lint tools, which take longer to install than all other dependencies together.
 RUN npm pkg delete devDependencies.@biomejs/biome devDependencies.@seriousme/openapi-schema-validator devDependencies.@types/k6 \
       devDependencies.axe-core devDependencies.fast-check devDependencies.playwright-core devDependencies.tap devDependencies.typescript && \
     npm ci --no-audit --no-fund --ignore-scripts
@@ -26,21 +26,21 @@ ENV NODE_ENV=production \
     RINGHOLD_HOST=0.0.0.0
 WORKDIR /app
 COPY LICENSE ./
-# The program is one file with all that it needs; two more describe its routes.
+# The node is one bundled file. openapi.json and docs.html describe its HTTP API.
 COPY services/cache-node/package.json services/cache-node/
 COPY --from=build /app/services/cache-node/dist/main.js /app/services/cache-node/dist/LICENSES.txt \
   /app/services/cache-node/dist/openapi.json /app/services/cache-node/dist/docs.html services/cache-node/dist/
-# The command is one file too. The page of its console lies beside it, with the ring as applications compute it.
+# The CLI is also one bundle. Its console needs the browser files and the SDK's ring module.
 COPY sdk/package.json sdk/
 COPY --from=build /app/node_modules/@ringhold node_modules/@ringhold
 COPY --from=build /app/sdk/dist/ring sdk/dist/ring
 COPY --from=build /app/cli cli
 RUN ln -s /app/cli/dist/ringhold.js /usr/local/bin/ringhold
 USER node
-# Clients and peers.
+# The client port and the peer port.
 EXPOSE 7001 7101
 STOPSIGNAL SIGTERM
-# The image has neither curl nor wget, and Node takes a quarter of a second of processor time to ask; the shell takes none.
+# The check uses bash because the image has no curl or wget, and starting Node.js costs 250 ms of CPU time.
 HEALTHCHECK --interval=2s --timeout=3s --start-period=20s --retries=8 \
   CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/${RINGHOLD_PORT:-7001} && printf 'GET /readyz HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3 && read -r status <&3 && [[ $status == *' 200 '* ]]"]
 CMD ["node", "services/cache-node/dist/main.js"]

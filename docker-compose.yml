@@ -2,23 +2,23 @@
 #
 #     curl http://127.0.0.1:7001/v1/topology
 #
-# The log of `console` has the address of the page that shows them.
+# The `console` service logs the URL of the web console.
 #
-# Each node has two addresses. Clients, the SDK among them, reach it from this host at 127.0.0.1:700N; its peers reach it
-# inside the network by its name. Names are what counts: a container may come back with another address. Every node has
-# the same list of seeds (its own name in it is ignored), so they may start in any order.
+# Each node has two addresses. Clients on this host reach it at 127.0.0.1:700N, and other nodes reach it by its service
+# name. Nodes are identified by name, because a restarted container may get a new IP address. All nodes share one seed
+# list and ignore their own entry in it, so they can start in any order.
 #
-# The first start makes a secret, by which the nodes know each other, and keeps it in a volume. Clients need none, hence
-# the ports are published on 127.0.0.1 only.
+# The first start generates the shared secret with which nodes authenticate each other, and stores it in a volume.
+# Clients are not authenticated, so the ports are published on 127.0.0.1 only.
 
 x-node: &node
   build: .
   image: ringhold-node
   init: true
   restart: unless-stopped
-  # Leaving in good order takes a node up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) and 8 s more.
+  # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
   stop_grace_period: 20s
-  # Above the memory for entries there is room for Node itself, requests under way and garbage.
+  # The limit covers RINGHOLD_MEMORY plus Node.js itself, in-flight requests and uncollected garbage.
   mem_limit: 512m
   read_only: true
   tmpfs:
@@ -33,7 +33,7 @@ x-node: &node
   volumes:
     - secret:/run/ringhold:ro
 
-# The command `ringhold`. It finds the nodes by their names, as their peers do.
+# The `ringhold` CLI. It reaches the nodes by their service names.
 x-command: &command
   build: .
   image: ringhold-node
@@ -62,7 +62,7 @@ volumes:
   prometheus:
 
 services:
-  # Writes the secret if there is none, and ends. A new volume belongs to root; the nodes only read it.
+  # Creates the secret if it is missing, then exits. It runs as root because root owns a new volume.
   secret:
     build: .
     image: ringhold-node
@@ -135,7 +135,7 @@ services:
     ports:
       - 127.0.0.1:7005:7001
 
-  # Where port 7070 is taken: CONSOLE_PORT=7071 docker compose up
+  # If port 7070 is in use: CONSOLE_PORT=7071 docker compose up
   console:
     <<: *command
     restart: unless-stopped

@@ -3,8 +3,8 @@
 #     openssl rand -hex 32 | docker secret create ringhold -
 #     IMAGE=registry.example/ringhold-node:0.1.0 docker stack deploy --compose-file deploy/swarm.yml cache
 #
-# In the stack file of an application, name the network `cache_ringhold` as `external`. `docker service scale cache_node=7` and
-# `docker service update` change one node after the other: each hands over what it has before it ends.
+# In an application's stack file, declare the network `cache_ringhold` as `external`. `docker service scale cache_node=7`
+# and `docker service update` change one node at a time, and each node hands over its entries before it exits.
 version: '3.8'
 
 services:
@@ -16,13 +16,13 @@ services:
       - /tmp
     cap_drop:
       - ALL
-    # Leaving in good order takes a node up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) and 8 s more.
+    # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
     stop_grace_period: 20s
     environment:
       RINGHOLD_FLEET: ringhold
-      # The addresses of all tasks.
+      # This DNS name resolves to the addresses of all tasks.
       RINGHOLD_SEEDS: tasks.node:7101
-      # A place keeps its name when its container is replaced. Others find the container by the name of its task.
+      # The slot number keeps the node's name stable when its container is replaced. The task name is its DNS name.
       RINGHOLD_NAME: 'node-{{.Task.Slot}}'
       RINGHOLD_URL: 'http://{{.Task.Name}}:7001'
       RINGHOLD_PEER_URL: 'http://{{.Task.Name}}:7101'
@@ -35,7 +35,7 @@ services:
       - ringhold
     deploy:
       replicas: 5
-      # Clients spread over the nodes by themselves, and each connection goes to one of them for good.
+      # Use DNS round robin instead of a virtual IP, because clients choose a node for each key themselves.
       endpoint_mode: dnsrr
       placement:
         preferences:

@@ -8,7 +8,7 @@ const other = await Ringhold.connect({ nodes })
 await cache.set('settings', { theme: 'dark' })
 for (let read = 1; read <= 1_000; read++) await cache.get('settings')
 const { hits } = cache.stats().nearCache
-console.log(hits > 900 ? 'nearly all were answered here' : `only ${hits} were answered here`) // → nearly all were answered here
+console.log(hits > 900 ? 'nearly all reads hit the near cache' : `only ${hits} reads hit the near cache`) // → nearly all reads hit the near cache
 
 await other.set('settings', { theme: 'light' })
 // The invalidation usually arrives within milliseconds. The old value is served for one second at most.

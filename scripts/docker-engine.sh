@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# Makes sure that a container engine answers and that the base image of the Dockerfile is there.
+# Ensures that a container engine is running and that the Dockerfile's base image is available.
 #
-#   scripts/docker-engine.sh          does what is missing, and nothing where nothing is
+#   scripts/docker-engine.sh          installs, starts and pulls whatever is missing
 #   scripts/docker-engine.sh stop     stops the engine, if this script started it
 #
-# On a machine with Docker there is nothing to do. On a bare Debian or Ubuntu, as root, the engine comes from apt. Where
-# no image registry can be reached a stand-in for the base image is made from Debian's packages and npm's build of Node:
-# the same names inside (node, npm, the user `node`), enough to build and to run. It trusts the certificates that the
-# host trusts.
+# On Debian or Ubuntu without Docker, the script installs the engine with apt, which requires root. If no image registry
+# is reachable, it builds a substitute base image from Debian packages and npm's Node.js build. The substitute has node,
+# npm and the user `node`, which is enough to build and run the image. It trusts the host's CA certificates.
 #
-# DOCKERD_OPTIONS is handed to the engine.
+# DOCKERD_OPTIONS is passed to dockerd.
 set -euo pipefail
 
 base_image=node:24-bookworm-slim
@@ -86,7 +85,7 @@ make_base_image() {
     - "$base_image" >/dev/null
 }
 
-# Node as npm packs it, and the npm of the host.
+# Installs Node.js from its npm package, and copies the host's npm.
 install_node() {
   local root=$1 arch modules=/usr/local/lib/node_modules
   case $(uname -m) in
@@ -102,7 +101,7 @@ install_node() {
   ln -s "$modules/npm/bin/npx-cli.js" "$root/usr/local/bin/npx"
 }
 
-# Where this machine has its own packages from, if it is a Debian; empty for debootstrap's default.
+# Prints the host's package mirror on Debian. Elsewhere it prints nothing, so debootstrap uses its default.
 debian_mirror() {
   grep -qx 'ID=debian' /etc/os-release || return 0
   apt-get indextargets --format '$(SITE)' 'Created-By: Packages' 2>/dev/null | grep -v security | head -n 1

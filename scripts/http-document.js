@@ -44,13 +44,13 @@ async function describe() {
       info: {
         title: 'Ringhold',
         version,
-        description: 'Every node answers every request for every key.',
+        description: 'Any node accepts requests for any key.',
         license: { name: 'MIT', identifier: 'MIT' },
       },
       components: {
         schemas: { Problem: problem },
         securitySchemes: {
-          token: { type: 'http', scheme: 'bearer', description: 'Only where RINGHOLD_TOKENS is set.' },
+          token: { type: 'http', scheme: 'bearer', description: 'Required only if RINGHOLD_TOKENS is set.' },
         },
       },
       // The access token is optional, because a node may run without authentication.
@@ -143,7 +143,7 @@ table { border-collapse: collapse }
 td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 </style>
 <h1>${textOf(info.title)} HTTP API</h1>
-<p>${textOf(info.description)} For programs: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
+<p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
 ${operations.join('\n')}
 </html>
 `
@@ -153,7 +153,7 @@ function operationOf(method, path, { summary = '', parameters = [], requestBody,
   const inputs = parameters.map(
     ({ name, in: place, required, schema = {}, description = schema.description ?? '' }) => [
       name,
-      place + (required ? ', needed' : ''),
+      place + (required ? ', required' : ''),
       [description, valuesOf(schema)].filter(Boolean).join(' '),
     ],
   )

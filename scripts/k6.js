@@ -23,9 +23,10 @@ const events = {
 const usageExitCode = 2
 
 const [name, ...options] = process.argv.slice(2)
-if (!scripts.includes(name)) giveUp(`say which script to run: npm run k6 -- ${scripts.join('|')} [options of k6 run]`)
+if (!scripts.includes(name)) giveUp(`specify a script: npm run k6 -- ${scripts.join('|')} [options of k6 run]`)
 const k6 =
-  findK6() ?? giveUp('k6 is not here. Install it (see k6.io, or `go install go.k6.io/k6@latest`) or set K6 to its path')
+  findK6() ??
+  giveUp('k6 was not found. Install it (see k6.io, or `go install go.k6.io/k6@latest`) or set K6 to its path')
 
 const fleet = process.env.NODES ? undefined : await startFleet()
 const nodes = fleet ? fleet.urls.join(',') : process.env.NODES

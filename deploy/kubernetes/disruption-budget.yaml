@@ -1,4 +1,4 @@
-# One node at a time: each key has two copies.
+# Evict only one pod at a time, because each key has two copies.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

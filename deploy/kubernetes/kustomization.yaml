@@ -1,10 +1,9 @@
-# A fleet of three nodes. They know each other by a secret, which is made once and kept nowhere else:
+# A fleet of three nodes. They authenticate each other with a shared secret, which you create once:
 #
 #     kubectl create secret generic ringhold --from-literal=secret="$(openssl rand -hex 32)"
 #     kubectl apply -k deploy/kubernetes
 #
-# To change it, make a kustomization of your own that has
-# this folder as a resource:
+# To customize the deployment, create your own kustomization with this folder as a resource:
 #
 #     resources: [PATH/deploy/kubernetes]
 #     images: [{ name: ringhold-node, newName: registry.example/ringhold-node, newTag: 0.1.0 }]

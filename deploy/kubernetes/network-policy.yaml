@@ -1,4 +1,4 @@
-# Only nodes reach the port for nodes, and only pods of this namespace that for clients.
+# Only nodes may connect to the peer port, and only pods in this namespace may connect to the client port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# Applications: http://ringhold:7001. The SDK asks it once and learns the addresses of all pods.
+# Applications connect to http://ringhold:7001. The SDK discovers the addresses of all pods from there.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,8 @@ spec:
       port: 7001
       targetPort: clients
 ---
-# Nodes find each other by this name. It leads to pods that are not ready too: a node is ready when it has found the others.
+# Nodes discover each other through this service. It includes pods that are not ready, because a node becomes ready
+# only after it has found the others.
 apiVersion: v1
 kind: Service
 metadata:

@@ -9,13 +9,13 @@ spec:
     matchLabels: *labels
   serviceName: ringhold-peers
   replicas: 3
-  # When the fleet shrinks its pods leave one after the other: each key has two copies.
+  # When scaling down, remove one pod at a time, because each key has two copies.
   podManagementPolicy: OrderedReady
   template:
     metadata:
       labels: *labels
     spec:
-      # Leaving in good order takes a node up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) and 8 s more.
+      # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       securityContext:
@@ -43,7 +43,7 @@ spec:
               value: 128MiB
             - name: RINGHOLD_SECRET_FILE
               value: /run/secrets/ringhold/secret
-            # Copies lie in different zones. Clusters that do not put the zone on their pods (before 1.35) leave it empty.
+            # Spreads copies over zones. The value is empty before Kubernetes 1.35, which adds the zone label to pods.
             - name: RINGHOLD_ZONE
               valueFrom:
                 fieldRef:
@@ -63,8 +63,8 @@ spec:
               memory: 320Mi
             limits:
               memory: 320Mi
-          # A node has three minutes to start on a machine that is busy; then it has to answer.
-          # At the port for peers no probe waits behind the connections of clients.
+          # The startup probe allows three minutes, in case the machine is busy.
+          # Probes use the peer port, so that they do not queue behind client connections.
           startupProbe:
             httpGet:
               path: /livez

@@ -26,8 +26,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: ringhold, instance: a }
             exp_annotations:
-              summary: a does not answer
-              description: Start it again, or a new node in its place. The others have copies of what it held.
+              summary: a is down
+              description: Restart the node or replace it. Other nodes hold copies of its entries.
       - alertname: RingholdRingsDiffer
         eval_time: 9m
         exp_alerts: []
@@ -37,8 +37,8 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: The nodes do not agree on one ring
-              description: They must reach each other on their peer ports. See `ringhold members`.
-      # Copies that are made within minutes are nobody's business.
+              description: Check that the nodes can reach each other on their peer ports. Run `ringhold members`.
+      # Under-replication that is repaired within minutes must not fire an alert.
       - alertname: RingholdCopiesMissing
         eval_time: 6m
         exp_alerts: []

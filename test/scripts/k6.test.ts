@@ -11,19 +11,19 @@ test('npm run k6 without the name of a script says which there are', async (t) =
   for (const args of [[], ['stady'], ['--vus', '3']]) {
     const { status, stderr } = run(args)
     t.equal(status, 2)
-    t.match(stderr, /^k6: say which script to run: npm run k6 -- smoke\|steady\|spike\|hot-key\|failover\|soak/)
+    t.match(stderr, /^k6: specify a script: npm run k6 -- smoke\|steady\|spike\|hot-key\|failover\|soak/)
   }
 })
 
 test('npm run k6 without k6 says where to get it, and starts nothing', async (t) => {
   const { status, stderr, stdout } = run(['smoke'], { PATH: '', K6: '' })
   t.equal(status, 2)
-  t.match(stderr, /^k6: k6 is not here\. Install it/)
+  t.match(stderr, /^k6: k6 was not found\. Install it/)
   t.equal(stdout, '')
 })
 
 test('npm run k6 with a K6 that is not there names it', async (t) => {
   const { status, stderr } = run(['smoke'], { K6: '/nowhere/k6' })
   t.equal(status, 2)
-  t.match(stderr, 'there is no /nowhere/k6')
+  t.match(stderr, '/nowhere/k6, which does not exist')
 })
