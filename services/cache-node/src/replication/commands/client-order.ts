@@ -1,27 +1,27 @@
-/**
- * Client order: while a command waits, for a claim, a fetch or another node, what its client sends to the same key stands
- * behind it. Only reads go side by side.
- *
- *      under way │ behind
- *      set       │ get  get  set        when the first is begun, or answered by the node that it was passed on to …
- *      get  get  │ set                  … the reads go on together, and the last waits for both
- */
 import type { CommandView } from '@ringhold/sdk/protocol'
 import { isSameKey } from '../key-reference.ts'
 import type { Origin } from '../ownership/decide.ts'
 import type { ClientQueue, PendingCommand } from './pending-command.ts'
 
+/**
+ * Keeps one client's commands on one key in order. While a command waits for a claim, a fetch or another node, later
+ * ones queue behind it. Only reads run concurrently.
+ *
+ *      in flight │ queued
+ *      set       │ get  get  set      once the set has started here, or its forward was answered,
+ *      get  get  │ set                the reads run together, and the last set waits for both
+ */
 export class ClientOrder {
-  /** By token. Each has a command that waits, and those are bounded. */
+  /** The per-client queues, by ring token. Their number is bounded because each holds at least one waiting command. */
   readonly #queues = new Map<number, ClientQueue[]>()
 
-  /** ahead is the line that a command has to stand in; undefined: it may go on. */
+  /** Returns the queue in which a command must wait, or undefined if it can run now. */
   blockingQueue(command: CommandView, origin: Origin): ClientQueue | undefined {
     const queue = this.#queues.size > 0 && isOrdered(command, origin) ? this.#queueOf(command) : undefined
     return queue !== undefined && (command.isWrite || queue.isWriting || queue.behind.length > 0) ? queue : undefined
   }
 
-  /** enter takes a command that cannot be done at once. */
+  /** Adds a command that cannot complete immediately to the queue for its client and key. */
   enter(pending: PendingCommand): void {
     const { command, origin, token } = pending
     if (!isOrdered(command, origin)) return
@@ -36,7 +36,10 @@ export class ClientOrder {
     else pending.queue.behind.push(pending)
   }
 
-  /** leave takes note that nothing can overtake a command any more, and returns those whose turn it is. */
+  /**
+   * Removes a command that can no longer be reordered from its queue, and returns the queued commands that may run
+   * next.
+   */
   leave(pending: PendingCommand): PendingCommand[] {
     const { queue, token } = pending
     pending.queue = undefined
@@ -59,7 +62,11 @@ export class ClientOrder {
   }
 }
 
-/** What a peer passes on has stood in line there. Whoever waits for a lease may wait for a write of its own client. */
+/**
+ * Returns whether a command must keep its order relative to its client's other commands. Forwarded commands were
+ * already ordered by the sending node. Lease requests are exempt, because one may be waiting for a later write from the
+ * same client.
+ */
 function isOrdered({ client, type }: CommandView, origin: Origin): boolean {
   return client !== 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')
 }

@@ -10,10 +10,13 @@ import {
   tagsIn,
 } from '@ringhold/sdk/protocol'
 
-/** CommandCheck holds commands against the limits of the node. */
+/** Validates commands against the node's limits. */
 export class CommandCheck {
   readonly #limits: Limits
-  /** The names of cache and content type that were checked last: a comparison instead of a pattern for most commands. Undefined, not empty: that a client may send. */
+  /**
+   * The cache name and content type that were validated last, so that most commands need a string comparison instead of
+   * a pattern match. They start as undefined, because a client could send an empty string.
+   */
   #checkedCache: string | undefined
   #checkedType: string | undefined
 
@@ -21,7 +24,7 @@ export class CommandCheck {
     this.#limits = limits
   }
 
-  /** check throws what is wrong with a command, as a RingholdError. */
+  /** Throws a RingholdError if the command's cache name, key, TTL, tags, value size or content type is invalid. */
   check(command: CommandView): void {
     const { cache, bytes, from, to } = command
     const { keyBytesMax, valueBytesMax } = this.#limits
@@ -29,13 +32,13 @@ export class CommandCheck {
       checkCacheName(cache)
       this.#checkedCache = cache
     }
-    // Without a view of the key, which is needed only to say what is wrong with it.
+    // Check the key in place. A view of it is allocated only to build the error.
     if (from === to || to - from > keyBytesMax || !isUtf8(bytes, from, to)) checkKeyBytes(command.key, this.#limits)
     if (command.type === 'get') return
     const { value, contentType, ttlMs, tags } = command
     if (ttlMs !== undefined) checkTtlMs(ttlMs)
     if (command.type !== 'set') return
-    // Throws where they are not as they should be.
+    // Parsing the tags throws if they are malformed.
     if (tags !== undefined) tagsIn(tags)
     if (value.length > valueBytesMax) {
       throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail: `the value exceeds ${valueBytesMax} bytes` })

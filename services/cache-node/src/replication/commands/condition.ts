@@ -1,6 +1,9 @@
 import type { Condition, Version } from '@ringhold/sdk/protocol'
 
-/** holds tells whether a condition holds for a key with this version (undefined: absent). */
+/**
+ * Returns whether a write's condition holds for a key at this version. An undefined version means that the key is
+ * absent.
+ */
 export function conditionHolds(condition: Condition, version: Version | undefined): boolean {
   switch (condition.type) {
     case 'absent':

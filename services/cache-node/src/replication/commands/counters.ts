@@ -1,18 +1,17 @@
-/** Counters are plain integers that only rise, kept by the core and read by /v1/stats. */
+/** Monotonic command counters, which the replication engine increments and /v1/stats reports. */
 export interface Counters {
   hits: number
   misses: number
-  /** Values written. */
+  /** The number of values written. */
   sets: number
-  /** Entries deleted. */
+  /** The number of entries deleted. */
   deletes: number
-  /** Commands passed on to another node. */
+  /** The number of commands forwarded to another node. */
   forwarded: number
-  /** Commands answered with 421. */
+  /** The number of commands refused with RINGHOLD_WRONG_OWNER (HTTP 421). */
   wrongOwner: number
 }
 
-/** newCounters starts all at 0. */
 export function newCounters(): Counters {
   return { hits: 0, misses: 0, sets: 0, deletes: 0, forwarded: 0, wrongOwner: 0 }
 }

@@ -1,25 +1,31 @@
-/** Commands whose write follows from what the key has: what they leave there, and what their caller hears. */
+/**
+ * Read-modify-write commands: increment, touch, get-and-touch and take. Each derives a write and a reply from the key's
+ * current entry.
+ */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { freshOf } from '../../store/content-types.ts'
 import type { Entry } from '../../store/store.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 
-/** Derived is a write with its outcome, once its version and the number of copies are known. */
+/**
+ * The write that a read-modify-write command produces. `outcome` builds the reply once the version and the number of
+ * copies are known.
+ */
 export interface DerivedWrite {
-  /** undefined: the entry is deleted. */
+  /** The entry to store, or undefined to delete the key. */
   readonly entry: Omit<Entry, 'version'> | undefined
-  /** Whether the next increment may go on from it before it is applied. */
+  /** Whether this is an increment, so that the next increment may build on its value before it is applied. */
   readonly isIncrement?: boolean
   readonly outcome: (version: Version, copies: number) => Outcome
 }
 
 const miss: Outcome = { type: 'miss' }
-/** As decimal text, which every reader of the value understands. */
+/** The content type of a new counter. Counters are stored as decimal text, which any client can read as JSON. */
 const contentType = 'application/json'
 const numberPattern = /^-?\d{1,19}$/
 const [int64Min, int64Max] = [-(2n ** 63n), 2n ** 63n - 1n]
 
-/** isDerived tells whether a command is one of these. */
+/** Returns whether a command is a read-modify-write command. */
 export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
   return type !== 'get' && type !== 'set' && type !== 'delete' && type !== 'lease'
 }
@@ -41,7 +47,10 @@ export function tooLarge(valueBytes: number, valueBytesMax: number): RingholdErr
   return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }
 
-/** derive turns a command into a write; an outcome where there is nothing to write. Throws what refuses it: nothing is changed then. */
+/**
+ * Computes the write for a read-modify-write command, or returns a miss if there is nothing to write. Throws, without
+ * changing anything, if the command is refused.
+ */
 export function derive(command: CommandView, stored: Entry | undefined, now: number): DerivedWrite | Outcome {
   const present = stored && freshOf(stored, now)
   if (command.type === 'increment') return increment(command, present, now)

@@ -1,4 +1,7 @@
-/** Execution of a command by the node that coordinates its token: reads at once, writes through their replicas. */
+/**
+ * Validates, executes and counts commands on the node that coordinates their token. Reads are served straight from the
+ * store, and writes go through replication (writes.ts).
+ */
 import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
 import type { AbsenceReason } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -51,8 +54,8 @@ export class LocalExecution {
   }
 
   /**
-   * begin executes a command whose token is at hand. Returns undefined when `done` is told later, and 'must-wait', and nothing has
-   * happened, where a write of its key in flight goes first.
+   * Executes a command whose token this node coordinates. Returns its result, or undefined if `done` will receive it
+   * later. Returns 'must-wait', without doing anything, if an in-flight write to the same key has to finish first.
    */
   tryExecute(
     command: CommandView,
@@ -76,7 +79,10 @@ export class LocalExecution {
     return this.#writes.begin(command, done, sink !== undefined)
   }
 
-  /** run executes a pending command, perhaps behind others. Returns undefined when its caller is told later. */
+  /**
+   * Executes a pending command, or queues it behind in-flight writes to its key. Returns undefined if the command's
+   * callback will receive the result later.
+   */
   run(pending: PendingCommand): CommandResult | undefined {
     const result = this.tryExecute(pending.command, pending.done)
     if (result === 'must-wait') {
@@ -116,7 +122,7 @@ export class LocalExecution {
   }
 }
 
-/** OwnValue is the sink of whoever has none: each value gets memory of its own. */
+/** The default HitSink, for callers that provide none. It copies each value into a newly allocated buffer. */
 class CopyingSink implements HitSink {
   readonly isPutOff = false
   readonly at = 0

@@ -1,8 +1,9 @@
 /**
- * The one entrance of faces: execute(command, origin) → outcome. REST, streams and whatever comes later are thin faces
- * on it. It hands the command to Copies, which checks it and knows who executes it (writes/routing.ts).
+ * The single entry point for commands from the HTTP API and from client streams. It applies per-cache settings, samples
+ * commands, and passes them to the replication engine, which validates and routes them (routing.ts).
  *
- * Reads, and writes that wait for nobody, are answered in the call; only what waits gets a Later, or a promise.
+ * Reads, and writes that wait for no replica, complete synchronously. Only commands that have to wait get a
+ * DeferredResult or a promise.
  */
 import { type ByteCommand, CommandView, KeysAhead } from '@ringhold/sdk/protocol'
 import { type Caches, keepTo } from '../../config/caches.ts'
@@ -16,32 +17,41 @@ import { DeferredResult } from './later.ts'
 
 export type { CommandResult } from './executed.ts'
 
-/** Dependencies is what the executor needs of the node around it. */
+/** The parts of the node that the executor depends on. */
 export interface ExecutorOptions {
   readonly engine: ReplicationEngine
   readonly store: Store
-  /** What is set for single caches. Default: nothing. */
+  /** Per-cache settings. Default: none. */
   readonly caches?: Caches
-  /** What looks at some of the commands. Default: nothing does. */
+  /** Samples commands for hot-key and latency statistics. Default: no sampling. */
   readonly samples?: CommandSamples
-  /** Milliseconds on the monotonic clock. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
-  /** Milliseconds since 1970 on the wall clock. */
+  /** Returns the Unix time in milliseconds. */
   readonly wallMs: () => number
-  /** Called when there are effects to take from the copies: the later that is done, the more leave together. */
+  /**
+   * Called when the replication engine has effects to flush. 'awaited' means that the flush is urgent; otherwise it may
+   * be delayed to batch more writes.
+   */
   readonly onEffects: (effects: 'awaited' | 'unawaited') => void
 }
 
-/** Ahead is what prepares for commands that are about to come to execute. */
+/** Prefetches the store's memory for a batch of commands that are about to be executed. */
 export interface Prefetcher {
-  /** Where whoever has several commands finds their keys first. */
+  /** The buffer into which a session parses the keys of its upcoming commands. */
   readonly keysAhead: KeysAhead
-  /** prepare does for the keys that were found what can be done for all of them at a time: a hint, see Store.expect. */
+  /**
+   * Computes the tokens of the keys in `keysAhead` and prefetches their store slots in one pass. This is only an
+   * optimization.
+   */
   prepare(): void
 }
 
 const noCaches: Caches = new Map()
-/** The wall clock is read again after so long: versions count in milliseconds, and asking it takes longer than a look-up. */
+/**
+ * How long a wall clock reading is reused. Versions have millisecond resolution, and reading the clock costs more than
+ * a key lookup.
+ */
 const wallReadEveryMs = 1
 
 export class Executor implements Prefetcher {
@@ -49,14 +59,14 @@ export class Executor implements Prefetcher {
   readonly #options: ExecutorOptions
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
   #wallReadAt = Number.NEGATIVE_INFINITY
-  /** For the next command whose outcome is not known at once. */
+  /** A preallocated DeferredResult for the next command that cannot complete synchronously. */
   #deferred = new DeferredResult()
 
   constructor(options: ExecutorOptions) {
     this.#options = options
   }
 
-  /** execute is begin for those who await: what comes later is a promise. */
+  /** Runs a command like `begin`, but returns a promise instead of a DeferredResult. */
   execute(command: ByteCommand, origin: Origin): CommandResult | Promise<CommandResult>
   execute(command: ByteCommand, origin: Origin, sink: HitSink): CommandResult | Promise<CommandResult> | undefined
   execute(command: ByteCommand, origin: Origin, sink?: HitSink): CommandResult | Promise<CommandResult> | undefined {
@@ -65,9 +75,10 @@ export class Executor implements Prefetcher {
   }
 
   /**
-   * begin runs a command here or where it belongs. Throws, or fails later with, a RingholdError. With a sink, a hit of this
-   * node goes there before it returns, and it returns undefined; everything else is returned as without one. `heardAt` is
-   * when the command was in this process at the latest, in milliseconds on the monotonic clock. Default: now.
+   * Runs a command locally or forwards it to its coordinator. Errors are RingholdErrors, either thrown or delivered
+   * through the DeferredResult. If `sink` is given, a local hit is written to it and the method returns undefined.
+   *
+   * `receivedAt` is a monotonic time, in milliseconds, by which the command had reached this process. Default: now.
    */
   begin(
     input: ByteCommand,
@@ -84,7 +95,10 @@ export class Executor implements Prefetcher {
     return result
   }
 
-  /** Apart from begin, which would otherwise make room for what this function keeps with each command. */
+  /**
+   * Records a sampled command's latency. It is separate from `begin` because the closure would make V8 allocate a
+   * context for every command.
+   */
   #recordLatency(
     result: CommandResult | DeferredResult | undefined,
     startedAt: number,
@@ -127,9 +141,9 @@ export class Executor implements Prefetcher {
   }
 
   /**
-   * A get may be answered as of when it was heard, for it was under way by then: of many that came together one look at the
-   * clock is enough, and they take a tenth less. Whatever changes something is stamped and fenced as of now: the process may
-   * have been stopped between two commands.
+   * Updates the time that the next command sees. A get may use the time when it was received, so a batch of gets needs
+   * only one clock read, which saves about 10%. Writes always read the clock, because their version and fencing check
+   * must account for a process pause between two commands.
    */
   #readClocks(receivedAt?: number): void {
     const { now, wallMs } = this.#options

@@ -1,9 +1,10 @@
 /**
- * Hints: which keys an owner missed while it did not answer. When it answers again it is sent what these keys hold then,
- * in the order in which they were written. A hint is a key, not a value: small, and never out of date. It goes with the identity
- * of the write, as far as that made what the key holds or is counted in it: the owner must know it when it comes again.
+ * Hinted handoff. Records which keys an owner missed while it was unreachable, and sends it their current contents, in
+ * write order, when it replies again.
  *
- * They are bounded in bytes and in age; what is let go is left to repair.
+ * A hint stores a key rather than a value, so it is small and never outdated. It also carries the write's idempotency
+ * key, so that the owner can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
+ * ones that are dropped.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'
@@ -15,9 +16,9 @@ import { TokenSet } from '../token-set.ts'
 import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
 import type { Write } from './write.ts'
 
-/** What a hint takes beyond its key. */
+/** The estimated memory of a hint, not counting its key. */
 const overheadBytes = 64
-/** Hints of one request at most. */
+/** The maximum number of hints replayed in one request. */
 const batchMax = 256
 /** A large replay gets more time, because repeating one that is merely slow would add to the load that delays it. */
 const slowestBytesPerMs = 2_048
@@ -32,7 +33,7 @@ interface Hint {
 interface HintBacklog {
   hints: Hint[]
   bytes: number
-  /** How many of them are on their way. */
+  /** How many hints at the front of the backlog are being replayed. */
   inFlight: number
 }
 
@@ -78,7 +79,10 @@ export class HintedHandoff {
     return tokens
   }
 
-  /** keep remembers that an owner missed a key, or gives up when there is no room for that. */
+  /**
+   * Stores a hint that an owner missed a write. If the owner's backlog is full, the write is left to anti-entropy
+   * repair.
+   */
   add(owner: string, { place: { token, cache, key }, change: { version }, idempotencyKey }: Write): void {
     const backlog = this.#backlog(owner)
     const bytes = key.length + overheadBytes
@@ -86,7 +90,7 @@ export class HintedHandoff {
       this.leaveToRepair(owner, { token })
       return
     }
-    // The key is part of what was received: a copy does not keep all of that.
+    // Copy the key, because it is a view that would keep the whole receive buffer alive.
     const place = { token, cache, key: new Uint8Array(key) }
     // A taken value would use the memory that hints save, so only the idempotency key of a take is kept.
     const known = idempotencyKey?.savedReply?.type === 'hit' ? { ...idempotencyKey, answer: undefined } : idempotencyKey
@@ -95,12 +99,12 @@ export class HintedHandoff {
     this.#size++
   }
 
-  /** giveUp leaves it to repair what an owner missed. */
+  /** Schedules anti-entropy repair for a token in which an owner missed a write. */
   leaveToRepair(owner: string, { token }: Pick<KeyLocation, 'token'>): void {
     this.#repair.ownerMissed(token, owner)
   }
 
-  /** replay sends an owner what it missed, one request at a time. */
+  /** Sends an owner its next batch of hints, unless a batch is already in flight. */
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
     if (backlog === undefined || backlog.inFlight > 0 || this.#context.isAway(owner)) return
@@ -126,13 +130,13 @@ export class HintedHandoff {
     this.#context.sendRequest(owner, { type: 'apply', copies: records }, onResult, timeoutMs)
   }
 
-  /** clear forgets all: what they stand for is not in the store any more. */
+  /** Discards all hints. Called when the store is emptied. */
   clear(): void {
     this.#backlogs.clear()
     this.#size = 0
   }
 
-  /** tick lets go of what is too old, and tries owners that have said nothing for a while. */
+  /** Drops expired hints and periodically retries the owners that still have a backlog. */
   tick(): void {
     const { now, settings } = this.#context
     if (now < this.#tryAt || this.#size === 0) return

@@ -1,7 +1,3 @@
-/**
- * Increments in flight: the next one of the same number goes on from what the last one makes of it, and does not wait until that is
- * applied. Copies travel in the order of their versions, so whoever has the later one has the effect of all before it.
- */
 import type { CommandView } from '@ringhold/sdk/protocol'
 import type { Entry } from '../../store/store.ts'
 import { isSameKey } from '../key-reference.ts'
@@ -12,8 +8,13 @@ interface IncrementRun {
   size: number
 }
 
+/**
+ * Tracks in-flight increments, so that the next increment of a counter can build on the previous one without waiting
+ * for it to be applied. This is safe because records are replicated in version order, and a later value includes all
+ * earlier increments.
+ */
 export class PipelinedIncrements {
-  /** By the slot of their key. */
+  /** The in-flight increments, by the hash slot of their key. */
   readonly #runs = new Map<number, IncrementRun>()
 
   started(write: Write): void {
@@ -30,7 +31,10 @@ export class PipelinedIncrements {
     if (run !== undefined && --run.size === 0) this.#runs.delete(keySlot)
   }
 
-  /** last is the number as it will be, where all `inFlight` writes of the slot are increments of this key. */
+  /**
+   * Returns the entry that a counter will have after its in-flight increments. Returns undefined unless all `inFlight`
+   * writes in the slot are increments and the last one is for this key.
+   */
   last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)
     if (run?.size !== inFlight) return undefined

@@ -1,11 +1,4 @@
-/**
- * Records which tags were invalidated while leases were held, because a value that was loaded under a lease must not
- * be stored if one of its tags was invalidated during the load.
- *
- * Invalidations are numbered, and a lease remembers the number at which it was granted. Recording one therefore costs
- * the same however many leases there are. When the record is full, the cache with the most tags forgets its older
- * half, and every tag of that cache counts as invalidated for the leases that are older than what remains.
- */
+/** The tags that were invalidated in one cache while it had leases. */
 interface CacheRecord {
   /** The number of leases in the cache. The record is dropped with the last one. */
   leases: number
@@ -15,6 +8,14 @@ interface CacheRecord {
   floor: number
 }
 
+/**
+ * Records which tags were invalidated while leases were held, because a value that was loaded under a lease must not be
+ * stored if one of its tags was invalidated during the load.
+ *
+ * Invalidations are numbered, and a lease remembers the number at which it was granted. Recording one therefore costs
+ * the same however many leases there are. When the record is full, the cache with the most tags forgets its older half,
+ * and every tag of that cache counts as invalidated for the leases that are older than what remains.
+ */
 export class InvalidatedTags {
   readonly #caches = new Map<string, CacheRecord>()
   readonly #sizeMax: number
@@ -37,7 +38,7 @@ export class InvalidatedTags {
     else record.leases++
   }
 
-  /** Counts the end of a lease. */
+  /** Records that a lease has ended, and forgets the cache's invalidations if it was the last one. */
   release(cache: string): void {
     const record = this.#caches.get(cache) as CacheRecord
     if (--record.leases > 0) return

@@ -1,17 +1,20 @@
-/** Later stands for an outcome that comes with a later input. A stream has thousands under way, and a promise takes ten objects for each. */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { CommandCallback, CommandResult } from './executed.ts'
 
+/**
+ * A lightweight alternative to a promise, for a command that completes later. One stream can have thousands of commands
+ * in flight, and a promise would allocate about ten objects for each.
+ */
 export class DeferredResult implements CommandCallback {
   #done: CommandCallback | undefined = undefined
   #onEnd: (() => void)[] | undefined = undefined
 
-  /** tell names the one who takes the outcome. To be called at once. */
+  /** Sets the callback that receives the result. Call it synchronously, because an earlier result is not stored. */
   deliverTo(done: CommandCallback): void {
     this.#done = done
   }
 
-  /** onEnd has a function called when it is over, whatever has come of it. */
+  /** Registers a function to call when the command completes, whether it succeeds or fails. */
   onEnd(ended: () => void): void {
     this.#onEnd = [...(this.#onEnd ?? []), ended]
   }

@@ -1,21 +1,22 @@
 /**
- * Leases: who loads what the fleet lacks. There is one for a key at most, with the node that coordinates the key, in memory only.
+ * Leases prevent a cache stampede by letting only one client load a missing key. Each key has at most one lease, kept
+ * in its coordinator's memory.
  *
- *      ask ─┬─► given ───────────► the key is written to: the lease is gone, and whoever waits is told
- *           └─► another has it ─┬─► the same
- *                               ├─► it was given up: whoever waits loads without one
- *                               ├─► its time is over: the first who waits has it
- *                               └─► waited long enough: may ask again
+ *      request ─┬─► granted ─────────► the key is written: the lease ends and the waiters are notified
+ *               └─► already held ─┬─► the key is written: as above
+ *                                 ├─► the holder releases it: the waiters load without a lease
+ *                                 ├─► it expires: the first waiter gets it
+ *                                 └─► the wait times out: the client may request it again
  *
- * A value that was loaded is stored only under a lease that is still there: whatever happened to the key meanwhile has ended it.
- * A node that takes a token over knows nothing of its leases: that costs one more load. Keys are told apart by 32 bits of a hash;
- * of two that share them one waits for the other, or loads once more.
+ * A loaded value is stored only if its lease is still valid, and any change to the key ends the lease. Leases do not
+ * move with a token, so a change of coordinator costs one extra load. Keys are identified by a 32-bit hash; on a
+ * collision, one key waits for the other or is loaded again.
  */
 import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
 import { tagHashes } from '../../store/tag-log.ts'
 import { InvalidatedTags } from './invalidated-tags.ts'
 
-/** KeyPlace is a key of a cache, and the token that it belongs to. */
+/** The key that a lease is for, with its cache and ring token. */
 export interface LeasedKey {
   readonly token: number
   readonly cache: string
@@ -23,17 +24,18 @@ export interface LeasedKey {
 }
 
 /**
- * Answer is what becomes of an request. 'held': another has the lease, still. 'changed': the key is not as it was any more. 'free': the
- * holder has nothing to share, so that all who wait had better load at once, not one behind the other.
+ * The result of a lease request. 'given': the lease was granted. 'held': another client still holds it. 'changed': the
+ * key was written or invalidated. 'free': the holder released it without a value, so all waiters should load
+ * concurrently rather than in turn.
  */
 export type LeaseResult = 'given' | 'held' | 'changed' | 'free'
 
 export interface LeaseRequest {
-  /** The number that its holder has chosen for it. Who asks again with the same one still has it. */
+  /** The lease id, chosen by the client. Requesting the same id again renews the lease. */
   readonly lease: number
-  /** For how long it is given, in milliseconds. */
+  /** The duration of the lease in milliseconds. */
   readonly ttlMs: number
-  /** How long to wait for that of another. */
+  /** How long to wait, in milliseconds, if another client holds the lease. */
   readonly waitMs: number
   readonly now: number
   /** The number of the requesting client. Clients without one, such as plain HTTP clients, count as a single client. */
@@ -59,36 +61,39 @@ interface Lease {
 /** The leases that one client holds in one cache. */
 interface LeaseHolder {
   readonly name: string
-  /** The hashes of their keys, oldest first. */
+  /** The hashes of the leased keys, oldest first. */
   readonly hashes: Set<number>
 }
 
 export interface LeasesLimits {
-  /** The most leases at a time. Beyond it, the holder with the most leases loses its oldest one. */
+  /** The maximum number of leases. Beyond it, the holder with the most leases loses its oldest one. */
   readonly leasesMax: number
-  /** Who waits for them, all together. Who comes then is told to ask again. */
+  /** The maximum number of requests waiting for leases. Further requests get 'held' immediately and must retry. */
   readonly waitersMax: number
   /** The most tag invalidations that are remembered for loads in progress. */
   readonly invalidatedTagsMax: number
 }
 
-/** A lease is given for so long at most: its holder prolongs it. */
+/** The maximum duration of a lease. A holder that needs longer renews it. */
 const ttlMsMax = 60_000
-/** Less than the time that a node waits for the answer to a command that it has passed on. */
+/** The longest that a request waits for a lease. It must be shorter than the timeout of a forwarded command. */
 const waitMsMax = 500
 
 const defaultLimits: LeasesLimits = { leasesMax: 65_536, waitersMax: 65_536, invalidatedTagsMax: 65_536 }
 
 export class Leases {
-  /** By the hash of their keys. */
+  /** The active leases, by the hash of their cache and key. */
   readonly #leases = new Map<number, Lease>()
   readonly #holders = new Map<string, LeaseHolder>()
-  /** The holder with the most leases, as of the last grant to each. A client that floods the table is soon this one. */
+  /**
+   * The holder with the most leases, updated on each grant. A client that floods the lease table soon becomes this
+   * holder, and so evicts only its own leases.
+   */
   #largest: LeaseHolder | undefined
   readonly #invalidated: InvalidatedTags
   readonly #limits: LeasesLimits
   #waiting = 0
-  /** Nothing ends by itself before. */
+  /** The earliest time at which a lease can expire or a waiter can time out. */
   #dueAt = Number.POSITIVE_INFINITY
 
   constructor(limits: Partial<LeasesLimits> = {}) {
@@ -100,7 +105,10 @@ export class Leases {
     return this.#leases.size
   }
 
-  /** ask returns the answer where it is known at once; otherwise `tell` is called with it, once. */
+  /**
+   * Requests or renews a lease. Returns the result if it is known immediately; otherwise returns undefined and calls
+   * `onResult` once.
+   */
   request(place: LeasedKey, request: LeaseRequest, onResult: (result: LeaseResult) => void): LeaseResult | undefined {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
@@ -117,7 +125,10 @@ export class Leases {
     return undefined
   }
 
-  /** isHeld tells whether a lease is still there, and nothing has happened to its key, nor to these tags. */
+  /**
+   * Returns whether a lease is still valid: it has not expired, its key has not changed, and none of `tags` has been
+   * invalidated since it was granted.
+   */
   isHeld(place: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
@@ -127,14 +138,14 @@ export class Leases {
     return !isInvalidated
   }
 
-  /** end gives a lease up. */
+  /** Releases a lease without storing a value. */
   release(place: LeasedKey, lease: number): void {
     const hash = hashOf(place)
     const present = this.#leases.get(hash)
     if (present?.id === lease) this.#drop(hash, present, 'free')
   }
 
-  /** changed says that a key was written to or deleted. Cheap as long as there are no leases. */
+  /** Ends the lease on a key that was written or deleted. Returns immediately if there are no leases. */
   changed(place: LeasedKey): void {
     if (this.#leases.size === 0) return
     const hash = hashOf(place)
@@ -142,18 +153,21 @@ export class Leases {
     if (present !== undefined) this.#drop(hash, present, 'changed')
   }
 
-  /** cut says that a whole cache was cleared, or a tag in it: which keys have that is known only when they are loaded. */
+  /**
+   * Ends all leases in a cleared cache, or records an invalidated tag. Tags are checked later, because a value's tags
+   * are unknown until it has been loaded.
+   */
   invalidated(cache: string, tag?: number): void {
     if (tag !== undefined) this.#invalidated.add(cache, tag)
     else for (const [hash, lease] of this.#leases) if (lease.cache === cache) this.#drop(hash, lease, 'changed')
   }
 
-  /** keep drops the leases of all tokens but those that this node still coordinates. */
+  /** Drops the leases of tokens that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
     for (const [hash, lease] of this.#leases) if (!isOurs(lease.token)) this.#drop(hash, lease, 'held')
   }
 
-  /** tick ends what is over. */
+  /** Expires leases and times out waiters. */
   tick(now: number): void {
     if (now < this.#dueAt) return
     this.#dueAt = Number.POSITIVE_INFINITY
@@ -199,7 +213,7 @@ export class Leases {
     if (holder.hashes.size === 0) this.#holders.delete(holder.name)
   }
 
-  /** The first who waits has the lease now. */
+  /** Passes an expired lease to its first waiter, if there is one. */
   #grantToNext(hash: number, lease: Lease, now: number): void {
     const [next, ...waiters] = lease.waiters
     this.#remove(hash)

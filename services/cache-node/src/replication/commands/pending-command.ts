@@ -1,45 +1,53 @@
-/** PendingCommand is a command that cannot be answered in the call it came with, on its way through this node. */
 import type { CommandView, ErrorCode, Version } from '@ringhold/sdk/protocol'
 import type { Origin } from '../ownership/decide.ts'
 import type { KeyReference } from '../wire/messages.ts'
 import type { CommandCallback } from './executed.ts'
 
-/** Line is what one client has sent to one key and is not done, see client-order.ts. */
+/** One client's unfinished commands on one key, which `ClientOrder` keeps in order. */
 export interface ClientQueue extends KeyReference {
   readonly client: number
-  /** How many have their turn, and whether that is a write. */
+  /** The number of the queue's commands that are running: either one write (`isWriting`) or any number of reads. */
   inFlight: number
   isWriting: boolean
   readonly behind: PendingCommand[]
 }
 
+/** The routing state of a command that could not be completed synchronously. */
 export interface PendingCommand {
   readonly command: CommandView
   readonly token: number
   readonly origin: Origin
   readonly done: CommandCallback
-  /** When its caller gets an error instead. */
+  /** The monotonic time at which the command times out. */
   dueAt: number
-  /** Where later commands of its client wait for it, or it for earlier ones. */
+  /** The queue that orders this command among its client's other commands on the same key. */
   queue: ClientQueue | undefined
-  /** Whether it counts among those that wait. */
+  /** Whether the command counts against the limit on waiting commands. */
   isAdmitted: boolean
-  /** The owner to ask next: those before it cannot be reached. It counts for the ring with this checksum only. */
+  /**
+   * The index of the next owner to try; earlier owners were unreachable. It is valid only for the ring whose checksum
+   * is `rankedUnder`.
+   */
   rank: number
   rankedUnder: string
-  /** When it was tried with the first owner. */
+  /** The time when the command was last tried on the token's first owner. */
   firstTriedAt: number
-  /** Whether it went to whoever had the token until it is claimed here. */
+  /**
+   * Whether the command was already forwarded to the token's previous coordinator while this node's claim is pending.
+   */
   isSentToPreviousHolder: boolean
-  /** How long it pauses before it is decided anew. */
+  /** The delay before the command is routed again, which doubles with each retry. */
   backoffMs: number
-  /** Whether its key was brought in from where its token comes from. */
+  /** Whether the command's key has been fetched from the token's previous holders. */
   isFetched: boolean
-  /** Whether somebody may have executed it without saying so. */
+  /** Whether another node may have executed the command without confirming it. */
   mayBeExecuted: boolean
-  /** Of a write: a version below the one that whoever is asked now would give it. */
+  /**
+   * For a forwarded write, a version reserved when it was sent. It is lower than any version that the receiving node
+   * would assign.
+   */
   reserved: Version
-  /** What its caller is told when its time is up, and what it waited for last. */
+  /** The error code to report if the command times out. `waitReason` says what it last waited for. */
   timeoutCode: ErrorCode
   waitReason: string
 }

@@ -1,9 +1,8 @@
 /**
- * Replicas: sending writes to the other owners of their tokens. All that is written before the effects are taken leaves
- * as one request for each owner.
+ * Sends writes to the other owners of their tokens. All writes between two flushes go out as one request per owner.
  *
- * An owner that does not answer in time costs one wait, not one for each write: it is skipped from then on, but for one
- * attempt every replicaTimeoutMs, until it answers anything. What it missed is kept as hints.
+ * An unresponsive owner causes one timeout rather than one per write. After that it is skipped, except for one attempt
+ * every `replicaTimeoutMs`, until it replies to any request. The writes that it misses are kept for hinted handoff.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -12,17 +11,17 @@ import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
 import type { Write } from './write.ts'
 
-/** Copies of one request at most. */
+/** The maximum number of records in one replication request. */
 const batchMax = 1_024
 const none: readonly Replica[] = []
 
-/** Link is one owner, and what is to leave for it. */
+/** One peer that receives replicated writes, and the batch that is buffered for it. */
 export class Replica {
   readonly name: string
   records: ReplicatedRecord[] = []
   writes: Write[] = []
   bytes = 0
-  /** When to try it again; undefined: it answers. */
+  /** When to try this unresponsive replica again, or undefined if it is responding. */
   retryAt: number | undefined = undefined
 
   constructor(name: string) {
@@ -35,19 +34,21 @@ export class Replicas {
   readonly #hints: HintedHandoff
   readonly #replicas = new Map<string, Replica>()
   /**
-   * By token the number of its list, as far as it was asked for under the present ring; 0: it was not. Tokens with the same
-   * owners share one: a list for each would lie apart, and every write would wait for the memory twice.
+   * For each token, the index of its replica list in `#lists`, or 0 if not yet computed for this ring. Tokens with the
+   * same owners share a list, because 16,384 separate lists would cost every write two CPU cache misses.
    */
   readonly #listOf = new Uint16Array(tokenCount)
-  /** Those whose list is empty: a bitmap that stays in the processor's caches, for the question that every write asks. */
+  /**
+   * The tokens that have no replicas. Every write checks this bitmap, which is small enough to stay in the CPU cache.
+   */
   readonly #unreplicated = new TokenSet()
-  /** By their numbers; the first stands for those that were not asked for. */
+  /** The distinct replica lists. Index 0 is a placeholder that means "not computed yet". */
   readonly #lists: (readonly Replica[])[] = [[]]
   readonly #numbers = new Map<string, number>()
   #pending: Replica[] = []
-  /** How many copies there are to flush. */
+  /** The number of records waiting to be flushed to replicas. */
   buffered = 0
-  /** Bytes of keys and values that were sent. */
+  /** The total bytes of keys and values sent to replicas. */
   bytesSent = 0
 
   constructor({ context, hints }: { context: ReplicationContext; hints: HintedHandoff }) {
@@ -63,7 +64,7 @@ export class Replicas {
     for (const name of this.#replicas.keys()) if (!this.#context.view.has(name)) this.#replicas.delete(name)
   }
 
-  /** of lists the owners of a token but this node. */
+  /** Returns the token's available owners, excluding this node. */
   of(token: number): readonly Replica[] {
     if (this.#unreplicated.has(token)) return none
     if (this.#listOf[token] === 0) this.#listOf[token] = this.#numberOf(token)
@@ -72,7 +73,10 @@ export class Replicas {
     return replicas
   }
 
-  /** send returns whether the write is told how that went; false: the owner is skipped, and a hint is kept for it. */
+  /**
+   * Buffers a record for a replica and returns true; the write's `onReplicaResult` is called later. If the replica is
+   * being skipped as unresponsive, stores a hint instead and returns false.
+   */
   send(replica: Replica, record: ReplicatedRecord, write: Write): boolean {
     const { now, settings } = this.#context
     if (replica.retryAt !== undefined) {
@@ -91,7 +95,7 @@ export class Replicas {
     return true
   }
 
-  /** flush sends what has come together. */
+  /** Sends the buffered records, as one request per replica. */
   flush(): void {
     if (this.buffered === 0) return
     const pending = this.#pending
@@ -100,7 +104,7 @@ export class Replicas {
     for (const replica of pending) this.#flush(replica)
   }
 
-  /** heard says that a member answered something. */
+  /** Marks a member as responsive again, and replays its hints. */
   noteReply(member: string): void {
     const replica = this.#replicas.get(member)
     if (replica !== undefined) replica.retryAt = undefined

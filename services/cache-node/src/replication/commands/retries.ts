@@ -1,8 +1,8 @@
 /**
- * Retries answers the writes that the deduplication table knows, without executing them again.
+ * Answers retried writes from the deduplication table, without executing them again.
  *
  * The table cannot say how many nodes hold a write: a replica never learns that, and after a failover the first count
- * is out of date. So the coordinator sends the key's present record to the other owners, and counts their confirmations
+ * is out of date. So the coordinator sends the key's current record to the other owners, and counts their confirmations
  * as it does for a new write. A record that has expired or been evicted since counts as one copy.
  */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
@@ -23,7 +23,10 @@ export class Retries {
     this.#replicas = replicas
   }
 
-  /** Throws if a write that is not in the table may have been dropped from it. A lease request is never in it. */
+  /**
+   * Throws if a write that is missing from the deduplication table may have been evicted from it. Lease requests are
+   * exempt, because they are never recorded.
+   */
   checkIsNew(command: CommandView): void {
     if (command.type === 'lease' || !this.#context.dedup.mayBeForgotten(command)) return
     throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
@@ -42,7 +45,10 @@ export class Retries {
     throw this.#unknown(`an earlier attempt has executed the ${command.type}, and its value is no longer available`)
   }
 
-  /** Returns a known outcome with its present number of copies, or undefined if `done` gets it later. */
+  /**
+   * Replicates a retried write's key again and reports the first outcome with the current number of copies. Returns
+   * that outcome, or undefined if `done` will receive it later.
+   */
   confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
     const { store, now, self } = this.#context
     const others = this.#replicas.of(command.token)
@@ -77,7 +83,10 @@ export class Retries {
     return { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, now) }
   }
 
-  /** Clients of every version know this code, and its `executed` is 'unknown'. */
+  /**
+   * Returns an error saying that the write's outcome is unknown. It uses RINGHOLD_OWNER_TIMEOUT because clients of
+   * every version read that code as `executed: 'unknown'`.
+   */
   #unknown(detail: string): RingholdError {
     return new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
   }

@@ -1,13 +1,15 @@
 /**
- * Routing: where a command is executed, and getting it there.
+ * Decides which node executes a command, and gets the command there.
  *
- *      decide ─┬─► here      the key is fetched first while its token syncs
- *              ├─► wait      until something changes
- *              ├─► pass on   to the coordinator ──► refused, or silent and suspect ──► the next owner …
- *              └─► refuse                                                             … who is this node: provisionally
+ *      decide ─┬─► here      after fetching the key, if its token is still syncing
+ *              ├─► wait      until the token's ownership changes
+ *              ├─► forward   to the coordinator; if it is unreachable, or suspect and silent, to the next owner;
+ *              │             if that owner is this node, it fails over and coordinates the token provisionally
+ *              └─► refuse
  *
- * A node coordinates in the stead of another only when it could not reach any owner before it, and was its replica when
- * it went (failovers.ts). So two coordinators at once take a broken link, or one that is so slow that its node is suspect.
+ * A node fails over only if it cannot reach any earlier owner and was a replica when the coordinator disappeared (see
+ * `Failover`). A token can therefore have two coordinators only if a link is broken, or so slow that a node becomes
+ * suspect.
  */
 import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -26,11 +28,14 @@ import type { PendingCommand } from './pending-command.ts'
 import type { WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
-/** How long nobody else tries what just failed. */
+/** How long other commands skip a member after it was found unreachable. */
 const unreachableMs = 250
-/** A client's commands on one key are passed on one by one: with more than these behind one, to claim its token is quicker. */
+/**
+ * A client's commands on one key are forwarded one at a time. If more than this many are queued, waiting for the claim
+ * is faster than forwarding them to the previous coordinator.
+ */
 const behindMax = 8
-/** What a node answers that is not ready for the token yet: asking again helps. */
+/** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
 const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
 
 export interface RoutingOptions {
@@ -49,7 +54,7 @@ export interface RoutingOptions {
 export class Routing {
   readonly #options: RoutingOptions
   readonly #context: ReplicationContext
-  /** When a member could not be reached last; forgotten when it answers. */
+  /** The time when each member was last found unreachable. An entry is removed when the member is heard from again. */
   readonly #unreachableAt = new Map<string, number>()
 
   constructor(options: RoutingOptions) {
@@ -57,13 +62,16 @@ export class Routing {
     this.#context = options.context
   }
 
-  /** heard says that a member answered. */
+  /** Records that a message arrived from a member, which is therefore reachable. */
   noteContact(member: string): void {
     this.#unreachableAt.delete(member)
     this.#options.failovers.heard(member)
   }
 
-  /** start returns the outcome of a pending command where it is known at once; undefined: it is told later. Throws what refuses it. */
+  /**
+   * Starts routing a command. Returns its result if that is known immediately, or undefined if its callback will
+   * receive it later. Throws if the command is refused.
+   */
   start(pending: PendingCommand): CommandResult | undefined {
     const { waiting } = this.#options
     if (waiting.order.blockingQueue(pending.command, pending.origin) !== undefined) {
@@ -88,7 +96,7 @@ export class Routing {
     const owners = ring.owners(token)
     const decision = decide({ self, answers: answers(now), origin, state: ownership.state(token), owners })
     if (decision.type === 'refuse') throw this.#refusal(decision)
-    // Whom it could not reach before, it has to try again: the token may have gone to a new process of that name.
+    // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
     if (decision.type !== 'pass-on') pending.rank = 0
     if (decision.type === 'here') {
       if (!this.#fetch(pending)) return undefined
@@ -103,7 +111,10 @@ export class Routing {
     return undefined
   }
 
-  /** The token is to come here. What was passed on is not passed on once more. */
+  /**
+   * Handles a command whose token this node is still claiming: forwards it to the previous coordinator, or parks it
+   * until the claim completes. A command that was already forwarded is never forwarded again.
+   */
   #awaitClaim(pending: PendingCommand): void {
     const { claims, waiting } = this.#options
     const { token, origin } = pending
@@ -120,7 +131,7 @@ export class Routing {
     waiting.park(pending)
   }
 
-  /** resume goes on with a pending command, in a later input than the one that it came with. */
+  /** Routes a waiting command again, and delivers any result or error to its callback. */
   resume(pending: PendingCommand): void {
     const { waiting } = this.#options
     try {
@@ -141,7 +152,10 @@ export class Routing {
     pending.done.fail(pending.mayBeExecuted && pending.command.isWrite ? withUnknownOutcome(error) : error)
   }
 
-  /** Whether the key can be relied on now; otherwise the pending command goes on when it was fetched. */
+  /**
+   * Returns whether the local copy of the command's key is up to date. If not, fetches the key from peers and resumes
+   * the command afterwards.
+   */
   #fetch(pending: PendingCommand): boolean {
     const { sync, waiting } = this.#options
     if (pending.isFetched || sync.isSettled(pending.token)) return true
@@ -151,7 +165,8 @@ export class Routing {
     let isDone = false
     sync.fetchKey({ token, cache: command.cache, key: command.key }, (isFetched) => {
       isDone = true
-      // The version of an unconditional write is higher than whatever could have been fetched, unless it comes again.
+      // An unconditional write can proceed even if the fetch failed, because its version will be higher than any
+      // existing one. That does not hold for a retry with a reserved version.
       pending.isFetched = isFetched || (isBlindWrite(command) && command.reserved === 0)
       if (isReturned && pending.isFetched) this.resume(pending)
       else if (isReturned) this.#retry(pending)
@@ -189,7 +204,7 @@ export class Routing {
     return undefined
   }
 
-  /** All owners before this node are out of reach. */
+  /** Takes over a token provisionally, because all owners ranked before this node are unreachable. */
   #failOver(pending: PendingCommand): CommandResult | undefined {
     const { ownership } = this.#options
     const coordinator = this.#context.ring.coordinator(pending.token)
@@ -208,7 +223,8 @@ export class Routing {
     const isSuspect = this.#isSuspect(owner)
     const leftMs = Math.max(1, Math.min(pending.dueAt - now, settings.commandTimeoutMs))
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : leftMs
-    // Who was asked for a failover asks for none: so a command passes two nodes at most before it is executed.
+    // A node that received a failover request never sends one, so a command passes through at most two nodes before it
+    // is executed.
     const failover = rank > 0 && origin !== 'failover'
     if (command.isWrite) this.#prepareWrite(pending, leftMs)
     const request = failover
@@ -222,7 +238,10 @@ export class Routing {
     )
   }
 
-  /** Whoever executes it is to know it again, and how long it may be begun: from the time of the fleet that the request names. */
+  /**
+   * Prepares a write for forwarding: reserves a version, and attaches an idempotency key and a deadline. The deadline
+   * is relative to the request's hybrid clock timestamp.
+   */
   #prepareWrite(pending: PendingCommand, leftMs: number): void {
     const { command } = pending
     const { clock, wallMs, forwarder } = this.#context
@@ -267,7 +286,8 @@ export class Routing {
     type: 'refused' | 'failed',
   ): void {
     const { now } = this.#context
-    // It was a process before the present one that did not answer.
+    // If the owner has been heard from since the request was sent, it has restarted, and only its previous process
+    // failed to reply.
     const isBack = this.#options.failovers.hasHeard(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
     if (type === 'failed') markInDoubt(pending)
@@ -308,18 +328,24 @@ export class Routing {
   }
 }
 
-/** Somebody may have executed it: whoever executes it from now on, and does not know of that, must not overwrite what came after. */
+/**
+ * Marks a command as possibly executed. From now on it keeps its reserved version, so that a node that executes it
+ * again cannot overwrite later writes.
+ */
 function markInDoubt(pending: PendingCommand): void {
   pending.mayBeExecuted = true
   pending.command.reserved ||= pending.reserved
 }
 
-/** Whether executing a command twice is not the same as once: the first release does not know again what comes again. */
+/**
+ * Returns whether executing a command twice could give a different result. Conditional writes could, because nodes of
+ * version 0.1.0 do not deduplicate retries.
+ */
 function isUnsafeToRepeat({ command }: PendingCommand): boolean {
   return command.condition !== undefined
 }
 
-/** Whether a command is a write that does not ask what is there. */
+/** Returns whether a command is a write that does not depend on the key's current entry. */
 function isBlindWrite(command: CommandView): boolean {
   return command.isWrite && command.condition === undefined && !isDerived(command)
 }
