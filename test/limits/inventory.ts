@@ -238,10 +238,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'waiting commands are limited in number and time out': ['replication/settings#waitingMax'],
   },
   'node/replication/retries': {
-    'a retry that has left the deduplication table is refused by the coordinator and by the replica': [
+    'a retry that is no longer in the deduplication table is rejected by the coordinator and by the replica': [
       'replication/settings#dedupWritesMax',
     ],
-    'a joining coordinator refuses the retries whose outcomes it was not handed': [
+    'a joining coordinator rejects retries whose outcomes were not included in the handover': [
       'replication/settings#dedupHandoverMax',
     ],
   },

@@ -1,7 +1,6 @@
 /**
- * Some nodes without sockets: stores, the parts that move copies, and a network of virtual milliseconds between them.
- * Who coordinates what is set by hand. Messages take a millisecond unless a test says otherwise; a node that is cut off
- * neither sends nor hears.
+ * A test harness for rebalancing and anti-entropy repair. It runs a few nodes without sockets, on a network in virtual
+ * time. The test assigns token ownership directly. A message takes 1 ms unless the test overrides that.
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
 import { Ring } from '@ringhold/sdk/ring'
@@ -38,7 +37,7 @@ export interface Node {
   readonly holder: Holder
   readonly store: ByteStore
   readonly parts: DataParts
-  /** Neither sends nor hears. */
+  /** While true, the node is partitioned from all others and neither sends nor receives messages. */
   isCutOff: boolean
 }
 
@@ -49,7 +48,7 @@ export interface PeersOptions {
   readonly bytesMax?: number
 }
 
-/** Sent is a request that reached a node, and what it answered. */
+/** A request that reached a node, with that node's reply. */
 export interface Sent {
   readonly from: string
   readonly to: string
@@ -59,9 +58,9 @@ export interface Sent {
 
 export class Peers {
   now = 1_000
-  /** What a request, and its answer, take each way. */
+  /** Returns the one-way latency of a request and of its reply. */
   latencyMsOf: (request: PeerRequest) => number = () => 1
-  /** Every exchange so far. */
+  /** Every request delivered so far, with its reply. */
   readonly sent: Sent[] = []
   readonly nodes = new Map<string, Node>()
   readonly #members = new Map<string, Member>()
@@ -76,7 +75,7 @@ export class Peers {
     this.#tick()
   }
 
-  /** start begins a node with an empty store; one of the same name is forgotten. */
+  /** Starts a node with an empty store, replacing any existing node of the same name. */
   start(name: string): Node {
     const settings = { ...defaultReplicationSettings, ...this.#options.settings }
     const bytesMax = this.#options.bytesMax ?? 16 * 1_048_576
@@ -118,7 +117,7 @@ export class Peers {
     return this.nodes.get(name) as Node
   }
 
-  /** ring tells all nodes of a ring of these members. */
+  /** Gives every node a ring made of the named members. */
   ring(names: readonly string[]): void {
     this.#ringNames = names
     this.#tellView()
@@ -129,7 +128,10 @@ export class Peers {
     this.#tellView()
   }
 
-  /** claim hands the tokens of the present ring over as a claim does: with the digests of all others. */
+  /**
+   * Assigns each token to its coordinator in the current ring, as a completed claim would, and passes it the other
+   * nodes' digests.
+   */
   claim(): void {
     for (const node of this.nodes.values()) {
       for (const token of node.holder.tokens) {
@@ -148,7 +150,7 @@ export class Peers {
     this.#flush()
   }
 
-  /** claimed tells a node that it has claimed tokens, all others having answered. */
+  /** Notifies a node that its claim for these tokens has completed with replies from all reachable nodes. */
   claimed(name: string, tokens: TokenSet): void {
     const digests = new Map<string, TokenDigest[]>()
     for (const other of this.nodes.values()) {
@@ -194,20 +196,23 @@ export class Peers {
     return this.node(name).store.change(this.place(key), this.now)
   }
 
-  /** version is that of an entry; negative for a tombstone; undefined where there is neither. */
+  /**
+   * Returns the version of a key on a node: positive for an entry, negated for a tombstone, and undefined if there is
+   * neither.
+   */
   version(name: string, key: string): number | undefined {
     const change = this.change(name, key)
     return change === undefined ? undefined : change.type === 'entry' ? change.version : -change.version
   }
 
-  /** write is what a coordinator does: to the replicas, then to itself. */
+  /** Stores a version of a key on all its owners, as a fully replicated write would. */
   write(name: string, key: string, version: number): void {
     const place = this.place(key)
     const { ring } = this.node(name).core
     for (const owner of ring.owners(place.token)) this.put(owner, key, { version })
   }
 
-  /** run lets time pass. */
+  /** Advances virtual time by `ms` and runs the events that become due. */
   run(ms: number): void {
     const until = this.now + ms
     for (;;) {
@@ -221,7 +226,7 @@ export class Peers {
     this.now = until
   }
 
-  /** runUntil lets time pass until something is so; false when it is not so in time. */
+  /** Advances virtual time until the condition holds. Returns false if it does not hold within `msMax`. */
   runUntil(isSo: () => boolean, msMax: number): boolean {
     for (const end = this.now + msMax; this.now < end; ) {
       if (isSo()) return true
@@ -239,7 +244,7 @@ export class Peers {
     this.#at(this.now + tickMs, () => this.#tick())
   }
 
-  /** copiesSent counts copies that were handed out. */
+  /** The total number of replicated records that the nodes have sent in replies. */
   get copiesSent(): number {
     let count = 0
     for (const { reply } of this.sent) if (reply.type === 'copies') count += reply.copies.length

@@ -1,4 +1,4 @@
-/** Comparison of owners, and what follows from what differs. */
+/** Tests anti-entropy repair, in which the owners of a token compare digests and exchange the entries that differ. */
 
 import { tokenOf } from '@ringhold/sdk/ring'
 import fc from 'fast-check'
@@ -19,7 +19,7 @@ const coordinatorOf = (peers: Peers, key: string): string =>
 const listsSince = (peers: Peers, from: number): number =>
   peers.sent.slice(from).filter(({ request }) => request.type === 'list').length
 
-test('an owner that has nothing gets all of it at once, and every key once', async (t) => {
+test('an empty owner is filled promptly, and each key is sent once', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   for (const key of keys) peers.put(coordinatorOf(peers, key), key, { version: 4 })
   peers.claim()
@@ -29,7 +29,7 @@ test('an owner that has nothing gets all of it at once, and every key once', asy
   t.equal(peers.copiesSent, keys.length)
 })
 
-test('who was an owner, pulled all, dropped it as strays and is an owner again pulls it again', async (t) => {
+test('a node that dropped its entries as strays pulls them again when it becomes an owner again', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c'] })
   const ownersOf = (key: string) => peers.node('a').core.ring.owners(peers.place(key).token).join()
   const passing = keys.filter((key) => ownersOf(key) === 'a,c')
@@ -42,13 +42,13 @@ test('who was an owner, pulled all, dropped it as strays and is an owner again p
   t.ok(peers.runUntil(are(4), 3_000))
   peers.ring(['a', 'b', 'c'])
   peers.claim()
-  t.ok(peers.runUntil(are(undefined), 20_000), 'strays go')
+  t.ok(peers.runUntil(are(undefined), 20_000), 'the strays are dropped')
   peers.ring(['a', 'b'])
   peers.claim()
   t.ok(peers.runUntil(are(4), 20_000))
 })
 
-test('what came here since an owner was handed a token is not taken for handed out', async (t) => {
+test('entries that reach the coordinator after a replica was repaired are also sent to that replica', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c'] })
   for (const key of keys) peers.put(coordinatorOf(peers, key), key, { version: 4 })
   peers.claim()
@@ -61,12 +61,12 @@ test('what came here since an owner was handed a token is not taken for handed o
   t.ok(peers.runUntil(areAt('a'), 20_000))
   t.notOk(areAt('b')())
   const lacking = new Set(late.filter((key) => peers.version('b', key) !== 9).map((key) => peers.place(key).token))
-  t.equal(underReplicated(peers), lacking.size, 'it counts as under-replicated until then')
+  t.equal(underReplicated(peers), lacking.size, 'the tokens are under-replicated until the replica has them')
   t.ok(peers.runUntil(areAt('b'), 2_500))
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
 })
 
-test('a write that an owner missed is there after the next comparison', async (t) => {
+test('the next comparison repairs a write that an owner missed', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   for (const key of keys) peers.write(coordinatorOf(peers, key), key, 1)
@@ -81,7 +81,7 @@ test('a write that an owner missed is there after the next comparison', async (t
   t.equal(peers.copiesSent - sent, 1)
 })
 
-test('what is lost without anybody noticing is found by the comparison of all', async (t) => {
+test('the periodic full comparison repairs losses that went unnoticed', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c'], copies: 3 })
   peers.claim()
   for (const key of keys) peers.write(coordinatorOf(peers, key), key, 1)
@@ -93,7 +93,7 @@ test('what is lost without anybody noticing is found by the comparison of all', 
   for (const key of keys.slice(50, 60)) for (const name of ['a', 'b', 'c']) t.equal(peers.version(name, key), 3)
 })
 
-test('what has not changed since two owners agreed costs nothing, but for a look once a minute', async (t) => {
+test('unchanged tokens cause no repair traffic, apart from a full comparison once a minute', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   for (const key of keys) peers.write(coordinatorOf(peers, key), key, 1)
@@ -105,7 +105,7 @@ test('what has not changed since two owners agreed costs nothing, but for a look
   t.ok(peers.node('a').parts.repair.bytesSent - before < 200)
 })
 
-test('what has changed everywhere is compared by blocks, and only what differs by its tokens', async (t) => {
+test('when most tokens have changed, repair compares buckets first, and only then the tokens that differ', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c', 'd', 'e'] })
   const many = Array.from({ length: 20_000 }, (_, index) => `key-${index}`)
   peers.claim()
@@ -130,20 +130,20 @@ test('what has changed everywhere is compared by blocks, and only what differs b
   t.equal(underReplicated(peers), 0)
 })
 
-test('blocks are not compared under two rings', async (t) => {
+test('a bucket comparison is rejected if the two nodes have different rings', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   const request = { type: 'compare-buckets' as const, ring: 'another', width: 64, sums: [] }
   t.equal(peers.node('b').parts.peerRequests.serve(request, 'a').type, 'other-ring')
 })
 
-test('while writes never let digests be equal, every token is confirmed all the same, and nothing moves', async (t) => {
+test('a token is confirmed with little traffic even if constant writes keep its digests different', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string
   peers.claim()
   let version = 0
   const write = (): void => {
-    // The coordinator is always one version behind or ahead of its replica.
+    // Keep the coordinator one version behind its replica at all times, so that their digests never match.
     peers.put('a', key, { version: version + 1 })
     peers.put('b', key, { version: version + 2 })
     version += 2
@@ -160,13 +160,13 @@ test('while writes never let digests be equal, every token is confirmed all the 
     write()
     confirmed = underReplicated(peers) === 0
   }
-  t.ok(confirmed, 'it does not stay under-replicated')
+  t.ok(confirmed, 'the token does not stay under-replicated')
   const before = peers.sent.length
   for (const end = peers.now + 60_000; peers.now < end; ) write()
   t.ok(listsSince(peers, before) <= 6 * 8, `${listsSince(peers, before)} lists in a minute`)
 })
 
-test('a token is confirmed whose owner is always ahead by the writes in flight', async (t) => {
+test('a token is confirmed even if its replica is always ahead by the writes in flight', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string
   peers.claim()
@@ -178,7 +178,7 @@ test('a token is confirmed whose owner is always ahead by the writes in flight',
   t.equal(underReplicated(peers), 0)
 })
 
-test('entries that expire now here and now there cause hardly any traffic and do not come back', async (t) => {
+test('entries that expire at slightly different times on each owner cause little traffic and do not reappear', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
@@ -202,7 +202,7 @@ test('entries that expire now here and now there cause hardly any traffic and do
   t.ok(isRepaired(peers)())
 })
 
-test('a restarted owner is filled again, one that died no more', async (t) => {
+test('a restarted owner is refilled, and a dead one no longer counts as a missing copy', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
   for (const key of keys) peers.write(coordinatorOf(peers, key), key, 1)
@@ -216,14 +216,14 @@ test('a restarted owner is filled again, one that died no more', async (t) => {
   peers.node('b').isCutOff = true
   peers.status('b', 'dead')
   peers.ring(['a'])
-  t.equal(peers.node('a').parts.repair.countUnderReplicated(), 0, 'one node has no other to hold copies')
+  t.equal(peers.node('a').parts.repair.countUnderReplicated(), 0, 'a single node has no peer to replicate to')
 })
 
-test('a replica that cannot take more is not offered the same again and again', async (t) => {
+test('an entry that a replica cannot store is not offered to it repeatedly', async (t) => {
   const peers = new Peers({ names: ['a', 'b'], bytesMax: 16 * 1_048_576 })
   peers.claim()
   const own = keys.filter((key) => coordinatorOf(peers, key) === 'a')
-  // Longer than any content type that a store takes over: an entry that can never be held.
+  // The stub below makes the replica's store reject this key's entry every time.
   const refused = own[0] as string
   peers.write('a', own[1] as string, 1)
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
@@ -238,7 +238,7 @@ test('a replica that cannot take more is not offered the same again and again', 
   t.equal(peers.copiesSent - before.copies, 0)
 })
 
-test('what a replica alone has comes to its coordinator, also when the replica has looked at all that is there', async (t) => {
+test('a tombstone held only by a replica reaches the coordinator, even after the replica has examined the difference', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const [token, key = ''] = [...crowded.entries()].flatMap(([token, [key = '']]) =>
     coordinatorOf(peers, key) === 'a' ? [token, key] : [],
@@ -248,7 +248,7 @@ test('what a replica alone has comes to its coordinator, also when the replica h
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
   peers.run(12_000)
   peers.bury('b', key, 2)
-  // The answers to these comparisons are lost.
+  // Call the replica's compare handler directly, so that the coordinator never sees these replies.
   const compare = () => {
     const digests = [{ token, ...peers.node('a').store.digest(token) }]
     return peers.node('b').parts.peerRequests.serve({ type: 'compare', digests }, 'a')
@@ -261,7 +261,7 @@ test('what a replica alone has comes to its coordinator, also when the replica h
   t.equal(underReplicated(peers), 0)
 })
 
-test('a token of which a replica will take nothing is confirmed, and compared no more until it changes', async (t) => {
+test('a token whose entries the replica rejects is confirmed, and not compared again until it changes', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string
   peers.claim()
@@ -270,17 +270,17 @@ test('a token of which a replica will take nothing is confirmed, and compared no
   store.apply = (place, change, now) => (change.version === 66 ? 'full' : apply.call(store, place, change, now))
   peers.put('a', key, { version: 66 })
   peers.run(25_000)
-  t.equal(underReplicated(peers), 0, 'there is nothing that could be done')
+  t.equal(underReplicated(peers), 0, 'repair has nothing left to try')
   const before = peers.sent.length
   peers.run(55_000)
   const isOfIt = ({ token }: { token: number }) => token === peers.place(key).token
   const compared = peers.sent
     .slice(before)
     .filter(({ request }) => request.type === 'compare' && request.digests.some(isOfIt))
-  t.ok(compared.length <= 1, `compared ${compared.length} times, with the look that all tokens get once a minute`)
+  t.ok(compared.length <= 1, `compared ${compared.length} times, including the full comparison once a minute`)
 })
 
-test('property: whatever two nodes hold, both end with the highest version of each key, by as few copies as differ', async (t) => {
+test('property: two nodes converge on the highest version of each key, and send only the records that differ', async (t) => {
   const held = fc.option(fc.record({ version: fc.integer({ min: 1, max: 4 }), isDeleted: fc.boolean() }), {
     nil: undefined,
     freq: 3,
@@ -288,15 +288,15 @@ test('property: whatever two nodes hold, both end with the highest version of ea
   const pairs = fc.array(fc.tuple(held, held), { minLength: 1, maxLength: 60 })
   holds(
     t,
-    'both hold the same',
+    'both nodes hold the same versions',
     fc.property(pairs, fc.integer({ min: 1, max: 30 }), fc.boolean(), (contents, spread, isSynced) => {
       const peers = new Peers({ names: ['a', 'b'], settings: { pageBytesMax: 600 } })
-      // Few tokens, so that some have many keys.
+      // Use only a few tokens, so that some of them hold many keys.
       const names = contents.map((_, index) => crowded[index % spread]?.[index] as string)
       const expected = contents.map(([a, b], index) => {
         const key = names[index] as string
         const put = (name: string, side: typeof a): void => {
-          // One version is one write: it is a deletion everywhere or nowhere.
+          // A version identifies one write, so it must be the same kind on both nodes: even versions are deletes.
           if (side === undefined) return
           if (side.version % 2 === 0) peers.bury(name, key, side.version)
           else peers.put(name, key, { version: side.version })
@@ -326,7 +326,7 @@ test('property: whatever two nodes hold, both end with the highest version of ea
   )
 })
 
-/** keysOfTokens finds keys that share a few tokens. */
+/** Returns `keysEach` keys for each of the first `tokens` ring tokens. */
 function keysOfTokens(tokens: number, keysEach: number): string[][] {
   const lists: string[][] = Array.from({ length: tokens }, () => [])
   for (let index = 0; lists.some(({ length }) => length < keysEach); index++) {

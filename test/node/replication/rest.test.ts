@@ -10,15 +10,15 @@ function fleet(names: readonly string[]): SmallNet {
   return net
 }
 
-test('nodes that have claimed their tokens and compared what they hold are at rest', async (t) => {
+test('replication is idle once the nodes have claimed their tokens and compared digests', async (t) => {
   const net = new SmallNet(['a', 'b'], { parts: dataParts })
   net.tell(net.all)
-  t.notOk(net.node('a').copies.isIdle, 'it claims')
+  t.notOk(net.node('a').copies.isIdle, 'the node is still claiming tokens')
   net.run(5_000)
   for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
 })
 
-test('a write ends the rest until all owners have it', async (t) => {
+test('replication is not idle until all owners have a write', async (t) => {
   const net = fleet(['a', 'b'])
   const { copies } = net.node('a')
   net.node('a').set(net.keyOf('a', ['a', 'b']), 'x')
@@ -27,7 +27,7 @@ test('a write ends the rest until all owners have it', async (t) => {
   t.ok(copies.isIdle)
 })
 
-test('a read does not end the rest', async (t) => {
+test('replication stays idle during a read', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('a', ['a', 'b'])
   net.node('a').set(key, 'x')
@@ -36,7 +36,7 @@ test('a read does not end the rest', async (t) => {
   t.ok(net.node('a').copies.isIdle)
 })
 
-test('who keeps a hint for an owner that is away is not at rest', async (t) => {
+test('replication is not idle while the node holds a hint for an unreachable owner', async (t) => {
   const net = fleet(['a', 'b'])
   net.fate = ({ to }) => (to === 'b' ? 'lost' : 1)
   net.node('a').set(net.keyOf('a', ['a', 'b']), 'x')
@@ -48,7 +48,7 @@ test('who keeps a hint for an owner that is away is not at rest', async (t) => {
   t.ok(net.node('a').copies.isIdle)
 })
 
-test('another ring ends the rest', async (t) => {
+test('replication is not idle after a ring change until rebalancing ends', async (t) => {
   const net = fleet(['a', 'b'])
   net.add('c')
   net.tell(net.all)

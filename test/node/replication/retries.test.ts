@@ -1,4 +1,4 @@
-/** What a retried write is told, and how writes with a missing copy are reported. */
+/** Tests the replies to retried writes, and how writes with a missing copy are reported. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
@@ -24,7 +24,7 @@ function fleet(names: string[], options: SmallNetOptions = {}) {
   const send = (node: SmallNode, ...rest: Parameters<typeof commandOf>): Outcome | RingholdError => {
     const box = node.execute(commandOf(...rest))
     for (let ms = 0; box.answer === undefined && ms < 5_000; ms++) net.run(1)
-    if (box.answer === undefined) throw new Error('there is no reply')
+    if (box.answer === undefined) throw new Error('The command received no reply')
     return box.answer instanceof RingholdError ? box.answer : box.answer.outcome
   }
   return { net, key, send, a: net.node('a'), b: net.node('b') }
@@ -56,7 +56,7 @@ test('a retry counts a copy that was made after the first attempt', async (t) =>
   t.equal(b.holding(key), '1')
 })
 
-test('a retry that has left the deduplication table is refused by the coordinator and by the replica', async (t) => {
+test('a retry that is no longer in the deduplication table is rejected by the coordinator and by the replica', async (t) => {
   const { key, send, a, b } = fleet(['a', 'b'], { settings: { dedupWritesMax: 4 } })
   send(a, increment, 1)
   for (let sequence = 1; sequence <= 4; sequence++) send(a, increment, sequence, 2)
@@ -69,7 +69,7 @@ test('a retry that has left the deduplication table is refused by the coordinato
   t.equal(b.holding(key), '7')
 })
 
-test('a joining coordinator refuses the retries whose outcomes it was not handed', async (t) => {
+test('a joining coordinator rejects retries whose outcomes were not included in the handover', async (t) => {
   for (const settings of [{ dedupWritesMax: 2 }, { dedupHandoverMax: 2 }]) {
     const { net, key, send, a } = fleet(['a'], { settings })
     for (let sequence = 1; sequence <= 3; sequence++) send(a, increment, sequence)
@@ -82,7 +82,7 @@ test('a joining coordinator refuses the retries whose outcomes it was not handed
   }
 })
 
-test('a retried conditional get-and-touch returns the value, or says that it cannot', async (t) => {
+test('a retried conditional get-and-touch returns the original value, or fails if it was overwritten', async (t) => {
   const { send, a } = fleet(['a', 'b'])
   const { version } = send(a, set, 1) as { version: number }
   const fields: Fields = { type: 'get-and-touch', condition: { type: 'version', versions: [version] } }

@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { RoundTrips } from '#node/replication/round-trips.js'
 
-test('a timeout grows after a late reply, up to its factor, and returns to normal', async (t) => {
+test('a timeout grows after a late reply, up to a maximum factor, and later returns to normal', async (t) => {
   const roundTrips = new RoundTrips()
   t.equal(roundTrips.stretched(1_000, 4, 0), 1_000)
   roundTrips.noteLate(1_500, 0)
@@ -13,7 +13,7 @@ test('a timeout grows after a late reply, up to its factor, and returns to norma
   t.equal(roundTrips.stretched(1_000, 4, 60_000), 1_000, 'a minute later')
 })
 
-test('a reply counts as quick relative to the round trips of writes', async (t) => {
+test('whether a reply counts as quick depends on the round-trip time of writes', async (t) => {
   const roundTrips = new RoundTrips()
   t.equal(roundTrips.isQuick(10), true)
   t.equal(roundTrips.isQuick(200), false)

@@ -10,7 +10,7 @@ function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
   return net
 }
 
-test('a plain command is passed on to the coordinator, whose outcome it is', async (t) => {
+test('a plain HTTP command is forwarded to the coordinator, and returns its outcome', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   const box = net.node('c').set(key, 'x')
@@ -23,7 +23,7 @@ test('a plain command is passed on to the coordinator, whose outcome it is', asy
   t.equal(net.node('b').counters.forwarded, 1)
 })
 
-test('a caller that routes itself is passed on by owners only', async (t) => {
+test('a command from a ring-aware client is forwarded only by the owners of its key', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   t.match(net.node('c').get(key, 'direct').answer, { code: 'RINGHOLD_WRONG_OWNER', facts: { owner: 'a' } })
@@ -32,7 +32,7 @@ test('a caller that routes itself is passed on by owners only', async (t) => {
   t.match(box.answer, { by: 'a', outcome: { type: 'miss' } })
 })
 
-test('a replica that cannot reach the coordinator coordinates provisionally, and gives it back', async (t) => {
+test('a replica takes over a token when its coordinator is unreachable, and later fails back', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [
     ReturnType<SmallNet['node']>,
@@ -48,17 +48,21 @@ test('a replica that cannot reach the coordinator coordinates provisionally, and
   net.run(50)
   t.match(box.answer, { outcome: { type: 'replaced', copies: 1 } })
   t.equal(b.copies.status.tokens.provisional, 1)
-  t.match(b.get(key, 'direct').answer, { by: 'b', outcome: { type: 'hit' } }, 'it goes on serving at once')
+  t.match(
+    b.get(key, 'direct').answer,
+    { by: 'b', outcome: { type: 'hit' } },
+    'the replica serves later commands immediately',
+  )
   a.isDown = false
   net.run(1_000)
-  t.equal(b.copies.status.tokens.provisional, 0, 'it was called back')
-  t.equal(a.holding(key), 'provisional', 'what it missed was kept as a hint')
+  t.equal(b.copies.status.tokens.provisional, 0, 'the token has failed back')
+  t.equal(a.holding(key), 'provisional', 'the missed write was delivered as a hint')
   const read = c.get(key)
   net.run(20)
   t.match(read.answer, { by: 'a', outcome: { type: 'hit' } })
 })
 
-test('who became an owner after the coordinator had gone does not stand in beside the replica of before', async (t) => {
+test('a node that became an owner after the coordinator failed does not take over alongside the earlier replica', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   const set = net.node('c').set(key, 'x')
@@ -75,7 +79,7 @@ test('who became an owner after the coordinator had gone does not stand in besid
   t.match(box.answer, { by: 'c' })
 })
 
-test('nobody stands in for who has not claimed its tokens yet: another holds them still', async (t) => {
+test('a replica does not take over from a coordinator that has not yet claimed the token from its holder', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   net.fate = ({ to, request }) => (to === 'c' && request.type === 'claim' ? 'lost' : 1)
   net.tell({ a: 'alive', b: 'alive', c: 'leaving' })
@@ -94,7 +98,7 @@ test('nobody stands in for who has not claimed its tokens yet: another holds the
   t.equal(net.node('c').copies.ownershipOf(token), 'none')
 })
 
-test('who leaves while it stands in for another makes way for the next replica', async (t) => {
+test('a provisional coordinator that leaves hands the token to the next replica', async (t) => {
   const net = fleet(['a', 'b', 'c', 'd'], { copies: 3 })
   const [b, c] = [net.node('b'), net.node('c')]
   const key = net.keyOf('d', ['a', 'b', 'c'])
@@ -110,7 +114,7 @@ test('who leaves while it stands in for another makes way for the next replica',
   t.same([b.copies.ownershipOf(token), c.copies.ownershipOf(token)], ['none', 'provisional'])
 })
 
-test('who has asked or answered since is not taken for gone when an earlier refusal arrives', async (t) => {
+test('a refused connection does not cause a failover if the coordinator has been in contact since', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [key, other] = [net.keyOf('c', ['a', 'b']), net.keyOf('c', ['a', 'b'], 1)]
   net.fate = ({ to, request }) => (to === 'a' && request.type === 'command' ? 'refused' : 1)
@@ -123,7 +127,7 @@ test('who has asked or answered since is not taken for gone when an earlier refu
   t.match(box.answer, { by: 'a', outcome: { type: 'miss' } })
 })
 
-test('who is merely slow is not replaced; who is suspect and silent is', async (t) => {
+test('a slow coordinator causes no failover, but a suspect and unresponsive one does', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   net.fate = ({ to }) => (to === 'a' ? 'lost' : 1)
@@ -138,7 +142,7 @@ test('who is merely slow is not replaced; who is suspect and silent is', async (
   t.equal(net.node('b').copies.status.tokens.provisional, 1)
 })
 
-test('a conditional write whose answer is lost is not sent again', async (t) => {
+test('a conditional write whose reply is lost is not retried', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   net.fate = ({ to, request, isReply }) => (request.type === 'command' && isReply && to === 'c' ? 'lost' : 1)
@@ -149,7 +153,7 @@ test('a conditional write whose answer is lost is not sent again', async (t) => 
   t.equal(net.node('a').holding(key), 'x')
 })
 
-test('a node under another ring is asked again until it agrees, or until the time is up', async (t) => {
+test('a command forwarded to a node with a different ring is retried until the rings agree or it times out', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   const third = net.node('c')
@@ -159,13 +163,13 @@ test('a node under another ring is asked again until it agrees, or until the tim
   third.view({ ...net.all, d: 'left', a: 'dead' })
   const box = third.set(key, 'x')
   net.run(300)
-  t.equal(box.answer, undefined, 'its coordinator does not know of it yet')
+  t.equal(box.answer, undefined, 'the new coordinator has not seen the ring change yet')
   net.tell({ ...net.all, d: 'left', a: 'dead' }, ['b'])
   net.run(400)
   t.match(box.answer, { outcome: { type: 'created' } })
 })
 
-test('a node that is fenced or joining refuses, also what is passed on to it', async (t) => {
+test('a fenced or joining node rejects commands, including forwarded ones', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('b', ['a', 'b'])
   net.node('a').answers = 'fenced'
@@ -175,7 +179,7 @@ test('a node that is fenced or joining refuses, also what is passed on to it', a
   t.match(box.answer, { code: 'RINGHOLD_RING_UNSETTLED' })
 })
 
-test('of three copies the third coordinates when the first two are out of reach', async (t) => {
+test('with three copies, the third owner takes over when the first two are unreachable', async (t) => {
   const net = fleet(['a', 'b', 'c', 'd'], { copies: 3 })
   const key = net.keyOf('d', ['a', 'b', 'c'])
   net.node('a').isDown = true
@@ -186,7 +190,7 @@ test('of three copies the third coordinates when the first two are out of reach'
   t.equal(net.node('c').copies.status.tokens.provisional, 1)
 })
 
-test('who has asked or answered while the next owner was tried is asked again, and not stood in for', async (t) => {
+test('a coordinator that makes contact while the next owner is being tried is retried instead of replaced', async (t) => {
   const net = fleet(['a', 'b', 'c', 'd'], { copies: 3 })
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [SmallNode, SmallNode, SmallNode]
   const [key, other] = [net.keyOf('d', ['a', 'b', 'c']), net.keyOf('d', ['a', 'b', 'c'], 1)]
@@ -203,11 +207,11 @@ test('who has asked or answered while the next owner was tried is asked again, a
   t.match(box.answer, { by: 'a', outcome: { type: 'miss' } })
 })
 
-test('a write that was passed on and is executed again by whoever passed it on does not overwrite what followed it', async (t) => {
+test('a forwarded write that the forwarding node executes again after a failover does not overwrite later writes', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [SmallNode, SmallNode, SmallNode]
   const key = net.keyOf('c', ['a', 'b'])
-  // The coordinator hears the replica, which hears nothing of it.
+  // A one-way partition: messages from the replica reach the coordinator, but not the other way round.
   net.fate = ({ from, to }) => (from === 'a' && to === 'b' ? 'lost' : 1)
   const first = b.set(key, 'first')
   net.run(600)
@@ -217,7 +221,7 @@ test('a write that was passed on and is executed again by whoever passed it on d
   t.match(second.answer, { by: 'a', outcome: { type: 'replaced' } })
   net.tell({ ...net.all, a: 'suspect' }, ['b', 'c'])
   net.run(1_500)
-  t.match(first.answer, { by: 'b', outcome: { copies: 1 } }, 'it stands in for the coordinator')
+  t.match(first.answer, { by: 'b', outcome: { copies: 1 } }, 'the replica has taken over')
   t.equal(b.holding(key), 'first')
   net.fate = () => 1
   net.tell(net.all)
@@ -225,7 +229,7 @@ test('a write that was passed on and is executed again by whoever passed it on d
   t.same([a.holding(key), b.holding(key)], ['second', 'second'])
 })
 
-test('a command whose caller has gone is not begun any more', async (t) => {
+test('a command is not started after its caller has disconnected', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   const content = { value: Buffer.from('x'), contentType: 'text/plain' }
@@ -238,7 +242,7 @@ test('a command whose caller has gone is not begun any more', async (t) => {
   caller.destroyed = true
   net.fate = () => 1
   net.run(settings.plainTimeoutMs)
-  t.match(box.answer, { executed: 'unknown' }, 'it was sent before')
+  t.match(box.answer, { executed: 'unknown' }, 'an earlier attempt may have been executed')
   t.equal(net.node('a').holding(key), undefined)
   t.match(net.node('a').execute(command).answer, { executed: 'no' })
 })

@@ -7,7 +7,7 @@ import { SmallNet, type SmallNetOptions } from './small-net.ts'
 
 const keyCount = 150
 
-/** fleetWithKeys is a fleet that holds `key-0`, `key-1`, …, and one key of another prefix. */
+/** Creates a fleet that holds `key-0`, `key-1`, …, and one key with a different prefix. */
 function fleetWithKeys(names: readonly string[], options: SmallNetOptions = { parts: dataParts }): SmallNet {
   const net = new SmallNet(names, options)
   net.tell(net.all)
@@ -18,7 +18,7 @@ function fleetWithKeys(names: readonly string[], options: SmallNetOptions = { pa
   return net
 }
 
-/** pageAt asks a node for the keys after a place, and lets time pass until they are there. */
+/** Requests the page of keys after a scan position from a node, and advances virtual time until the page arrives. */
 function pageAt(net: SmallNet, node: string, from: ScanPosition): ScanPage | RingholdError {
   let page: ScanPage | RingholdError | undefined
   const { copies, moment } = net.node(node)
@@ -28,11 +28,11 @@ function pageAt(net: SmallNet, node: string, from: ScanPosition): ScanPage | Rin
   })
   net.node(node).perform(copies.takeEffects())
   for (let ms = 0; page === undefined && ms < 5_000; ms++) net.run(1)
-  if (page === undefined) throw new Error('no page came')
+  if (page === undefined) throw new Error('The scan request received no reply')
   return page
 }
 
-/** scan goes through all pages, each at the next node; `between` is called after each. */
+/** Scans all pages, requesting each one from the next node in `at`. Calls `between` after each page. */
 function scan(net: SmallNet, at: readonly string[], between: (page: number) => void = () => {}): string[] {
   const keys: string[] = []
   let next: ScanPosition | undefined = { token: 0, after: undefined }
@@ -48,12 +48,12 @@ function scan(net: SmallNet, at: readonly string[], between: (page: number) => v
 
 const expected = Array.from({ length: keyCount }, (_, at) => `key-${at}`).sort()
 
-test('every key comes once, whichever node is asked for the next page', async (t) => {
+test('a scan returns every key once, whichever node serves each page', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   t.strictSame(scan(net, ['a', 'b', 'c']).sort(), expected)
 })
 
-test('every key comes once while a node joins and another is killed', async (t) => {
+test('a scan returns every key once while one node joins and another crashes', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   const keys = scan(net, ['a', 'b'], (page) => {
     if (page === 3) {
@@ -68,7 +68,7 @@ test('every key comes once while a node joins and another is killed', async (t) 
   t.strictSame(keys.sort(), expected)
 })
 
-test('a node that does not know scans ends one with a clear error', async (t) => {
+test('a scan fails with RINGHOLD_UNSUPPORTED if a node does not support scans', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   const { copies, moment } = net.node('a')
   let page: ScanPage | RingholdError | undefined

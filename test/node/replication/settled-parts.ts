@@ -1,4 +1,7 @@
-/** Stubs for tests of claims and writes alone: claimed tokens count as synced at once, and repair never runs. */
+/**
+ * Stubs out rebalancing and repair for tests that cover only claims and writes. Claimed tokens count as synced
+ * immediately.
+ */
 import { dataParts, type PartsFactory } from '#node/replication/engine.js'
 
 const nothing = () => {}

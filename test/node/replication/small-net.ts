@@ -1,6 +1,6 @@
 /**
- * A few nodes' copies on a network in virtual time: every message takes 1 ms unless a test says otherwise. Views are what
- * the test says; nobody gossips.
+ * A test harness that runs the replication engines of a few nodes on a network in virtual time. A message takes 1 ms
+ * unless the test overrides that. There is no gossip: the test sets each node's membership view.
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
 import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
@@ -19,14 +19,17 @@ import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
 import { settledParts } from './settled-parts.ts'
 
-/** What becomes of a message: its delay, or 'lost', or 'refused' (requests only). */
+/**
+ * What the test network does with a message: delivers it after this many milliseconds, loses it, or refuses the
+ * connection (requests only).
+ */
 export type Fate = number | 'lost' | 'refused'
 
 export interface Sent {
   readonly from: string
   readonly to: string
   readonly request: PeerRequest
-  /** Whether it is the reply to the request. */
+  /** True if this message is the reply to `request`, and false if it is the request itself. */
   readonly isReply: boolean
 }
 
@@ -45,7 +48,7 @@ const wallMs = 1_700_000_000_000
 
 export class SmallNet {
   now = 0
-  /** Decides on every message. */
+  /** Decides whether each message is delayed, lost or refused. Tests replace this function to inject faults. */
   fate: (sent: Sent) => Fate = () => 1
   readonly sent: Sent[] = []
   readonly nodes = new Map<string, SmallNode>()
@@ -67,12 +70,12 @@ export class SmallNet {
     return this.nodes.get(name) as SmallNode
   }
 
-  /** tell gives all nodes, or those named, the same view. */
+  /** Sets the same membership view on the named nodes, or on all nodes by default. */
   tell(statuses: Record<string, Status>, to: Iterable<string> = this.nodes.keys()): void {
     for (const name of to) this.node(name).view(statuses)
   }
 
-  /** all is the view in which every node is alive. */
+  /** A membership view in which every node is alive. */
   get all(): Record<string, Status> {
     return Object.fromEntries([...this.nodes.keys()].map((name) => [name, 'alive']))
   }
@@ -81,7 +84,7 @@ export class SmallNet {
     this.#queue.push({ at: this.now + delayMs, run })
   }
 
-  /** run lets time pass; nodes tick every 20 ms. */
+  /** Advances virtual time by `ms`, delivering messages and ticking each node every 20 ms. */
   run(ms: number): void {
     const end = this.now + ms
     while (this.now < end) {
@@ -96,7 +99,7 @@ export class SmallNet {
     }
   }
 
-  /** keyOf finds a key whose owners are these, in this order. */
+  /** Returns the nth key whose owner list starts with the given nodes, according to the ring of node `at`. */
   keyOf(at: string, owners: readonly string[], nth = 0): string {
     const { ring } = this.node(at).copies
     for (let number = 0; number < 100_000; number++) {
@@ -104,7 +107,7 @@ export class SmallNet {
       const has = ring.owners(ring.token(key))
       if (owners.every((owner, rank) => has[rank] === owner) && nth-- === 0) return key
     }
-    throw new Error(`no key of ${owners}`)
+    throw new Error(`No key has the owners ${owners}`)
   }
 }
 
@@ -115,9 +118,9 @@ export class SmallNode {
   readonly counters = newCounters()
   answers: Readiness = 'yes'
   incarnation = 1
-  /** How far its wall clock is ahead. */
+  /** How far this node's wall clock is ahead of the correct time. */
   aheadMs = 0
-  /** A node that is down refuses. */
+  /** While true, the node refuses connections and does not tick. */
   isDown = false
   readonly #net: SmallNet
   readonly #rings: RingOfView
@@ -159,7 +162,7 @@ export class SmallNode {
     if (!this.isDown) this.perform(this.copies.tick(this.moment))
   }
 
-  /** execute returns a box that holds the answer once it is there. */
+  /** Starts a command and returns an object whose `answer` field is set when the command completes. */
   execute(command: ByteCommand, origin: Origin = 'plain'): { answer: Answer | undefined } {
     const box: { answer: Answer | undefined } = { answer: undefined }
     const set = (answer: Answer) => {
@@ -191,7 +194,7 @@ export class SmallNode {
     return this.execute({ type: 'delete', cache: 'default', key: Buffer.from(key), ...more })
   }
 
-  /** holding is what lies in the store under a key. */
+  /** Returns the value of a key in this node's local store, without routing. */
   holding(key: string): string | undefined {
     const place = { token: this.copies.ring.token(key), cache: 'default', key: Buffer.from(key) }
     const entry = this.store.read(place, this.#net.now)

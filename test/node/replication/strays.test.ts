@@ -1,4 +1,4 @@
-/** What becomes of entries that a node has no business with any more. */
+/** Tests the cleanup of strays, which are entries held by a node that no longer owns their token. */
 import { test } from 'tap'
 import { type Node, Peers } from './peers.ts'
 
@@ -14,7 +14,7 @@ const owners = (peers: Peers, key: string): string[] => {
   return core.ring.owners(peers.place(key).token)
 }
 
-/** Whether every key is on exactly its owners, at this version. */
+/** Returns true if every key is held by exactly its owners, at the expected version. */
 function isPlaced(peers: Peers, version: (key: string) => number): boolean {
   return keys.every((key) =>
     [...peers.nodes.keys()].every((name) => {
@@ -48,17 +48,17 @@ test('after a node has joined, every entry and tombstone is on exactly its owner
   t.ok(isPlaced(peers, five))
 })
 
-test('nothing goes before every owner has it, nor while one of them is away', async (t) => {
+test('a stray is not dropped before every owner has it, or while an owner is unreachable', async (t) => {
   const peers = filled(['a', 'b'], 1)
   peers.start('c')
   peers.ring(['c'])
   peers.node('c').isCutOff = true
   const before = strays(peers)
   peers.run(5_000)
-  t.equal(strays(peers), before, 'it does not answer')
+  t.equal(strays(peers), before, 'the owner is unreachable')
   peers.status('c', 'dead')
   peers.run(5_000)
-  t.equal(strays(peers), before, 'it is dead')
+  t.equal(strays(peers), before, 'the owner is dead')
   peers.status('c', 'alive')
   peers.node('c').isCutOff = false
   peers.ring(['c'])
@@ -67,7 +67,7 @@ test('nothing goes before every owner has it, nor while one of them is away', as
   t.ok(isPlaced(peers, five))
 })
 
-test('a stray of which a later version has expired goes, though the first owner is silent and another stands in for it', async (t) => {
+test('a stray superseded by an expired version is dropped, even while a replica has taken over its token', async (t) => {
   const peers = new Peers({ names: ['a', 'b', 'c'] })
   peers.ring(['a', 'b'])
   peers.claim()
@@ -81,12 +81,12 @@ test('a stray of which a later version has expired goes, though the first owner 
   peers.put('c', newer, { version: 12 })
   peers.run(60_000)
   t.equal(peers.version('c', old), undefined)
-  t.equal(peers.version('c', same), 9, 'the other owner may lack it')
+  t.equal(peers.version('c', same), 9, 'kept, because the unreachable owner may lack it')
   t.equal(peers.version('c', newer), 12)
   t.equal(peers.version('a', newer), 12)
 })
 
-test('what only a stray holder has goes to the owners first', async (t) => {
+test('an entry that exists only as a stray is copied to its owners before it is dropped', async (t) => {
   const peers = filled(['a', 'b', 'c'])
   for (const key of keys) {
     const [stray] = ['a', 'b', 'c'].filter((name) => !owners(peers, key).includes(name))
@@ -97,7 +97,7 @@ test('what only a stray holder has goes to the owners first', async (t) => {
   t.ok(isPlaced(peers, () => 9))
 })
 
-test('strays go also while their owners are written to all the time', async (t) => {
+test('strays are dropped even while their owners receive constant writes', async (t) => {
   const peers = filled(['a', 'b', 'c'])
   peers.start('d')
   peers.ring(['a', 'b', 'c', 'd'])
@@ -112,10 +112,10 @@ test('strays go also while their owners are written to all the time', async (t) 
   t.equal(strays(peers), 0)
 })
 
-test('two nodes with different rings never drop an entry relying on each other', async (t) => {
+test('two nodes with different rings never both drop an entry because each expects the other to keep it', async (t) => {
   const peers = filled(['a', 'b'], 1)
   const [a, b] = [peers.node('a'), peers.node('b')]
-  // Both hold all; a takes b for the owner of everything, and b takes a for it.
+  // Both nodes hold every key, and each believes that the other one owns all tokens.
   for (const key of keys) for (const name of ['a', 'b']) peers.put(name, key, { version: 8 })
   peers.ring(['b'])
   const ringOfB = a.core.ring
@@ -133,7 +133,7 @@ test('two nodes with different rings never drop an entry relying on each other',
   t.ok(isPlaced(peers, () => 8))
 })
 
-test('what an owner said before the ring changed is worth nothing, also when the ring has come back', async (t) => {
+test('a confirmation requested before a ring change is ignored, even if the ring changes back', async (t) => {
   const peers = filled(['a', 'b'], 1)
   const { core } = peers.node('a')
   const ringOfBoth = core.ring
@@ -151,7 +151,7 @@ test('what an owner said before the ring changed is worth nothing, also when the
   t.ok(peers.runUntil(hasNone(peers), 20_000))
 })
 
-test('a node that leaves is empty as soon as the others have its entries', async (t) => {
+test('a leaving node is empty as soon as the new owners have its entries', async (t) => {
   const peers = filled(['a', 'b', 'c'])
   peers.status('c', 'leaving')
   peers.ring(['a', 'b'])
@@ -164,7 +164,7 @@ test('a node that leaves is empty as soon as the others have its entries', async
   t.ok(isPlaced(peers, five))
 })
 
-test('a node that leaves asks again soon, however long nobody answered', async (t) => {
+test('a leaving node retries promptly, however long its peers were unreachable', async (t) => {
   const peers = filled(['a', 'b', 'c'])
   peers.status('c', 'leaving')
   peers.ring(['a', 'b'])
@@ -177,7 +177,7 @@ test('a node that leaves asks again soon, however long nobody answered', async (
   t.ok(isPlaced(peers, five))
 })
 
-test('an older version on a stray does not come back when the one that overwrote it has expired', async (t) => {
+test('an old stray version does not reappear after the version that overwrote it has expired', async (t) => {
   const peers = filled(['a', 'b', 'c'])
   for (const key of keys) {
     const stray = ['a', 'b', 'c'].find((name) => !owners(peers, key).includes(name)) as string
@@ -194,7 +194,7 @@ test('an older version on a stray does not come back when the one that overwrote
   }
 })
 
-test('what an owner has looked at and could not take over is not dropped', async (t) => {
+test('a stray is kept if its owner examined it but could not store it', async (t) => {
   const peers = filled(['a', 'b', 'c'], 1)
   const key = keys.find((name) => !owners(peers, name).includes('c')) as string
   for (const owner of owners(peers, key)) {

@@ -1,4 +1,4 @@
-/** What a node does between claiming a token and having all that others hold of it. */
+/** Tests the sync, in which a node that has claimed a token pulls the token's entries from other nodes. */
 import { test } from 'tap'
 import { TokenSet } from '#node/replication/token-set.js'
 import { Peers } from './peers.ts'
@@ -6,7 +6,7 @@ import { Peers } from './peers.ts'
 const keys = Array.from({ length: 400 }, (_, index) => `key-${index}`)
 const settled = (peers: Peers) => () => [...peers.nodes.values()].every(({ parts }) => parts.sync.syncingTokens === 0)
 
-test('a new coordinator pulls what the one before it holds, and every key once', async (t) => {
+test('a new coordinator pulls the entries of the previous one, each key once', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
   peers.claim()
   for (const [index, key] of keys.entries()) peers.put('a', key, { version: index + 1 })
@@ -15,16 +15,16 @@ test('a new coordinator pulls what the one before it holds, and every key once',
   peers.claim()
   const b = peers.node('b')
   const mine = keys.filter((key) => b.core.ring.coordinator(peers.place(key).token) === 'b')
-  t.ok(mine.length > 100, 'the ring gives it some')
+  t.ok(mine.length > 100, 'the ring assigns keys to the new node')
   t.equal(b.parts.sync.syncingTokens, new Set(mine.map((key) => peers.place(key).token)).size)
   t.ok(b.parts.sync.entriesLeft >= mine.length)
-  t.ok(peers.runUntil(settled(peers), 1_000), 'it is settled within a second')
+  t.ok(peers.runUntil(settled(peers), 1_000), 'the sync completes within a second')
   for (const key of mine) t.equal(peers.version('b', key), keys.indexOf(key) + 1)
   t.equal(peers.copiesSent, mine.length)
   t.equal(b.parts.sync.entriesLeft, 0)
 })
 
-test('a key of a token that syncs is fetched before anything is done with it, from every source that differs', async (t) => {
+test('during a sync, a key is fetched on demand from every source whose digest differs', async (t) => {
   const peers = new Peers({
     names: ['a', 'b', 'c'],
     copies: 1,
@@ -34,13 +34,13 @@ test('a key of a token that syncs is fetched before anything is done with it, fr
   peers.put('a', key, { version: 5 })
   peers.put('b', key, { version: 9 })
   peers.node('c').parts.sync.isSettled(peers.place(key).token)
-  // The throttle is spent, so that nothing comes by itself.
+  // Add enough other keys to exhaust the throttle, so that the background sync does not deliver the key.
   for (const name of keys) peers.put('a', `other-${name}`, { version: 1 })
   peers.claim()
   peers.run(3)
   const { sync } = peers.node('c').parts
   let isFetched: boolean | undefined
-  if (sync.isSettled(peers.place(key).token)) t.fail('it is settled already')
+  if (sync.isSettled(peers.place(key).token)) t.fail('the token has already synced')
   sync.fetchKey(peers.place(key), (answered) => {
     isFetched = answered
   })
@@ -49,7 +49,7 @@ test('a key of a token that syncs is fetched before anything is done with it, fr
   t.equal(peers.version('c', key), 9)
 })
 
-test('writes that come while a token syncs win, and deletes stay', async (t) => {
+test('writes and deletes made during a sync win over the pulled entries', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
   for (const key of keys) peers.put('a', key, { version: 10 })
   peers.start('b')
@@ -63,7 +63,7 @@ test('writes that come while a token syncs win, and deletes stay', async (t) => 
   t.equal(peers.version('b', 'key-3'), 10)
 })
 
-test('what was written while its token syncs, and is gone since, does not come back in an older version', async (t) => {
+test('a key that is written and then expires or is evicted during a sync does not revert to an older version', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 1_000, pageBytesMax: 1_000 } })
   for (const key of keys) peers.put('a', key, { version: 10 })
   peers.start('b')
@@ -88,7 +88,7 @@ test('what was written while its token syncs, and is gone since, does not come b
   t.equal(peers.version('b', keys[0] as string), 10)
 })
 
-test('what was fetched for a command and comes when its token is settled does not replace what went since', async (t) => {
+test('a fetch reply that arrives after the sync has completed does not restore a key evicted since', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
   const key = 'key-1'
   peers.put('a', key, { version: 10 })
@@ -101,7 +101,7 @@ test('what was fetched for a command and comes when its token is settled does no
   parts.sync.fetchKey(peers.place(key), (answered) => {
     isFetched = answered
   })
-  t.ok(peers.runUntil(settled(peers), 100), 'the token is settled before the fetched key is here')
+  t.ok(peers.runUntil(settled(peers), 100), 'the sync completes before the fetch reply arrives')
   t.equal(peers.version('b', key), 10)
   peers.put('b', key, { version: 20 })
   store.evict(peers.place(key), 20, peers.now)
@@ -110,7 +110,7 @@ test('what was fetched for a command and comes when its token is settled does no
   t.equal(peers.version('b', key), undefined)
 })
 
-test('tombstones move like values, with what is left of their grace', async (t) => {
+test('a sync transfers tombstones and entries with their remaining lifetime', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
   peers.bury('a', 'gone', 7, 5_000)
   peers.put('a', 'short', { version: 8, ttlMs: 4_000 })
@@ -122,12 +122,12 @@ test('tombstones move like values, with what is left of their grace', async (t) 
   t.equal(peers.version('b', 'gone'), -7)
   t.equal(peers.version('b', 'short'), 8)
   peers.run(3_000 + 100)
-  t.equal(peers.version('b', 'short'), undefined, 'time to live is not begun anew')
+  t.equal(peers.version('b', 'short'), undefined, 'the TTL is not restarted')
   peers.run(1_000)
   t.equal(peers.version('b', 'gone'), undefined)
 })
 
-test('of peers that hold the same one is pulled, and the other takes its place when it dies', async (t) => {
+test('only one of two identical sources is pulled from, and the other replaces it if it dies', async (t) => {
   const peers = new Peers({
     names: ['a', 'b'],
     settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000, requestTimeoutMs: 200 },
@@ -137,20 +137,20 @@ test('of peers that hold the same one is pulled, and the other takes its place w
   peers.ring(['c'])
   peers.claim()
   peers.run(300)
-  t.notOk(settled(peers)(), 'it is under way')
+  t.notOk(settled(peers)(), 'the sync is in progress')
   peers.node('a').isCutOff = true
   peers.run(500)
   peers.status('a', 'dead')
   t.ok(peers.runUntil(settled(peers), 120_000))
   for (const key of keys) if (peers.version('c', key) !== 3) t.fail(`${key} is lost`)
-  t.ok(peers.copiesSent < keys.length * 1.5, `${peers.copiesSent} copies were sent of ${keys.length} entries`)
+  t.ok(peers.copiesSent < keys.length * 1.5, `${peers.copiesSent} records were sent for ${keys.length} entries`)
 })
 
-test('the only holder of a token is replaced by whoever else has its entries when it dies', async (t) => {
+test('if the previous holder dies during a sync, the entries are pulled from a replica', async (t) => {
   const peers = new Peers({ names: ['a', 'b'], settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000 } })
   for (const [index, key] of keys.entries()) {
     peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
-    // What was on its way when they were asked makes replicas differ.
+    // Make the replicas differ slightly, as writes in flight during the claim would.
     peers.put('b', key, { version: index % 10 === 0 ? 2 : 3, value: 'x'.repeat(200) })
   }
   const { parts, holder, core } = peers.start('c')
@@ -162,7 +162,7 @@ test('the only holder of a token is replaced by whoever else has its entries whe
   parts.sync.claimed(tokens, new Map([['a', digestsOf('a')]]))
   parts.sync.alsoHeld('b', digestsOf('b'))
   peers.run(300)
-  t.notOk(settled(peers)(), 'it is under way')
+  t.notOk(settled(peers)(), 'the sync is in progress')
   peers.node('a').isCutOff = true
   peers.status('a', 'dead')
   const asked: boolean[] = []
@@ -172,7 +172,7 @@ test('the only holder of a token is replaced by whoever else has its entries whe
   t.same([asked.length, asked.includes(false)], [keys.length, false])
 })
 
-test('who did not say what it holds is asked when the only holder dies, or comes back empty, before all is here', async (t) => {
+test('nodes that sent no digests are queried if the previous holder dies or restarts empty during a sync', async (t) => {
   for (const how of ['dies', 'comes back'] as const) {
     const peers = new Peers({ names: ['a', 'b'], settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000 } })
     for (const key of keys) for (const name of ['a', 'b']) peers.put(name, key, { version: 3, value: 'x'.repeat(200) })
@@ -184,7 +184,7 @@ test('who did not say what it holds is asked when the only holder dies, or comes
     core.now = peers.now
     parts.sync.claimed(tokens, new Map([['a', held]]))
     peers.run(300)
-    t.notOk(settled(peers)(), 'it is under way')
+    t.notOk(settled(peers)(), 'the sync is in progress')
     if (how === 'dies') {
       peers.node('a').isCutOff = true
       peers.status('a', 'dead')
@@ -199,13 +199,13 @@ test('who did not say what it holds is asked when the only holder dies, or comes
     })
     peers.runUntil(() => isFetched !== undefined, 2_000)
     t.equal(isFetched, true, how)
-    t.equal(store.version(peers.place(missing), peers.now), 3, `${how}: a key that is asked for is there`)
+    t.equal(store.version(peers.place(missing), peers.now), 3, `${how}: a key fetched on demand is present`)
     t.ok(peers.runUntil(settled(peers), 120_000))
     for (const key of keys) t.equal(peers.version('c', key), 3, `${how}: ${key}`)
   }
 })
 
-test('the spares of a token are not asked as long as its only holder is there', async (t) => {
+test('backup sources are not contacted while the previous holder is available', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const [key, evicted] = ['key', 'evicted']
   for (const name of ['a', 'b']) peers.put(name, key, { version: 3 })
@@ -222,7 +222,7 @@ test('the spares of a token are not asked as long as its only holder is there', 
   t.notOk(peers.sent.some(({ to, from }) => from === 'c' && to === 'b'))
 })
 
-test('a source that nobody can replace counts as pulled once it is dead', async (t) => {
+test('a sync completes when its only source is declared dead', async (t) => {
   const peers = new Peers({ names: ['a'], settings: { pullBytesPerSecond: 1_000, pageBytesMax: 2_000 } })
   for (const key of keys) peers.put('a', key, { version: 3 })
   peers.start('b')
@@ -236,12 +236,12 @@ test('a source that nobody can replace counts as pulled once it is dead', async 
     isFetched = answered
   })
   peers.run(1_100)
-  t.equal(isFetched, false, 'whoever waits for a key is told that it could not be had')
+  t.equal(isFetched, false, 'a pending fetch reports failure')
   peers.status('a', 'dead')
   t.ok(peers.runUntil(settled(peers), 1_000))
 })
 
-test('a source that comes back empty is asked from the beginning', async (t) => {
+test('a sync starts again from the beginning when its source restarts', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 20_000, pageBytesMax: 4_000 } })
   for (const key of keys) peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
   peers.start('b')
@@ -250,7 +250,7 @@ test('a source that comes back empty is asked from the beginning', async (t) => 
   peers.run(200)
   const before = peers.node('a').store
   peers.start('a')
-  // What it holds now it got from somewhere else, in another order.
+  // Refill the restarted node, as if it had received the entries from another node in a different order.
   for (const key of keys) peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
   t.not(peers.node('a').store, before)
   peers.ring(['b'])
@@ -258,7 +258,7 @@ test('a source that comes back empty is asked from the beginning', async (t) => 
   for (const key of keys) if (peers.version('b', key) !== 3) t.fail(`${key} is lost`)
 })
 
-test('tokens that are released are not pulled any further, and count as settled', async (t) => {
+test('releasing a token cancels its sync', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 1_000, pageBytesMax: 2_000 } })
   for (const key of keys) peers.put('a', key, { version: 3 })
   peers.start('b')
@@ -275,10 +275,10 @@ test('tokens that are released are not pulled any further, and count as settled'
   t.equal(parts.sync.entriesLeft, 0)
   const sent = peers.copiesSent
   peers.run(200)
-  t.ok(peers.copiesSent - sent <= 300, 'but for what was under way')
+  t.ok(peers.copiesSent - sent <= 300, 'only pages already in flight are delivered')
 })
 
-test('sync goes no faster than the throttle lets it', async (t) => {
+test('a sync does not exceed its rate limit', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1, settings: { pullBytesPerSecond: 100_000, pageBytesMax: 10_000 } })
   for (const key of keys) peers.put('a', key, { version: 1, value: 'x'.repeat(1_000) })
   peers.start('b')
