@@ -24,7 +24,7 @@ export async function listenOn(app: FastifyInstance, { host, port, variable }: L
     const { code } = cause as NodeJS.ErrnoException
     if (code === 'EADDRINUSE') {
       throw new RingholdError('RINGHOLD_PORT_IN_USE', {
-        detail: `${variable}: port ${port} of ${host} is in use`,
+        detail: `${variable}: port ${port} on ${host} is already in use`,
         cause,
       })
     }

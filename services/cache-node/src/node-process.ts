@@ -34,7 +34,7 @@ export async function runNode(): Promise<void> {
       refuseSmallContainer(config.memoryBytesMax, process.constrainedMemory())
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)
-        newLogger(config).warn({ ignored }, 'variables of Kubernetes Services or Docker links are ignored')
+        newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')
       keepTicksFast()
       const node = newNode(config, { onFatal: fail })
       closeWithGrace({ delay: config.leaveTimeoutMs + stopMsMax, skip: faultSignals }, async ({ err }) => {

@@ -140,7 +140,10 @@ export class CacheNode {
       ...config,
       certificates: this.certificates,
       onStrangers: (count, address) =>
-        logger.warn({ count, address }, 'refused: a node that does not prove that it has a secret of this fleet'),
+        logger.warn(
+          { count, address },
+          'peer authentication failed: check that all nodes have the same RINGHOLD_SECRET',
+        ),
     })
     this.#copies = new ReplicationEngine({
       self: config.name,
@@ -192,7 +195,7 @@ export class CacheNode {
       refusal: () =>
         this.#gossiper === undefined ? new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: 1_000 }) : undefined,
       receive: (requestId, message) => this.#gossiper?.receive(requestId, message),
-      onProblem: ({ code, message }) => logger.debug({ code }, `gossip was refused: ${message}`),
+      onProblem: ({ code, message }) => logger.debug({ code }, `gossip request rejected: ${message}`),
     })
     this.#clients = clientListener(this, logger)
     this.#peers = peerListener(this, logger)
@@ -304,7 +307,7 @@ export class CacheNode {
     this.#names = new AdvertisedNames({ urls, logger })
     if (config.tokens === undefined && !(await isLocal(host)))
       logger.warn(
-        'whoever reaches the port for clients can read and change everything: RINGHOLD_TOKENS asks them for tokens',
+        'client authentication is off, so anyone who can reach the client port can read and write all data: set RINGHOLD_TOKENS to require access tokens',
       )
     const { name, zone, weight, fleet, copies, joinTimeoutMs } = config
     this.#membership = new Membership({
@@ -382,7 +385,7 @@ export class CacheNode {
     }
     const { tokens, entries } = this.copies
     const ms = Math.round(performance.now() - startedAt)
-    this.#options.logger.info({ ms, tokens, strays: entries.strays }, 'handed over')
+    this.#options.logger.info({ ms, tokens, strays: entries.strays }, 'handover ended')
   }
 
   async #close(listeners: readonly Listener[], drainMs: number): Promise<void> {
@@ -418,7 +421,7 @@ export class CacheNode {
       this.#clients.streams.tellRing(ring.checksum)
       const members = ring.members.map((member) => member.name)
       const tokens = ring.tokensOf().get(this.config.name) ?? 0
-      this.#options.logger.info({ ring: ring.checksum, members, tokens }, 'the ring changed')
+      this.#options.logger.info({ ring: ring.checksum, members, tokens }, 'ring changed')
       this.events.add({ type: 'ring', ring: ring.checksum, members: members.length, tokens })
     }
     const peerUrls = new Set([...view.values()].map(({ urls }) => urls.peer))
@@ -437,14 +440,14 @@ export class CacheNode {
 
   #dropEntries(why: string): void {
     this.replicator.dropEverything()
-    this.#options.logger.warn({ why }, 'entries dropped')
+    this.#options.logger.warn({ why }, 'dropped all local entries')
   }
 }
 
 function unprotected(host: string): RingholdError {
   const detail =
-    `RINGHOLD_HOST=${host} lets other machines in, and nodes have no secret: give all nodes the same RINGHOLD_SECRET ` +
-    '(`openssl rand -hex 32` makes one), or RINGHOLD_INSECURE=1 if whoever reaches them may read and change everything'
+    `RINGHOLD_HOST=${host} is reachable from other machines, but no secret is set: set the same RINGHOLD_SECRET on all nodes ` +
+    '(generate one with `openssl rand -hex 32`), or set RINGHOLD_INSECURE=1 to let anyone on the network read and write all data'
   return new RingholdError('RINGHOLD_BAD_CONFIG', { detail })
 }
 

@@ -26,7 +26,10 @@ test('what is set for a cache holds for what clients write there', { timeout: pa
   t.equal(await client.getOrSet('elsewhere', () => 1), 1)
   t.equal((await client.getEntry('elsewhere'))?.ttlMs, undefined, 'other caches are as they were')
 
-  await t.rejects(pages.set('large', 'x'.repeat(101)), { code: 'RINGHOLD_VALUE_TOO_LARGE', message: /pages takes 100/ })
+  await t.rejects(pages.set('large', 'x'.repeat(101)), {
+    code: 'RINGHOLD_VALUE_TOO_LARGE',
+    message: /"pages" is 100 bytes/,
+  })
   await client.set('large', 'x'.repeat(101))
   const keyUrl = (key: string) => `${node.clientUrl}/v1/caches/pages/keys/${key}`
   t.equal((await fetch(keyUrl('http'), { method: 'PUT', body: 'x'.repeat(101) })).status, 413)

@@ -73,8 +73,8 @@ test('a wrong variable is named, with its value and what it should be', async (t
     [{ RINGHOLD_NAME: 'x\r\ny' }, /RINGHOLD_NAME/],
     [{ RINGHOLD_MEMORY: '256MB' }, /RINGHOLD_MEMORY=256MB/],
     [{ RINGHOLD_MEMORY: '0' }, /RINGHOLD_MEMORY=0/],
-    [{ RINGHOLD_MEMORY: '15MiB' }, /RINGHOLD_MEMORY=15MiB is too little/],
-    [{ RINGHOLD_MEMORY: '900000GiB' }, /RINGHOLD_MEMORY=900000GiB is more than the \d+MiB of memory/],
+    [{ RINGHOLD_MEMORY: '15MiB' }, /RINGHOLD_MEMORY=15MiB is too small/],
+    [{ RINGHOLD_MEMORY: '900000GiB' }, /RINGHOLD_MEMORY=900000GiB exceeds the \d+MiB of memory/],
     [{ RINGHOLD_MEMORY: '999999999999999GiB' }, /RINGHOLD_MEMORY/],
     [{ RINGHOLD_COPIES: '0' }, /RINGHOLD_COPIES=0/],
     [{ RINGHOLD_WEIGHT: '101' }, /RINGHOLD_WEIGHT=101/],
@@ -84,19 +84,25 @@ test('a wrong variable is named, with its value and what it should be', async (t
     [{ RINGHOLD_SEEDS: 'a:1,http://b/path' }, /RINGHOLD_SEEDS: http:\/\/b\/path/],
     [{ RINGHOLD_SEEDS: 'a:99999' }, /RINGHOLD_SEEDS/],
     [{ RINGHOLD_JOIN_TIMEOUT_MS: '-1' }, /RINGHOLD_JOIN_TIMEOUT_MS=-1/],
-    [{ RINGHOLD_PROT: '7001' }, /RINGHOLD_PROT is not a variable/],
-    [{ RINGHOLD_CACHES: '/no/such/file' }, /RINGHOLD_CACHES=\/no\/such\/file is neither JSON nor a file/],
-    [{ RINGHOLD_CACHES: '{"a":' }, /RINGHOLD_CACHES: is not JSON/],
+    [{ RINGHOLD_PROT: '7001' }, /unknown variable RINGHOLD_PROT/],
+    [{ RINGHOLD_CACHES: '/no/such/file' }, /RINGHOLD_CACHES=\/no\/such\/file is neither JSON nor a readable file/],
+    [{ RINGHOLD_CACHES: '{"a":' }, /RINGHOLD_CACHES: invalid JSON/],
     [{ RINGHOLD_CACHES: '[]' }, /RINGHOLD_CACHES: must be an object/],
-    [{ RINGHOLD_CACHES: '{"A b":{}}' }, /"A b" is not the name of a cache/],
+    [{ RINGHOLD_CACHES: '{"A b":{}}' }, /"A b" is not a valid cache name/],
     [{ RINGHOLD_CACHES: '{"a":5}' }, /a must be an object/],
-    [{ RINGHOLD_CACHES: '{"a":{"ttl":5}}' }, /a\.ttl is not a setting; there are ttlMs, valueBytesMax, memoryShare/],
-    [{ RINGHOLD_CACHES: '{"a":{"ttlMs":"5"}}' }, /a\.ttlMs is "5" and must be a whole number/],
+    [
+      { RINGHOLD_CACHES: '{"a":{"ttl":5}}' },
+      /a\.ttl is not a known setting; valid settings are ttlMs, valueBytesMax, memoryShare/,
+    ],
+    [{ RINGHOLD_CACHES: '{"a":{"ttlMs":"5"}}' }, /a\.ttlMs is "5", but must be an integer/],
     [{ RINGHOLD_CACHES: '{"a":{"valueBytesMax":0}}' }, /a\.valueBytesMax is 0/],
-    [{ RINGHOLD_CACHES: '{"a":{"memoryShare":1}}' }, /a\.memoryShare is 1 and must be a number above 0 and up to 0.9/],
+    [
+      { RINGHOLD_CACHES: '{"a":{"memoryShare":1}}' },
+      /a\.memoryShare is 1, but must be a number greater than 0 and at most 0.9/,
+    ],
     [
       { RINGHOLD_CACHES: '{"a":{"memoryShare":0.5},"b":{"memoryShare":0.5}}' },
-      /with b\.memoryShare the shares are more/,
+      /b\.memoryShare brings the sum of all memory shares above/,
     ],
   ]
   for (const [variables, message] of rows) {
@@ -135,10 +141,10 @@ test('a container that is too small for the node is refused with the figures to 
   const needed = 256 * mebibyte + overheadBytes
   const refuse = (allowed: number) => () => refuseSmallContainer(256 * mebibyte, allowed, machine)
   for (const enough of [0, needed, machine, 2 ** 63]) t.doesNotThrow(refuse(enough), String(enough))
-  const detail = `set the limit to that, or RINGHOLD_MEMORY to 255MiB`
+  const detail = `raise the limit, or lower RINGHOLD_MEMORY to 255MiB`
   t.throws(refuse(needed - mebibyte), { code: 'RINGHOLD_BAD_CONFIG', message: new RegExp(detail) })
-  t.throws(refuse(needed - mebibyte), { message: new RegExp(`takes ${needed / mebibyte}MiB`) })
-  t.throws(refuse(64 * mebibyte), { message: /set the limit to that\. / }, 'no memory setting would fit')
+  t.throws(refuse(needed - mebibyte), { message: new RegExp(`needs ${needed / mebibyte}MiB`) })
+  t.throws(refuse(64 * mebibyte), { message: /raise the limit\. / }, 'no memory setting would fit')
 })
 
 test('any host name becomes the name of a node', async (t) => {

@@ -36,7 +36,10 @@ test('a cache that is set to takes values of up to 8 MiB, and others take what t
       t.ok(isLargest(await pages.take('d')))
       await t.rejects(pages.set('a', new Uint8Array(valueBytesMax + 1)), { code: 'RINGHOLD_VALUE_TOO_LARGE' })
       const above = largest.subarray(0, defaultLimits.valueBytesMax + 1)
-      await t.rejects(client.set('a', above), { code: 'RINGHOLD_VALUE_TOO_LARGE', message: /default takes 1048576/ })
+      await t.rejects(client.set('a', above), {
+        code: 'RINGHOLD_VALUE_TOO_LARGE',
+        message: /"default" is 1048576 bytes/,
+      })
 
       await using usual = await Ringhold.connect({ nodes: urls, transport, ...patience })
       const error = { code: 'RINGHOLD_VALUE_TOO_LARGE', message: /1048576/ }

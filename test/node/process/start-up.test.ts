@@ -27,7 +27,7 @@ test('a wrong variable is one line on stderr and exit code 2', async (t) => {
 
 test('an unknown variable with our prefix is a typo, not a wish', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_SEED: 'a:7101' } })
-  await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_SEED is not a variable/)
+  await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: unknown variable RINGHOLD_SEED\b/)
 })
 
 test('variables of a Service that is called like the node are ignored, and named in the log', async (t) => {
@@ -64,7 +64,7 @@ test('a node that others reach does not start without a secret, and says what to
   for (const host of ['0.0.0.0', '192.0.2.1']) {
     const node = startProcess(t, { env: { RINGHOLD_HOST: host } })
     const line =
-      /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_HOST=\S+ lets other machines in.* RINGHOLD_SECRET .*RINGHOLD_INSECURE=1/
+      /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_HOST=\S+ is reachable from other machines.* RINGHOLD_SECRET .*RINGHOLD_INSECURE=1/
     await failsWith(t, node, 2, line)
   }
 })
@@ -85,7 +85,7 @@ test('a port in use is one line that names it, and exit code 1', async (t) => {
   const port = String(await takenPort(t))
   for (const variable of ['RINGHOLD_PORT', 'RINGHOLD_PEER_PORT']) {
     const node = startProcess(t, { env: { [variable]: port } })
-    await failsWith(t, node, 1, new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: ${variable}: port ${port} of 127.0.0.1`))
+    await failsWith(t, node, 1, new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: ${variable}: port ${port} on 127.0.0.1`))
   }
 })
 

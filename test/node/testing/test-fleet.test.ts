@@ -48,6 +48,6 @@ test('what cannot be is refused, and leaves nothing behind', { timeout: 5 * pati
   const wrong: TestFleetOptions[] = [{ nodes: 0 }, { nodes: 1.5 }, { nodes: 17 }]
   for (const options of wrong) await t.rejects(createTestFleet(options), { code: 'RINGHOLD_BAD_OPTION' })
   await using fleet = await createTestFleet({ nodes: 1 })
-  await t.rejects(fleet.kill('node-9'), { code: 'RINGHOLD_BAD_OPTION', message: /there are node-1/ })
+  await t.rejects(fleet.kill('node-9'), { code: 'RINGHOLD_BAD_OPTION', message: /running nodes: node-1/ })
   await t.rejects(fleet.start('node-1'), { code: 'RINGHOLD_BAD_OPTION' })
 })

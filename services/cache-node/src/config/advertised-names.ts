@@ -53,6 +53,6 @@ export class AdvertisedNames {
     const host = new URL(url).hostname
     const isOwnNameOfPod = isPod && host === hostname()
     if (!isOwnNameOfPod && (await this.#lookUp(host))?.length !== 0) return undefined
-    return `nobody can resolve ${host}, which this node advertises: set ${variable} to a URL with a name or address that others reach`
+    return `other machines cannot resolve the advertised host name ${host}: set ${variable} to a URL with a reachable name or IP address`
   }
 }

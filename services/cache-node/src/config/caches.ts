@@ -36,15 +36,15 @@ export const memoryShareMax = 0.9
 const fields: Readonly<
   Record<keyof CacheSettings, { readonly isGood: (value: unknown) => boolean; readonly is: string }>
 > = {
-  ttlMs: { isGood: isTtlMs, is: `a whole number of milliseconds from 1 to ${ttlMsMax}` },
+  ttlMs: { isGood: isTtlMs, is: `an integer from 1 to ${ttlMsMax} (milliseconds)` },
   valueBytesMax: {
     isGood: (value) =>
       Number.isInteger(value) && (value as number) > 0 && (value as number) <= highestLimits.valueBytesMax,
-    is: `a whole number of bytes from 1 to ${highestLimits.valueBytesMax}`,
+    is: `an integer from 1 to ${highestLimits.valueBytesMax} (bytes)`,
   },
   memoryShare: {
     isGood: (value) => typeof value === 'number' && value > 0 && value <= memoryShareMax,
-    is: `a number above 0 and up to ${memoryShareMax}`,
+    is: `a number greater than 0 and at most ${memoryShareMax}`,
   },
 }
 const cacheName = /^[a-z0-9][a-z0-9_-]{0,63}$/
@@ -55,22 +55,25 @@ export function readCaches(json: string): Caches {
   try {
     parsed = JSON.parse(json)
   } catch (error) {
-    throw bad(`is not JSON: ${(error as Error).message}`)
+    throw bad(`invalid JSON: ${(error as Error).message}`)
   }
   if (!isObject(parsed)) throw bad('must be an object like {"pages":{"ttlMs":60000}}')
   let shares = 0
   for (const [name, settings] of Object.entries(parsed)) {
-    if (!cacheName.test(name)) throw bad(`${JSON.stringify(name)} is not the name of a cache`)
+    if (!cacheName.test(name))
+      throw bad(
+        `${JSON.stringify(name)} is not a valid cache name; use 1 to 64 lowercase letters, digits, "_" or "-", starting with a letter or digit`,
+      )
     if (!isObject(settings)) throw bad(`${name} must be an object like {"ttlMs":60000}`)
     for (const [field, value] of Object.entries(settings)) {
       const rule = Object.hasOwn(fields, field) ? fields[field as keyof CacheSettings] : undefined
       if (rule === undefined)
-        throw bad(`${name}.${field} is not a setting; there are ${Object.keys(fields).join(', ')}`)
-      if (!rule.isGood(value)) throw bad(`${name}.${field} is ${JSON.stringify(value)} and must be ${rule.is}`)
+        throw bad(`${name}.${field} is not a known setting; valid settings are ${Object.keys(fields).join(', ')}`)
+      if (!rule.isGood(value)) throw bad(`${name}.${field} is ${JSON.stringify(value)}, but must be ${rule.is}`)
     }
     shares += (settings as CacheSettings).memoryShare ?? 0
     if (shares > memoryShareMax)
-      throw bad(`with ${name}.memoryShare the shares are more than ${memoryShareMax} together`)
+      throw bad(`${name}.memoryShare brings the sum of all memory shares above the maximum of ${memoryShareMax}`)
   }
   return new Map(Object.entries(parsed as Record<string, CacheSettings>))
 }
@@ -102,7 +105,7 @@ export function keepTo(caches: Caches, command: CommandView): CommandView {
 }
 
 function tooLarge(bytes: number, cache: string, bytesMax: number): RingholdError {
-  const detail = `the value has ${bytes} bytes, and the cache ${cache} takes ${bytesMax}`
+  const detail = `the value is ${bytes} bytes, but the limit of cache "${cache}" is ${bytesMax} bytes`
   return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail })
 }
 

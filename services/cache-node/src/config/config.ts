@@ -22,126 +22,133 @@ export const variables = Type.Object({
   RINGHOLD_NAME: Type.Optional(
     Type.String({
       pattern: namePattern,
-      description: 'Name of the node, unique in the fleet: letters, digits, . _ - (default: the host name)',
+      description:
+        'Node name, unique within the fleet. May contain letters, digits, ".", "_" and "-" (default: the host name)',
     }),
   ),
   RINGHOLD_FLEET: Type.String({
     pattern: namePattern,
     default: 'ringhold',
-    description: 'Name of the fleet. Nodes of another fleet are refused',
+    description: 'Fleet (cluster) name. Nodes with a different fleet name cannot join',
   }),
   RINGHOLD_HOST: Type.String({ default: '127.0.0.1', description: 'Address to listen on' }),
-  RINGHOLD_PORT: Type.Integer({ ...port, default: 7001, description: 'Port for clients; 0: any free one' }),
+  RINGHOLD_PORT: Type.Integer({ ...port, default: 7001, description: 'Port for clients; 0 picks a free port' }),
   RINGHOLD_PEER_PORT: Type.Integer({
     ...port,
     default: 7101,
-    description: 'Port for the other nodes; 0: any free one',
+    description: 'Port for traffic between nodes; 0 picks a free port',
   }),
   RINGHOLD_URL: Type.Optional(
-    Type.String({ description: 'URL at which clients reach the node (default: http://HOST:PORT)' }),
+    Type.String({ description: 'URL that the node advertises to clients (default: http://HOST:PORT)' }),
   ),
   RINGHOLD_PEER_URL: Type.Optional(
-    Type.String({ description: 'URL at which the other nodes reach the node (default: http://HOST:PEER_PORT)' }),
+    Type.String({ description: 'URL that the node advertises to other nodes (default: http://HOST:PEER_PORT)' }),
   ),
   RINGHOLD_SEEDS: Type.String({
     default: '',
     description:
-      'Peer addresses of nodes of the fleet, host:port or URLs, comma-separated; a name may have many addresses. Empty: a new fleet',
+      'Comma-separated peer addresses (host:port or URL) of nodes to join. A DNS name may resolve to several nodes. If empty, the node starts a new fleet',
   }),
   RINGHOLD_COPIES: Type.Integer({
     minimum: 1,
     maximum: 16,
     default: 2,
-    description: 'Owners of each token; the same on all nodes',
+    description:
+      'Replication factor: the number of nodes that store each key, from 1 to 16. Must be the same on all nodes',
   }),
   RINGHOLD_MEMORY: Type.String({
     pattern: '^[1-9][0-9]{0,14}(KiB|MiB|GiB)?$',
     default: '256MiB',
-    description: 'Memory for entries and their index, in bytes or KiB, MiB, GiB; at least 16MiB',
+    description:
+      'Memory limit for entries and their index, in bytes or with the suffix KiB, MiB or GiB; at least 16MiB',
   }),
   RINGHOLD_CACHES: Type.String({
     default: '',
-    description:
-      'Time to live, largest value and share of the memory of single caches: JSON, or the path of a file with it',
+    description: 'Per-cache settings (ttlMs, valueBytesMax, memoryShare), as JSON or as the path of a JSON file',
   }),
   RINGHOLD_TLS_CERT: Type.Optional(
     Type.String({
-      description:
-        'File with the certificate of the node, in PEM; both listeners speak TLS then. Read again when it changes',
+      description: 'Path of the TLS certificate (PEM). Enables TLS on both ports. Reloaded when the file changes',
     }),
   ),
-  RINGHOLD_TLS_KEY: Type.Optional(Type.String({ description: 'File with the key of that certificate, in PEM' })),
+  RINGHOLD_TLS_KEY: Type.Optional(Type.String({ description: 'Path of the private key (PEM) for RINGHOLD_TLS_CERT' })),
   RINGHOLD_TLS_CA: Type.Optional(
     Type.String({
-      description: 'File with the authority of the fleet, in PEM: other nodes must have their certificates from it',
+      description: 'Path of the CA certificate (PEM). Other nodes must present a certificate signed by this CA',
     }),
   ),
   RINGHOLD_TLS_MUTUAL: Type.Enum(['0', '1'], {
     default: '0',
-    description: '1: clients, too, must show a certificate of that authority',
+    description: 'Set to 1 to also require clients to present a certificate signed by RINGHOLD_TLS_CA (mutual TLS)',
   }),
   RINGHOLD_TLS_OPTIONAL: Type.Enum(['0', '1'], {
     default: '0',
-    description: '1: connections without TLS are taken as well, while a fleet changes over',
+    description: 'Set to 1 to also accept plaintext connections, for migrating a running fleet to TLS',
   }),
   RINGHOLD_SECRET: Type.String({
     default: '',
     description:
-      'Secret of the fleet, 16 characters or more, by which nodes prove themselves to each other; several with commas, newest first',
+      'Shared secret with which nodes authenticate each other; at least 16 characters. To rotate it, list several, comma-separated and newest first',
   }),
   RINGHOLD_SECRET_FILE: Type.Optional(
-    Type.String({ description: 'File with the secret instead, or with one on each line; read again when it changes' }),
+    Type.String({
+      description:
+        'Path of a file with one secret per line, instead of RINGHOLD_SECRET. Reloaded when the file changes',
+    }),
   ),
   RINGHOLD_INSECURE: Type.Enum(['0', '1'], {
     default: '0',
-    description: '1: take nodes that have no secret, and listen beyond loopback without one',
+    description:
+      'Set to 1 to accept nodes that have no secret, and to allow listening on a non-loopback address without a secret',
   }),
   RINGHOLD_TOKENS: Type.Optional(
     Type.String({
       description:
-        'File with what the tokens of clients are good for, see `ringhold token`; read again when it changes (default: no client needs one)',
+        'Path of the file that lists client access tokens and their permissions; see `ringhold token`. Reloaded when the file changes (default: no client authentication)',
     }),
   ),
   RINGHOLD_ALLOWED_HOSTS: Type.String({
     default: '',
-    description: 'Names under which clients reach the node, beside that of its URL, comma-separated',
+    description:
+      'Comma-separated host names that clients may use in the Host header, in addition to the one in RINGHOLD_URL',
   }),
   RINGHOLD_CONNECTIONS_PER_ADDRESS: Type.Optional(
     Type.Integer({
       minimum: 1,
       maximum: 10_240,
-      description: 'Most connections of clients from one address at a time (default: all that the node has, 10,240)',
+      description:
+        'Maximum number of concurrent client connections from one IP address (default: 10,240, the limit for the whole node)',
     }),
   ),
   RINGHOLD_ZONE: Type.String({
     maxLength: 64,
     default: '',
-    description: 'Zone; the owners of a token prefer different ones',
+    description: 'Availability zone of the node. Copies of a key are placed in different zones where possible',
   }),
   RINGHOLD_WEIGHT: Type.Integer({
     minimum: 1,
     maximum: maxWeight,
     default: 1,
-    description: `Share of the tokens, 1 to ${maxWeight}: a node of weight 3 counts as three`,
+    description: `Relative share of the keys, from 1 to ${maxWeight}. A node of weight 3 gets three times the share of a node of weight 1`,
   }),
   RINGHOLD_CONSOLE_URL: Type.Optional(
-    Type.String({ description: 'Console of the fleet, to which the node sends browsers that open it (default: none)' }),
+    Type.String({ description: 'URL of the web console, for browsers that open the node (default: none)' }),
   ),
   RINGHOLD_LOG_LEVEL: Type.Enum(['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'], {
     default: 'info',
-    description: 'trace, debug, info, warn, error, fatal or silent',
+    description: 'Log level: trace, debug, info, warn, error, fatal or silent',
   }),
   RINGHOLD_JOIN_TIMEOUT_MS: Type.Integer({
     minimum: 100,
     maximum: 600_000,
     default: 15_000,
-    description: 'How long to look for the seeds before the node starts the fleet alone',
+    description: 'How long to try the seeds before starting as a single-node fleet, in milliseconds',
   }),
   RINGHOLD_LEAVE_TIMEOUT_MS: Type.Integer({
     minimum: 0,
     maximum: 600_000,
     default: 10_000,
-    description: 'How long others may take to copy what a leaving node holds',
+    description: 'How long a stopping node waits for other nodes to take over its entries, in milliseconds',
   }),
 })
 
@@ -210,7 +217,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
     throw badConfig(
-      'RINGHOLD_TOKENS needs RINGHOLD_SECRET or RINGHOLD_SECRET_FILE, else any node may join and read all',
+      'RINGHOLD_TOKENS requires RINGHOLD_SECRET or RINGHOLD_SECRET_FILE, because without a secret anyone could join as a node and read all data',
     )
   return {
     name: values.RINGHOLD_NAME ?? nameOfHost(hostname()),
@@ -255,7 +262,7 @@ function ownvariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   for (const [name, value] of Object.entries(environment)) {
     if (!name.startsWith('RINGHOLD_') || variablesOfOthers.has(name)) continue
     if (isServiceVariable(name, value)) continue
-    if (!Object.hasOwn(variables.properties, name)) throw badConfig(`${name} is not a variable of the node`)
+    if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}`)
     if (value) own[name] = value
   }
   return own
@@ -292,7 +299,9 @@ function baseUrl(variable: string, text: string | undefined): string | undefined
   const isOfHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
   const isBase = isOfHttp && url.pathname === '/' && url.search === '' && url.hash === ''
   if (isBase && url.username === '' && url.password === '') return url.origin
-  throw badConfig(`${variable}: ${text} is not an address like http://host:port`)
+  throw badConfig(
+    `${variable}: ${text} is not a valid address; use http://host:port or https://host:port, without a path, query or credentials`,
+  )
 }
 
 function secretsOf(text: string, file: string | undefined): string[] {
@@ -303,11 +312,11 @@ function secretsOf(text: string, file: string | undefined): string[] {
 function memoryOf(text: string): number {
   const [, count = '', unit = ''] = /^(\d+)(\D*)$/.exec(text) ?? []
   const bytes = Number(count) * ({ '': 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }[unit] as number)
-  if (bytes < bytesMaxMin) throw badConfig(`RINGHOLD_MEMORY=${text} is too little to work with: give it 16MiB or more`)
+  if (bytes < bytesMaxMin) throw badConfig(`RINGHOLD_MEMORY=${text} is too small; the minimum is 16MiB`)
   const present = machineBytes()
   if (bytes <= present) return bytes
   const mebibytes = Math.floor(present / 2 ** 20)
-  throw badConfig(`RINGHOLD_MEMORY=${text} is more than the ${mebibytes}MiB of memory that there are`)
+  throw badConfig(`RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process`)
 }
 
 function cachesOf(text: string): Caches {
@@ -317,7 +326,7 @@ function cachesOf(text: string): Caches {
     return readCaches(readFileSync(text, 'utf8').replace(/^\ufeff/, ''))
   } catch (error) {
     if (error instanceof RingholdError) throw error
-    throw badConfig(`RINGHOLD_CACHES=${text} is neither JSON nor a file that can be read: ${(error as Error).message}`)
+    throw badConfig(`RINGHOLD_CACHES=${text} is neither JSON nor a readable file: ${(error as Error).message}`)
   }
 }
 
@@ -325,10 +334,10 @@ function tlsOf(values: Static<typeof variables>): TlsConfig | undefined {
   const { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca } = values
   const isMutual = values.RINGHOLD_TLS_MUTUAL === '1'
   const isOptional = values.RINGHOLD_TLS_OPTIONAL === '1'
-  if (isMutual && ca === undefined) throw badConfig('RINGHOLD_TLS_MUTUAL=1 needs RINGHOLD_TLS_CA')
+  if (isMutual && ca === undefined) throw badConfig('RINGHOLD_TLS_MUTUAL=1 requires RINGHOLD_TLS_CA')
   if (cert !== undefined && key !== undefined) return { cert, key, ca, isMutual, isOptional }
   if (cert === undefined && key === undefined && ca === undefined && !isOptional) return undefined
-  throw badConfig('TLS needs both RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY')
+  throw badConfig('TLS requires both RINGHOLD_TLS_CERT and RINGHOLD_TLS_KEY')
 }
 
 /** Returns the machine's total memory in bytes, or the container's memory limit if that is lower. */

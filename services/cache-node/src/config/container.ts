@@ -19,9 +19,9 @@ export function refuseSmallContainer(memoryBytesMax: number, allowedBytes: numbe
   const neededBytes = memoryBytesMax + overheadBytes
   if (allowedBytes <= 0 || allowedBytes >= machineBytes || allowedBytes >= neededBytes) return
   const fitting = Math.floor((allowedBytes - overheadBytes) / mebibyte)
-  const smaller = fitting * mebibyte < bytesMaxMin ? '' : `, or RINGHOLD_MEMORY to ${fitting}MiB`
+  const smaller = fitting * mebibyte < bytesMaxMin ? '' : `, or lower RINGHOLD_MEMORY to ${fitting}MiB`
   throw new RingholdError('RINGHOLD_BAD_CONFIG', {
-    detail: `the container may use ${mebibytes(allowedBytes)} and the node takes ${mebibytes(neededBytes)}: set the limit to that${smaller}`,
+    detail: `the container's memory limit is ${mebibytes(allowedBytes)}, but the node needs ${mebibytes(neededBytes)}: raise the limit${smaller}`,
   })
 }
 

@@ -64,11 +64,14 @@ export class WatchedFiles {
       use(texts)
       this.#used = contents
       this.#refused = undefined
-      logger.info({ files }, 'files were read again')
+      logger.info({ files }, 'reloaded changed files')
     } catch (error) {
       if (contents === this.#refused) return
       this.#refused = contents
-      logger.error({ files }, `changed files are not usable, those of before stay: ${(error as Error).message}`)
+      logger.error(
+        { files },
+        `failed to reload changed files, keeping the previous contents: ${(error as Error).message}`,
+      )
     }
   }
 }

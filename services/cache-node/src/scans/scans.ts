@@ -77,7 +77,8 @@ export class Scans {
   /** Returns one page of a cache's keys. Rejects with a RingholdError. */
   async keys({ cache, prefix = '', limit = keysDefault, cursor }: KeysRequest, caller?: Requester): Promise<KeysPage> {
     checkCacheName(cache)
-    if (!Number.isInteger(limit) || limit < 1 || limit > keysMax) throw bad(`a page has 1 to ${keysMax} keys`)
+    if (!Number.isInteger(limit) || limit < 1 || limit > keysMax)
+      throw bad(`the page limit must be an integer from 1 to ${keysMax}, not ${limit}`)
     const from = cursor === undefined ? { token: 0, after: undefined } : placeOf(cursor)
     const { keys, next } = await this.#page({ cache, prefix: Buffer.from(prefix), from, keysMax: limit }, { caller })
     return { keys: keys.map(textOf), cursor: next && cursorOf(next) }
@@ -111,7 +112,7 @@ export class Scans {
 
   /** Deletes all entries of a cache that have at least one of the tags. */
   async invalidate(cache: string, tags: readonly string[], caller?: Requester): Promise<void> {
-    if (tags.length === 0) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'there is no tag' })
+    if (tags.length === 0) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'at least one tag is required' })
     return this.#cut({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) }, caller)
   }
 
@@ -161,7 +162,7 @@ export class Scans {
  * request must not delete.
  */
 function checkWaiting(caller: Requester): void {
-  if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the caller has hung up' })
+  if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the client disconnected' })
 }
 
 function textOf(key: Uint8Array): string {
@@ -179,7 +180,7 @@ function placeOf(cursor: string): ScanPosition {
     after: after === undefined ? undefined : Buffer.from(after, 'base64url'),
   }
   if (place.token < tokenCount && (place.after?.length ?? 0) <= defaultLimits.keyBytesMax) return place
-  throw bad(`${JSON.stringify(cursor)} is no cursor of a page`)
+  throw bad(`invalid cursor ${JSON.stringify(cursor)}; pass the cursor of the previous page unchanged`)
 }
 
 function bad(detail: string): RingholdError {

@@ -45,7 +45,7 @@ interface Thread {
  */
 export async function createTestFleet({ nodes = 3, env = {} }: TestFleetOptions = {}): Promise<TestFleet> {
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > nodesMax)
-    throw badOption(`\`nodes\` must be a whole number from 1 to ${nodesMax}, not ${String(nodes)}`)
+    throw badOption(`\`nodes\` must be an integer from 1 to ${nodesMax}, not ${String(nodes)}`)
   const fleet = new TestFleet(env)
   try {
     // Start the first node alone, because the other nodes need its address as their seed.
@@ -88,7 +88,7 @@ export class TestFleet {
    * entries. Rejects with RINGHOLD_BAD_OPTION if the node is already running, and otherwise like `createTestFleet`.
    */
   async start(name: string): Promise<void> {
-    if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} runs already`)
+    if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} is already running`)
     this.#starting.add(name)
     const seeds = [...this.#threads.values()].map(({ urls }) => urls.peer).join()
     const env = { ...usual, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
@@ -141,7 +141,9 @@ export class TestFleet {
   #thread(name: string): Thread {
     const thread = this.#threads.get(name)
     if (thread) return thread
-    throw badOption(`no node ${JSON.stringify(name)} runs; there are ${[...this.#threads.keys()].join(', ')}`)
+    throw badOption(
+      `node ${JSON.stringify(name)} is not running; running nodes: ${[...this.#threads.keys()].join(', ') || 'none'}`,
+    )
   }
 
   /**
@@ -151,7 +153,10 @@ export class TestFleet {
   async #agreed(): Promise<void> {
     const endMs = performance.now() + agreeMsMax
     while (!(await this.#isAgreed())) {
-      if (performance.now() > endMs) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the nodes do not agree' })
+      if (performance.now() > endMs)
+        throw new RingholdError('RINGHOLD_TIMEOUT', {
+          detail: `the nodes of the test fleet did not converge within ${agreeMsMax} ms`,
+        })
       await pause(5)
     }
   }
@@ -181,7 +186,9 @@ async function answerOf(worker: Worker): Promise<unknown> {
   worker.ref()
   const over = new AbortController()
   const ended = once(worker, 'exit', { signal: over.signal }).then(() => {
-    throw new RingholdError('RINGHOLD_INTERNAL', { detail: 'the node ended; stderr says why' })
+    throw new RingholdError('RINGHOLD_INTERNAL', {
+      detail: 'a node of the test fleet exited unexpectedly; its error is on stderr',
+    })
   })
   try {
     const [answer] = await Promise.race([once(worker, 'message', { signal: over.signal }), ended])
