@@ -1,14 +1,15 @@
 /**
- * Scan: the keys of a cache, from all nodes, page by page.
+ * Lists the keys of a cache across all nodes, one page at a time.
  *
- *      order     token 0: a, b, d    token 1: c, f, g    …    token 16383: e        by token, then by the bytes of the key
- *      place                    ▲ token 0, after d                                  means the same to every node
+ *      order      token 0: a, b, d    token 1: c, f, g    …    token 16383: e      by token, then by key bytes
+ *      position                  ▲ token 0, after d                                the same on every node
  *
- * All coordinators are asked at once for what follows a place, each for its share of the page. Whoever got least far says
- * where the page ends, since beyond that it may have keys too; a coordinator that does not answer got nowhere.
+ * All coordinators are asked in parallel for their share of the keys after a position. The page ends where the shortest
+ * share ends, because that node may have more keys beyond it. A coordinator that does not reply counts as having made
+ * no progress.
  *
- * It guarantees: a key that is there from the first page to the last comes exactly once, through joins and crashes, for
- * a place says what was returned whoever coordinates what. What is written or deleted meanwhile may come or not.
+ * A key that exists throughout the scan is returned exactly once, even across joins and crashes, because positions do
+ * not depend on token ownership. Keys written or deleted during the scan may or may not be returned.
  */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -17,22 +18,25 @@ import type { PeerReply, PeerRequest, RpcResult, ScanPosition } from '../wire/me
 
 export interface ScanRequest {
   readonly cache: string
-  /** What the keys begin with; empty: anything. */
+  /** Only keys that start with this prefix are returned. An empty prefix matches all keys. */
   readonly prefix: Uint8Array
   readonly from: ScanPosition
-  /** Keys of a page at most. */
+  /** The maximum number of keys in a page. */
   readonly keysMax: number
 }
 
 export interface ScanPage {
   readonly keys: readonly Uint8Array[]
-  /** Where to go on; undefined: that was the last page. The same place again: who coordinates it does not answer now. */
+  /**
+   * The position at which to continue, or undefined after the last page. An unchanged position means that its
+   * coordinator is not responding.
+   */
   readonly next: ScanPosition | undefined
 }
 
 export interface ScanOptions {
   readonly context: ReplicationContext
-  /** Whether this node coordinates the token now, and has what there is of it. */
+  /** Returns whether this node currently coordinates the token and has all of its entries. */
   readonly isReady: (token: number) => boolean
 }
 
@@ -40,9 +44,12 @@ type ShareRequest = PeerRequest & { type: 'scan' }
 type ScanShare = PeerReply & { type: 'scanned' }
 type ScanCallback = (page: ScanPage | RingholdError) => void
 
-/** Entries that are looked at for one request: what takes a millisecond. */
+/** The number of entries after which one scan request stops. Examining them takes about a millisecond. */
 const entriesMax = 4_096
-/** A share is so much larger than its part of the page, for keys are spread unevenly: what is asked in vain costs less than one more page. */
+/**
+ * Each node is asked for this multiple of an even share of the page, because keys are spread unevenly. Discarding a few
+ * keys is cheaper than fetching another page.
+ */
 const shareFactor = 1.2
 const shareMin = 8
 
@@ -53,7 +60,7 @@ export class Scan {
     this.#options = options
   }
 
-  /** page finds the next keys; `done` is called once, perhaps at once. */
+  /** Fetches the next page of keys from all coordinators. `done` is called once, possibly synchronously. */
   page({ cache, prefix, from, keysMax }: ScanRequest, done: ScanCallback): void {
     const { context: core } = this.#options
     const { ring, self } = core
@@ -76,7 +83,7 @@ export class Scan {
     }
   }
 
-  /** serve answers what a node asks of the tokens that this one coordinates. */
+  /** Returns this node's share of a scan page, taken from the tokens that it coordinates. */
   serve({ ring: theirs, cache, prefix, from, keysMax }: ShareRequest): PeerReply {
     const { context: core, isReady: isAtHand } = this.#options
     const { ring, store, now, self } = core
@@ -101,14 +108,14 @@ export class Scan {
   }
 }
 
-/** nextOwn is the first token from `token` on that a member coordinates; tokenCount: there is none. */
+/** Returns the first token at or after `token` that the member coordinates, or `tokenCount` if there is none. */
 function nextTokenOf(ring: Ring, member: number, token: number): number {
   let next = token
   while (next < tokenCount && ring.coordinatorIndex(next) !== member) next++
   return next
 }
 
-/** pageOf puts the shares in order, up to where all of them reach. */
+/** Merges the nodes' shares into one ordered page, which ends at the position that all of them have reached. */
 function pageOf(
   ring: Ring,
   shares: readonly ScanShare[],
@@ -122,7 +129,7 @@ function pageOf(
       if (token <= to) found.push({ token, key })
     }
   }
-  // Keys of one token are in order already, from one node.
+  // Sorting by token is enough, because each token's keys come from one node and are already in order.
   found.sort((a, b) => a.token - b.token)
   const isFull = found.length > keysMax
   if (isFull) found.length = keysMax

@@ -1,10 +1,10 @@
-/** Value memory is where writes keep their values while replicas have not answered. */
+/** An allocator for the values of writes that are waiting for replicas. */
 export interface ValueMemory {
-  /** copy makes a copy of a value. */
+  /** Returns a copy of a value. */
   copy(value: Uint8Array): Uint8Array
-  /** release says that nobody needs a copy any more. */
+  /** Frees a copy that is no longer needed. */
   release(copy: Uint8Array): void
 }
 
-/** plainMemory leaves copies to the garbage collector. */
+/** The default ValueMemory, which leaves copies to the garbage collector. */
 export const heapMemory: ValueMemory = { copy: (value) => new Uint8Array(value), release: () => {} }

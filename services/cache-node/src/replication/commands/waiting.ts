@@ -1,6 +1,6 @@
 /**
- * Waiting: the pending commands that cannot go on now, for a claim to be answered or for a pause to be over. All that are under
- * way count against one bound, wherever they wait; each has a deadline.
+ * Holds the commands that cannot proceed yet, because they are waiting for a claim, a peer, a backoff or an earlier
+ * command from the same client. All of them count against one limit, and each has a deadline.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -9,12 +9,15 @@ import { ClientOrder } from './client-order.ts'
 import type { PendingCommand } from './pending-command.ts'
 
 const retryAfterMs = 1_000
-/** Rings that differ meet within milliseconds; asking once more costs one message. */
+/**
+ * The longest backoff between routing attempts. It is short because differing rings converge within milliseconds, and a
+ * retry costs only one message.
+ */
 const backoffMsMax = 100
 
 interface ParkedCommand {
   readonly pending: PendingCommand
-  /** undefined: until something changes. */
+  /** When the backoff ends, or undefined to wait until the token's ownership or the membership changes. */
   readonly until: number | undefined
 }
 
@@ -31,12 +34,12 @@ export class WaitingCommands {
     this.#context = context
   }
 
-  /** How many pending commands are under way. */
+  /** The number of pending commands. */
   get size(): number {
     return this.#admitted
   }
 
-  /** admit makes room for a pending command. Throws RINGHOLD_OVERLOADED when there is none. */
+  /** Counts a command against the limit on waiting commands. Throws RINGHOLD_OVERLOADED if the limit is reached. */
   admit(pending: PendingCommand): void {
     if (pending.isAdmitted) return
     if (!this.#hasCapacityFor(pending)) {
@@ -50,7 +53,10 @@ export class WaitingCommands {
     this.order.enter(pending)
   }
 
-  /** Deletes have an allowance of their own, so that other commands cannot crowd them out, nor they the others. */
+  /**
+   * Returns whether one more command may wait. Deletes have a separate allowance, so that deletes and other commands
+   * cannot crowd each other out.
+   */
   #hasCapacityFor(pending: PendingCommand): boolean {
     const { waitingMax, waitingBytesMax, extraDeletesMax } = this.#context.settings
     if (isPlainDelete(pending) && this.#deletes < extraDeletesMax) return true
@@ -67,18 +73,21 @@ export class WaitingCommands {
     for (const next of this.order.leave(pending)) this.#parked.push({ pending: next, until: this.#context.now })
   }
 
-  /** sendBack has all fail that stands behind a write which its client will send again: they would overtake it. */
+  /**
+   * Fails the commands queued behind a write that the client will retry, because they would otherwise run before that
+   * retry.
+   */
   failQueuedBehind({ queue }: PendingCommand): void {
     if (queue?.isWriting) for (const next of queue.behind) next.dueAt = this.#context.now
   }
 
-  /** stay keeps a pending command until something changes. */
+  /** Holds a command until its token's ownership or the membership changes, or its deadline passes. */
   park(pending: PendingCommand): void {
     this.admit(pending)
     this.#parked.push({ pending, until: undefined })
   }
 
-  /** pause keeps a pending command for a while, longer each time. */
+  /** Holds a command for an exponentially growing backoff. */
   backOff(pending: PendingCommand): void {
     this.admit(pending)
     const { now } = this.#context
@@ -87,8 +96,8 @@ export class WaitingCommands {
   }
 
   /**
-   * take hands over the pending commands that are to be decided anew: those whose token changed, or all where `changed` is
-   * 'everything', and those whose pause is over.
+   * Removes and returns the parked commands that should be routed again: those whose token is in `changed`, and those
+   * whose backoff or deadline has passed.
    */
   take(changed: TokenSet | 'everything'): readonly PendingCommand[] {
     if (this.#parked.length === 0) return []
@@ -105,7 +114,7 @@ export class WaitingCommands {
     return taken
   }
 
-  /** overdue is what the caller of a pending command is told whose time is up. */
+  /** Returns the error for a pending command whose deadline has passed. */
   timeoutError({ timeoutCode, mayBeExecuted, waitReason }: PendingCommand): RingholdError {
     const { self, ring } = this.#context
     const detail = `${self} could not settle in time which node executes this: ${waitReason}`
@@ -114,7 +123,10 @@ export class WaitingCommands {
   }
 }
 
-/** A delete without a condition is small, so it needs no limit in bytes. */
+/**
+ * Returns whether a command is an unconditional delete. Such commands are small, so they are exempt from the byte
+ * limit.
+ */
 function isPlainDelete({ command }: PendingCommand): boolean {
   return command.type === 'delete' && command.condition === undefined
 }

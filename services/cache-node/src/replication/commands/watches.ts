@@ -1,25 +1,25 @@
 /**
- * Watches: clients that keep values of their own are told when one of these changes.
+ * Sends invalidation messages to clients that keep a near cache.
  *
- *      get ─► hit, marked as watched ─► any key of its token changes ─► the hash of the key goes to the stream
+ *      get ─► hit marks its token as watched ─► any key in that token changes ─► the key's hash is sent to the client
  *
- * What a stream is told has numbers without a gap. Nothing waits for a stream that is behind: it is told less, the number goes on,
- * and the client sees the gap. The same says that this node coordinates a token no more. After a gap a client trusts nothing that it has
- * from this node before it has asked again.
+ * Each stream's messages have consecutive sequence numbers. The node never waits for a slow client: it drops messages
+ * but still advances the sequence, so the client sees a gap. A gap also signals that this node has lost a token. After
+ * a gap, the client must revalidate everything that it got from this node.
  */
 import { type FrameWriter, type News, writeNews } from '@ringhold/sdk/protocol'
 import { hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 
-/** WatchPort is where a stream takes what it is told. */
+/** The client stream to which a watch writes its invalidation messages. */
 export interface WatchPort {
   readonly writer: FrameWriter
-  /** Whether the other side is not too far behind. */
+  /** Returns whether the client is reading fast enough to be sent another message. */
   readonly hasRoom: () => boolean
-  /** Called when something was written. */
+  /** Called after a message has been written to the stream. */
   readonly onWritten: () => void
 }
 
-/** KeyPlace is a key, and the token that it belongs to. */
+/** A key that clients may be watching, with its ring token. */
 interface WatchedKey {
   readonly token: number
   readonly key: Uint8Array
@@ -29,12 +29,12 @@ export class Watches {
   readonly #watches = new Set<Watch>()
   readonly #seed: number
 
-  /** `seed` is that of the ring: a client knows keys by the hash that gives their token. */
+  /** `seed` is the ring's hash seed, because clients identify keys by the same hash that determines their token. */
   constructor(seed: number) {
     this.#seed = seed
   }
 
-  /** open makes the watch of a stream, which ends with close(). */
+  /** Creates the watch for a client stream. Pass it to `close()` when the stream ends. */
   open(port: WatchPort): Watch {
     const watch = new Watch(port)
     this.#watches.add(watch)
@@ -45,7 +45,10 @@ export class Watches {
     this.#watches.delete(watch)
   }
 
-  /** changed says that a key was written to or deleted. Cheap as long as nobody watches. */
+  /**
+   * Notifies the watchers of a key's token that the key was written or deleted. Returns immediately if there are no
+   * watchers.
+   */
   changed(place: WatchedKey): void {
     if (this.#watches.size === 0) return
     let hash: number | undefined
@@ -56,22 +59,22 @@ export class Watches {
     }
   }
 
-  /** cleared says that many entries of a cache were deleted at once. */
+  /** Notifies all watchers that a cache was cleared or one of its tags was invalidated. */
   cleared(cache: string): void {
     for (const watch of this.#watches) watch.cleared(cache)
   }
 
-  /** lost says that this node does not coordinate some tokens any more: it will not hear of what happens there. */
+  /** Notifies all watchers that this node has stopped coordinating some tokens, and so will miss changes to them. */
   lost(): void {
     for (const watch of this.#watches) watch.lost()
   }
 }
 
 export class Watch {
-  /** The tokens that values were handed out of. */
+  /** A bitmap of the tokens from which this client has read values. */
   readonly #tokens = new Uint32Array(tokenCount / 32)
   readonly #port: WatchPort
-  /** How much there was to tell so far, modulo 2^32. */
+  /** The sequence number of the latest invalidation message, including dropped ones, modulo 2^32. */
   #sequence = 0
 
   constructor(port: WatchPort) {
@@ -82,7 +85,7 @@ export class Watch {
     return ((this.#tokens[token >>> 5] as number) & (1 << (token & 31))) !== 0
   }
 
-  /** add watches a token from now on. */
+  /** Starts watching a token. */
   add(token: number): void {
     this.#tokens[token >>> 5] = (this.#tokens[token >>> 5] as number) | (1 << (token & 31))
   }
@@ -97,11 +100,11 @@ export class Watch {
 
   lost(): void {
     this.#tokens.fill(0)
-    // A number without a hash is a gap.
+    // The client treats a sequence number without a key hash as a gap.
     this.#notify({})
   }
 
-  /** confirm answers whoever asks whether he has heard everything. */
+  /** Replies with the current sequence number, so that the client can check that it has missed no invalidation. */
   confirm(id: number): void {
     writeNews(this.#port.writer, { number: this.#sequence, id })
   }

@@ -1,17 +1,21 @@
+/**
+ * The state of one in-flight write, and the helpers that the write path (writes.ts) uses to check, store and pipeline
+ * it.
+ */
 import type { RingholdError, Version } from '@ringhold/sdk/protocol'
 import type { Change, KeyLocation } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { DerivedWrite } from './derive.ts'
 import type { CommandCallback } from './executed.ts'
 
-/** Settled is told of each replica that answered or is given up. */
+/** Called once per replica, when it replies to a write or times out. `isHeld` says whether it stored the write. */
 export type ReplicaCallback = (write: Write, isHeld: boolean) => void
 
-/** WriteOutcome is what a write comes to. */
+/** The result of applying a write to the local store. */
 export interface WriteOutcome {
   readonly type: 'created' | 'replaced' | 'deleted' | 'absent'
   readonly version: Version
-  /** Raised before anybody is told that waits for all. */
+  /** The number of nodes that hold the write. It is updated before the client is acknowledged. */
   copies: number
 }
 
@@ -24,35 +28,35 @@ interface WriteOptions {
   readonly borrowedValue: Uint8Array | undefined
 }
 
-/** Write is one in flight: what it changes, and how far it is. */
+/** An in-flight write: the change that it makes, and the progress of its replication. */
 export class Write {
   readonly place: KeyLocation
   readonly change: Change
-  /** Of the ownership that it was begun under. */
+  /** The ownership epoch in which the write started. The write is not acknowledged if the epoch has changed since. */
   readonly epoch: number
-  /** By what it is known when it comes again, and its number among the outcomes. */
+  /** The key by which a retry of this write is recognized. `dedupNumber` is its entry in the deduplication table. */
   idempotencyKey: IdempotencyKey | undefined = undefined
   dedupNumber = 0
-  /** Where it follows from what the key had. */
+  /** Set if the write comes from a read-modify-write command. */
   derived: DerivedWrite | undefined = undefined
-  /** Of its key, see writes.ts. */
+  /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
   readonly keySlot: number
-  /** Where it counts as sent by its client and not applied yet; -1: it does not. */
+  /** The slot that counts this write among its client's unapplied writes, or -1 if it is not counted. */
   clientSlot = -1
-  /** Where it counts as in flight. */
+  /** The slot that counts this write as in flight, or -1 if it is not counted. */
   slot = -1
-  /** Replicas that have not answered. */
+  /** The number of replicas that have not replied yet. */
   pendingReplicas = 0
-  /** How many nodes hold it, once it is applied. */
+  /** The number of nodes that hold the write, counting this one. */
   copies = 1
-  /** Whoever waits for it; undefined: nobody. */
+  /** The callback that is waiting for the acknowledgement, if there is one. */
   done: CommandCallback | undefined = undefined
-  /** What it came to in the own store, with the copies that there were then; undefined: it is not applied. */
+  /** The result of applying the write to the local store, or undefined until then. */
   outcome: WriteOutcome | undefined = undefined
   error: RingholdError | undefined = undefined
-  /** Called for each replica that answered or is given up. */
+  /** Called once per replica, when it replies or times out. */
   readonly onReplicaResult: ReplicaCallback
-  /** Its value, where that is a copy that goes back to the memory of values when the write has ended. */
+  /** The write's value, if it was allocated from ValueMemory and must be released when the write ends. */
   readonly borrowedValue: Uint8Array | undefined
 
   constructor({ place, keySlot, change, epoch, onReplicaResult: settled, borrowedValue: lent }: WriteOptions) {

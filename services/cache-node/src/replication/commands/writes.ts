@@ -1,15 +1,16 @@
 /**
- * Writes: replicate, apply, acknowledge.
+ * The coordinator's write path: replicate, apply, acknowledge.
  *
- *      condition ─► version ─► to the other owners ──► the first holds it: apply here ──► all answered: acknowledge
+ *      check condition ─► assign version ─► send to replicas ─► first confirms: apply ─► all replied: acknowledge
  *
- * So nobody ever reads a value that one crash could erase, as long as another owner is there. Without one it is applied
- * and acknowledged at once. Unconditional writes of a key overtake each other as they like, the higher version wins;
- * a conditional one waits until no write of its key is in flight, and those that come after it wait behind it.
+ * As long as a replica is available, no client can read a value that a single crash could erase. Without replicas, a
+ * write is applied and acknowledged immediately.
  *
- * A read waits for a write of its own client, until that is applied; what others read does not.
+ * Unconditional writes to a key may be reordered, and the highest version wins (last-write-wins). A conditional write
+ * waits until no write to its key is in flight, and later writes queue behind it. A read waits only for unapplied
+ * writes from its own client (read-your-writes).
  *
- * Whether two keys are one is judged by 16 bits of a hash: keys that share them wait for each other, which is harmless.
+ * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
 import {
   type CommandView,
@@ -39,7 +40,9 @@ import type { ValueMemory } from './value-memory.ts'
 import { Write, type WriteOutcome } from './write.ts'
 
 const slots = 65_536
-/** Any seed but the ring's, so that the keys of a token spread over all slots. */
+/**
+ * The hash seed for write slots. It differs from the ring's seed, so that the keys of one token spread over all slots.
+ */
 const slotSeed = 0x5107
 const retryAfterMs = 1_000
 const accepted: Outcome = { type: 'accepted' }
@@ -60,13 +63,19 @@ export interface WritesOptions {
 export class Writes {
   readonly #options: WritesOptions
   readonly #context: ReplicationContext
-  /** Writes in flight, by slot. */
+  /** The number of in-flight writes in each key slot. */
   readonly #inFlight = new Uint32Array(slots)
   readonly #queues = new Map<number, PendingCommand[]>()
-  /** Those of them that are not applied yet, by slot and client, and the reads that wait for these. */
+  /**
+   * The number of in-flight writes that are not applied yet, by a hash of key slot and client. `#reads` holds the reads
+   * that wait for them.
+   */
   readonly #unapplied = new Uint32Array(slots)
   readonly #reads = new Map<number, PendingCommand[]>()
-  /** The last write applied while others of its slot are in flight: they must not follow it when it is evicted meanwhile. */
+  /**
+   * For each slot with writes in flight, the newest write that was applied. It stops an older write from being applied
+   * after the newer value has been evicted.
+   */
   readonly #applied = new Map<number, Write>()
   readonly #increments = new PipelinedIncrements()
   #size = 0
@@ -76,7 +85,10 @@ export class Writes {
     this.#context = options.context
   }
 
-  /** Whether a command must wait for a write of its key in flight: that may be itself, where it has come again. */
+  /**
+   * Returns whether a command must wait for an in-flight write to its key. For a retry, that write may be its own first
+   * attempt.
+   */
   mustWait(command: CommandView, isRetry: boolean): boolean {
     const isOrdered = command.condition !== undefined || isRetry || isDerived(command)
     if (!isOrdered && this.#queues.size === 0) return false
@@ -85,22 +97,24 @@ export class Writes {
     return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
   }
 
-  /** What an increment goes on from that is in flight; undefined: from what the store has. */
+  /**
+   * Returns the in-flight counter value that an increment can build on, or undefined if it must use the stored value.
+   */
   #pendingCount(command: CommandView): Entry | undefined {
     if (command.type !== 'increment' || this.#size === 0) return undefined
     const slot = slotOf(command.key)
     if (this.#queues.has(slot)) return undefined
     const { store, now } = this.#context
     const last = this.#increments.last(command, slot, this.#inFlight[slot] as number)
-    // What waits for no replica is applied before those that do.
+    // The store may hold a newer version, because a write that waits for no replica is applied ahead of those that do.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
-    // The number may have been deleted, cleared or invalidated since that increment began.
+    // The counter may have been deleted, cleared or invalidated since that increment began.
     if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
     if (last.tags !== undefined && store.floors.mayBeInvalidated(command.cache, last.version)) return undefined
     return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
   }
 
-  /** isAhead tells whether the client of a read has sent a write of its key before, which is not applied yet. */
+  /** Returns whether the client of a read has an earlier write to the same key that is not applied yet. */
   hasUnappliedWrite(command: CommandView): boolean {
     const { client, token } = command
     if (this.#size === 0 || !this.#options.ownership.hasWritesInFlight(token)) return false
@@ -109,7 +123,10 @@ export class Writes {
     return this.#queues.get(slot)?.some(({ command }) => command.client === client && command.isWrite) ?? false
   }
 
-  /** queue keeps a pending command until the writes of its key in flight are done, or those that a read waits for. */
+  /**
+   * Queues a command until the in-flight writes to its key complete. A read waits only until its own client's writes
+   * are applied.
+   */
   queue(pending: PendingCommand): void {
     const { client, key, isWrite } = pending.command
     const slot = slotOf(key)
@@ -119,8 +136,9 @@ export class Writes {
   }
 
   /**
-   * begin returns the outcome where nothing is waited for; undefined: `done` is told. Throws what refuses the write. `isBorrowed`:
-   * the bytes of the command are good only until this returns.
+   * Starts a write. Returns its result if it waits for no replica; otherwise returns undefined and calls `done` later.
+   * Throws if the write is refused. `isBorrowed` means that the command's bytes are valid only until this method
+   * returns.
    */
   begin(command: CommandView, done: CommandCallback, isBorrowed: boolean): CommandResult | undefined {
     const replicas = this.#options.replicas.of(command.token)
@@ -135,7 +153,7 @@ export class Writes {
     if (derived !== undefined && 'type' in derived) return this.#resultOf(derived)
     if (replicas.length === 0 && this.#size === 0) return this.#resultOf(this.#writeUnreplicated(command, derived))
     if (replicas.length > 0) this.#admit(command)
-    // While others are in flight, a write is remembered that waits for nobody itself.
+    // Even a write without replicas gets a Write object while others are in flight, so that it is ordered against them.
     const write = this.#newWrite(command, derived, isBorrowed)
     if (replicas.length > 0) this.#send(write, replicas)
     const { ack } = command
@@ -150,7 +168,7 @@ export class Writes {
       try {
         this.#apply(write)
       } catch (error) {
-        // Its copies have been sent, and a replica may apply them.
+        // The write has already been sent, and a replica may apply it, so its outcome is unknown.
         throw error instanceof RingholdError ? withUnknownOutcome(error) : error
       }
       return this.#resultOf(outcomeOf(write))
@@ -160,9 +178,9 @@ export class Writes {
   }
 
   /**
-   * Of a write that another node may have executed already, and that is not known here. It takes the version that was reserved
-   * for it when it was passed on, so that it is older than all that came after it. Where the key has a later one, that may be
-   * what became of this very write.
+   * Checks a write that another node may already have executed, but that is not in the local deduplication table. The
+   * write normally uses the version reserved when it was forwarded, so that it cannot overwrite later writes. Throws if
+   * the key already has a newer version, which could be the result of this same write.
    */
   #checkInDoubt(command: CommandView, pendingCount: Entry | undefined): void {
     const { ownership } = this.#options
@@ -170,17 +188,18 @@ export class Writes {
     const { token, type, reserved } = command
     const heldMs = ownership.state(token) === 'held' ? now - ownership.heldSince(token) : 0
     const last = Math.max(this.#context.lastVersion(command), pendingCount?.version ?? 0)
-    // Whoever has coordinated the key since then would know of it.
+    // If this node has coordinated the token since before the write was forwarded, it would have seen any earlier
+    // execution.
     const isNew = heldMs > clock.agoMs(reserved, wallMs)
     if (last < reserved && !isNew) return
     command.reserved = 0
-    // To touch an entry twice is as good as once.
+    // Touching an entry twice is harmless.
     if (isNew || type === 'touch' || type === 'get-and-touch') return
     const detail = 'it may have been executed, and the key was written to since'
     throw new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
   }
 
-  /** A write that no other node is to hold, while none is in flight: nothing about it has to be remembered. */
+  /** The fast path for a write that has no replicas while no other write is in flight. It needs no Write object. */
   #writeUnreplicated(command: CommandView, derived: DerivedWrite | undefined): Outcome {
     const change = this.#change(command, command.value, derived)
     const { version } = change
@@ -194,10 +213,13 @@ export class Writes {
     return command.ack === 'none' ? accepted : (savedReply ?? derived?.outcome(version, 1) ?? outcome)
   }
 
-  /** judge returns an outcome that says why a command is not executed; undefined: it is. RFC 9110 §13.2.1 lets a 404 go first. */
+  /**
+   * Returns the outcome of a command whose condition fails, or undefined if the command may run. A missing key takes
+   * precedence over a failed condition, as in RFC 9110 §13.2.1.
+   */
   checkCondition(command: CommandView): Outcome | undefined {
     const { type, condition } = command
-    // Who loads a value anew names the old one.
+    // A client that refreshes a stale value passes that value's version, so version conditions also see stale entries.
     const present = this.#context.currentVersion(command, condition?.type === 'version' ? 'kept' : 'fresh')
     if (type === 'delete' && present === undefined) return absent
     if (needsEntry(type) && present === undefined) return undefined
@@ -226,7 +248,7 @@ export class Writes {
     return write
   }
 
-  /** What a command makes of its place, with `value` for that of a set. */
+  /** Builds the entry or tombstone that a command writes, and assigns its version. `value` is used only by a set. */
   #change(command: CommandView, value: Uint8Array, derived: DerivedWrite | undefined): Change {
     const { now, settings } = this.#context
     const version = command.reserved || this.#context.clock.next(this.#context.wallMs)
@@ -259,7 +281,10 @@ export class Writes {
     this.#options.ownership.writeBegan(write.place.token)
   }
 
-  /** A replica answered, or is given up. */
+  /**
+   * Handles a replica's reply or timeout. Applies the write after the first confirmation, and acknowledges it after the
+   * last result.
+   */
   readonly #onReplicaResult = (write: Write, isHeld: boolean): void => {
     write.pendingReplicas--
     if (isHeld) write.copies++
@@ -270,7 +295,7 @@ export class Writes {
     }
     if (write.pendingReplicas > 0) return
     this.#reply(write)
-    // What has fewer copies than there should be does not yet stand in for what was there before.
+    // Report the old value as overwritten only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
       this.#options.evictions.overwrote(write.place, write.change.version)
     }
@@ -314,12 +339,14 @@ export class Writes {
     }
   }
 
-  /** Every replica that was asked has its copy, or is given up, and it is applied here. */
+  /**
+   * Frees a write's value buffer. The write must be applied locally, and every replica must have replied or timed out.
+   */
   #release({ borrowedValue }: Write): void {
     if (borrowedValue !== undefined) this.#options.memory.release(borrowedValue)
   }
 
-  /** Applies a write to the own store, once. */
+  /** Applies a write to the local store, unless it has been applied already. */
   #apply(write: Write): WriteOutcome {
     if (write.outcome !== undefined) return write.outcome
     const { change } = write
@@ -336,7 +363,7 @@ export class Writes {
     return write.outcome
   }
 
-  /** What its client reads from here on shows the write, or what came of it. */
+  /** Resumes the reads that were waiting for this write from the same client, now that it is applied or has failed. */
   #resumeClientReads(write: Write): void {
     const { clientSlot } = write
     write.clientSlot = -1
@@ -354,18 +381,21 @@ export class Writes {
     if (replicas > 0 && !this.#hasNewerApplied(slot, write)) this.#applied.set(slot, write)
   }
 
-  /** Whether a higher version of its key was applied while it was in flight. */
+  /** Returns whether a newer version of the write's key was applied while the write was in flight. */
   #hasNewerApplied(slot: number, { change, place }: Write): boolean {
     const last = this.#applied.get(slot)
     return last !== undefined && last.change.version > change.version && isSameKey(last.place, place)
   }
 
-  /** Whether a higher version of the key was here when this write was in flight already, and is evicted since. */
+  /**
+   * Returns whether a newer write to the same key overtook this one. The store alone cannot tell, because the newer
+   * value may have been evicted.
+   */
   #isSuperseded(write: Write): boolean {
     return write.slot >= 0 && this.#applied.size > 0 && this.#hasNewerApplied(write.slot, write)
   }
 
-  /** Returns whether a write carries on a value that was invalidated while the write was in flight. */
+  /** Returns whether a read-modify-write is based on a value that was invalidated while the write was in flight. */
   #isInvalidated({ derived, place, change }: Write): boolean {
     const { store } = this.#context
     if (derived === undefined || change.type !== 'entry' || change.tags === undefined) return false
@@ -398,19 +428,19 @@ export class Writes {
   }
 }
 
-/** What the caller of a write that is applied hears, as many nodes hold it now. */
+/** Returns the reply for an applied write, with the current number of copies. */
 function outcomeOf({ outcome, derived, copies }: Write): Outcome {
   const applied = outcome as WriteOutcome
   applied.copies = copies
   return derived?.outcome(applied.version, copies) ?? applied
 }
 
-/** Without an entry these find nothing, whatever their condition. */
+/** Returns whether this type of command always misses on an absent key, regardless of its condition. */
 function needsEntry(type: CommandView['type']): boolean {
   return type === 'touch' || type === 'get-and-touch' || type === 'take'
 }
 
-/** Byte by byte: a view to copy it from would take longer. */
+/** Copies a command's key byte by byte, which is faster than allocating a view to copy from. */
 function copyKey({ bytes, from, to }: CommandView): Uint8Array {
   const key = new Uint8Array(to - from)
   for (let at = from; at < to; at++) key[at - from] = bytes[at] as number
