@@ -1,12 +1,12 @@
 /**
- * A connection between two nodes, as either of them has it.
+ * One end of a connection between two nodes. The requesting side and the responding side both use this class.
  *
- *      socket ─► chunk ─► reader ─► take, take, take … 5 ms ─ pause ─ the next turn ─► take …
- *      writer ─► all that is written in one go of the event loop leaves in one write ─► socket
+ *       socket ─► chunk ─► reader ─► handle messages for 5 ms ─► yield to the event loop ─► handle more …
+ *       writer ─► everything written in one event-loop callback is sent in one write ─► socket
  *
- * What comes in one read may be worth tens of milliseconds of work: it is taken in slices, and clients and other peers
- * have their turns in between. Nothing is taken while hold() says so, nor, on the side that answers, while the other side
- * is behind with reading the replies.
+ * One socket read can hold tens of milliseconds of work, so messages are handled in time slices, and clients and other
+ * peers are served in between. Handling stops between `hold()` and `release()`. The responding side also applies
+ * backpressure: it stops while the peer is behind in reading replies.
  */
 import type { Duplex } from 'node:stream'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -23,38 +23,47 @@ export interface ConnectionOptions {
     MessageReader<unknown, unknown>,
     'feed' | 'next' | 'close' | 'copiesRead' | 'chunk' | 'unread' | 'keepChunk'
   >
-  /** It outlives the connection: what has not left is its owner's to send again. */
+  /** The write buffer. It outlives the connection, so that its owner can send any unsent data on the next one. */
   readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
   readonly pool: Pick<PeerBufferPool, 'give'>
-  /** What both sides seal their writes with. Default: they do not. */
+  /** The session keys with which both sides authenticate their writes. Default: writes are not authenticated. */
   readonly bond?: Bond | undefined
-  /** The side that asks reads on while the other is behind: else two nodes could wait for each other. */
+  /**
+   * Which end of the connection this is. The requesting side keeps reading under backpressure, because two nodes could
+   * otherwise deadlock.
+   */
   readonly side: 'asks' | 'answers'
-  /** Takes the message in which the reader stands. */
+  /** Handles the message at the reader's current position. */
   readonly take: () => void
-  /** Called when all that was written has gone to the socket. */
+  /** Called when all buffered output has been passed to the socket. */
   readonly sent?: () => void
-  /** Called once, with what could not be read or was thrown by take; nothing is taken any more. */
+  /**
+   * Called once if input is malformed or the message handler throws a RingholdError. No more messages are handled
+   * afterwards.
+   */
   readonly failed: (error: RingholdError) => void
-  /** Called once, when all that came before the end has been taken. */
+  /** Called once when the socket has closed and all messages received before that have been handled. */
   readonly closed: () => void
 }
 
-/** unreadBytesMax is how much may wait in a socket for the other side before no more is put into it. */
+/** The socket's high-water mark. While more than this many bytes are waiting to be sent, no more are written to it. */
 export const unreadBytesMax = 1_048_576
 
 export class Connection {
-  /** How often something has come. */
+  /** The number of socket reads so far, which shows whether the peer is still sending. */
   reads = 0
   readonly #options: ConnectionOptions
   readonly #socket: Duplex
   #chunks: Uint8Array[] = []
-  /** The chunk that is being read. */
+  /** The received chunk that the reader is currently parsing. */
   #chunk: Uint8Array | undefined
   #isWorking = false
   #isPutOff = false
   #isHeld = false
-  /** Nothing comes any more, but what came is still taken; and: nothing is. */
+  /**
+   * `#isClosed` means that the socket has closed but buffered messages are still handled. `#isOver` means that no more
+   * messages are handled.
+   */
   #isClosed = false
   #isOver = false
   #isFlushing = false
@@ -70,7 +79,7 @@ export class Connection {
       this.#work(sliceMs)
     })
     socket.on('end', () => socket.end())
-    // What is wrong with a socket shows in its close, which always follows.
+    // Socket errors need no handling here, because a 'close' event always follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#close())
   }
@@ -79,13 +88,16 @@ export class Connection {
     return this.#socket.destroyed
   }
 
-  /** receive takes a chunk, for good. */
+  /** Processes a received chunk, and takes ownership of its memory. */
   receive(chunk: Uint8Array): void {
-    // Not as a Buffer: its views take several times as long to make.
+    // Use a plain Uint8Array, because creating views of a Buffer is several times slower.
     this.#receive(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))
   }
 
-  /** receiveLent takes a chunk that is good until it returns: what cannot be taken now is copied. */
+  /**
+   * Processes a received chunk that is only valid during this call. Bytes that cannot be handled immediately are
+   * copied.
+   */
   receiveLent(chunk: Uint8Array): void {
     this.#receive(chunk)
     if (this.#chunk === undefined && this.#chunks.length === 0) return
@@ -110,7 +122,7 @@ export class Connection {
     this.#work(sliceMs)
   }
 
-  /** hold takes nothing more, until release(). */
+  /** Stops handling incoming messages until `release()` is called. */
   hold(): void {
     this.#isHeld = true
   }
@@ -120,7 +132,7 @@ export class Connection {
     this.#work(sliceMs)
   }
 
-  /** flushSoon sends what was written, with what else is written until the present callback is over. */
+  /** Schedules a flush for the end of the current callback, so that all its writes are sent together. */
   flushSoon(): void {
     if (this.#isFlushing) return
     this.#isFlushing = true
@@ -133,7 +145,7 @@ export class Connection {
     this.flush()
   }
 
-  /** flush sends what was written now, unless the other side is behind: then it leaves when that has caught up. */
+  /** Writes the buffered output to the socket now. Under backpressure, the output is sent when the socket drains. */
   flush(): void {
     const { writer, pool, sent } = this.#options
     const socket = this.#socket
@@ -143,14 +155,18 @@ export class Connection {
       this.#write(bytes, () => pool.give(buffer))
     } else {
       this.#write(writer.bytes)
-      // What the system has taken at once may be overwritten; what waits in the socket may not.
+      // The buffer can be reused only if the kernel accepted all of it. If the socket still references it, the writer
+      // needs a new one.
       if (socket.writableLength === 0) writer.clear()
       else writer.take()
     }
     sent?.()
   }
 
-  /** What is sealed leaves in one go all the same. */
+  /**
+   * Writes bytes to the socket, with MAC headers if the connection is authenticated. The socket is corked so that all
+   * segments go out in one write.
+   */
   #write(bytes: Uint8Array, written?: () => void): void {
     const { socket, bond } = this.#options
     if (bond === undefined) return void socket.write(bytes, written)
@@ -161,7 +177,7 @@ export class Connection {
     socket.uncork()
   }
 
-  /** finish sends what was written and closes the connection. */
+  /** Sends the buffered output and then closes the connection. */
   finish(): void {
     this.#isOver = true
     this.flush()
@@ -181,7 +197,7 @@ export class Connection {
     return !this.#isHeld && !this.#isPutOff && !(this.#options.side === 'answers' && this.#isBehind)
   }
 
-  /** Takes what has come, for so long at most; nothing is read from the socket before all of that is taken. */
+  /** Handles received messages for at most `forMs`. The socket is paused until the backlog has been handled. */
   #work(forMs: number): void {
     if (this.#isWorking || this.#isOver) return
     this.#isWorking = true
@@ -196,7 +212,8 @@ export class Connection {
     }
     this.#isWorking = false
     this.#flushDue()
-    // A socket that is paused does not tell that it was closed.
+    // A paused socket does not report that it was closed, so a held connection is paused only if it has unhandled
+    // input.
     const isLeft = this.#chunks.length > 0 || this.#options.reader.unread > 0
     if (!this.#mayTake && (isLeft || !this.#isHeld)) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()
@@ -208,13 +225,14 @@ export class Connection {
     this.#options.failed(error)
   }
 
-  /** Goes to the next message; false when all that came is used up. */
+  /** Advances the reader to the next message. Returns false when all received data has been consumed. */
   #next(): boolean {
     const { reader } = this.#options
     for (;;) {
       if (this.#chunk !== undefined) {
         if (reader.next()) return true
-        // Left to the collector, the memory of what moves entries would come for it many times a second.
+        // Free the chunk explicitly. During bulk transfers of entries, these buffers would otherwise trigger many
+        // garbage collections per second.
         freeRead(this.#chunk, reader.copiesRead)
       }
       this.#chunk = this.#chunks.shift()
@@ -240,12 +258,15 @@ export class Connection {
   }
 }
 
-/** Asking for processor time takes some itself: not more often than so, however little of a slice is left. */
+/**
+ * The minimum time between two `process.cpuUsage()` calls within a time slice, because the call itself costs CPU time.
+ */
 const lookGapMs = 1
 
 /**
- * The second half of a slice is processor time: where the machine is busy, a turn takes long by the clock whatever is done
- * in it, and who then did a fraction of its work in each would never be done.
+ * A time slice whose first half is measured in wall-clock time and whose second half is measured in CPU time. On a busy
+ * machine, a slice measured only by the wall clock could expire with almost no work done, and the connection would
+ * never catch up.
  */
 class WorkSlice {
   readonly #halfMs: number

@@ -1,11 +1,15 @@
 /**
- * What nodes ask each other about entries (replication/base/wire has the frames).
+ * The peer protocol for replication and forwarded commands. Its frames are defined in replication/wire.
  *
- *      GET /v1/peer/stream                       The caller says which fleet and which node it means: addresses are used
- *      Upgrade: ringhold-peer/1                  again by others, and copies that went to a wrong node are no copies.
- *      Ringhold-Fleet: ringhold
- *      Ringhold-To: node-2                       Both sides say what they know beyond the first release, for two
- *      Ringhold-Knows: 15                        releases may stand in one fleet (sdk/src/protocol/capabilities.ts).
+ *       GET /v1/peer/stream
+ *       Upgrade: ringhold-peer/1
+ *       Ringhold-Fleet: ringhold
+ *       Ringhold-To: node-2
+ *       Ringhold-Knows: 15
+ *
+ * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
+ * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
+ * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts).
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { allCapabilities, capabilities, capabilityOf, type Limits, RingholdError } from '@ringhold/sdk/protocol'
@@ -59,7 +63,7 @@ export function copyProtocol({ self, limits, pool }: CopyProtocolOptions): CopyP
   }
 }
 
-/** Addressee is the node that a connection is meant for. */
+/** The fleet and the name of the node that a connection is intended for. */
 export interface Addressee {
   readonly fleet: string
   readonly name: string
@@ -69,7 +73,7 @@ export function headersTo({ fleet, name }: Addressee): Record<string, string> {
   return { 'ringhold-fleet': fleet, 'ringhold-to': name, 'ringhold-knows': String(allCapabilities) }
 }
 
-/** misaddressed says why a connection is not meant for this node; undefined: it is. */
+/** Returns an error if an upgrade request is intended for another fleet or node, and undefined otherwise. */
 export function misaddressed(headers: IncomingHttpHeaders, { fleet, name }: Addressee): RingholdError | undefined {
   const { 'ringhold-fleet': otherFleet, 'ringhold-to': other } = headers
   if (otherFleet !== fleet) {

@@ -1,7 +1,7 @@
 /**
- * Links to peers for gossip. An exchange takes a link to its peer that has none under way, or makes one, so that a probe
- * which takes its time holds up no other exchange; how many are under way the core bounds. Names are resolved anew for each
- * new connection, since containers come back with other addresses.
+ * The pool of outgoing gossip connections. Each request uses an idle link to its peer or opens a new one, so a slow
+ * probe never delays another request. `Membership` limits the number of requests in flight. Host names are resolved
+ * again for every new connection, because a restarted container may have a different address.
  */
 import type { Settlement } from '../membership/effect.ts'
 import type { PeerMessage } from '../membership/membership.ts'
@@ -14,11 +14,11 @@ export interface GossipLinksOptions {
   readonly protocol: GossipProtocol
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
-  /** Until a connection stands, in milliseconds. */
+  /** The timeout for establishing a connection, in milliseconds. */
   readonly connectTimeoutMs: number
-  /** Called once for each exchange, never before ask() returns; not once all is destroyed. */
+  /** Called once with the result of each request, never before `send()` returns and never after `destroy()`. */
   readonly onSettled: (id: number, settlement: Settlement) => void
-  /** Called when a connection that stood is lost, and not because we closed it. */
+  /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost: (peerUrl: string) => void
   readonly onProblem: (peerUrl: string, problem: Error) => void
 }
@@ -28,7 +28,7 @@ type Link = PeerLink<PeerMessage, PeerMessage>
 export class GossipLinks {
   readonly #options: GossipLinksOptions
   #links: Link[] = []
-  /** Links to who is no peer any more: closed when their exchange is over. */
+  /** Links to nodes that are no longer peers. Each is closed once its request has completed. */
   #retired: Link[] = []
   #isDestroyed = false
 
@@ -36,14 +36,14 @@ export class GossipLinks {
     this.#options = options
   }
 
-  /** ask begins an exchange with the peer at this URL. */
+  /** Sends a gossip request to the peer at the given URL. */
   ask(peerUrl: string, id: number, message: PeerMessage): void {
     if (this.#isDestroyed) return
     const link = this.#links.find(({ url, size }) => url === peerUrl && size === 0) ?? this.#linkTo(peerUrl)
     link.ask(id, message)
   }
 
-  /** look is to be called every second: it gives up what takes too long, and closes what nobody uses. */
+  /** Times out slow requests and closes idle connections. Must be called once per second. */
   look(): void {
     for (const link of [...this.#links, ...this.#retired]) link.look()
     this.#links = this.#links.filter(({ isOpen }) => isOpen)
@@ -53,13 +53,13 @@ export class GossipLinks {
     })
   }
 
-  /** keepOnly closes the links to all other peers; exchanges under way finish first. */
+  /** Closes the links to all peers except the given ones. Requests in flight complete first. */
   keepOnly(peerUrls: ReadonlySet<string>): void {
     this.#retired.push(...this.#links.filter(({ url }) => !peerUrls.has(url)))
     this.#links = this.#links.filter(({ url }) => peerUrls.has(url))
   }
 
-  /** destroy cuts all links; nobody hears of them again. */
+  /** Closes all links. No callbacks are called afterwards. */
   destroy(): void {
     this.#isDestroyed = true
     for (const link of [...this.#links, ...this.#retired]) link.destroy()

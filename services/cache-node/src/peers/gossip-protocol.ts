@@ -1,9 +1,9 @@
 /**
- * Gossip on the wire: frames of JSON.
+ * The wire protocol for gossip: each frame holds one JSON message, as defined in membership/messages/message.ts.
  *
- *      GET /v1/peer/gossip               message ─►                   both as membership/messages/message.ts has them
- *      Upgrade: ringhold-gossip/1                ◄─ message
- *                                                ◄─ error             why it is refused; then the connection is closed
+ *       GET /v1/peer/gossip               message ─►
+ *       Upgrade: ringhold-gossip/1                ◄─ message
+ *                                                 ◄─ error      the request is rejected, and the connection closes
  */
 import {
   type ErrorCode,
@@ -17,17 +17,20 @@ import {
 import { messageBytesMax, type PeerMessage, parsePeerMessage } from '../membership/membership.ts'
 import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'
 
-/** Traffic counts the bytes of messages. */
+/** Counts the bytes of gossip messages sent and received. */
 export interface Traffic {
   bytesSent: number
   bytesReceived: number
 }
 
-/** The number of the type on the wire. */
+/** The frame type of a gossip message on the wire. */
 const messageType = 128
-/** The longest message or error, and the head of its frame. */
+/** The maximum size of a gossip frame: the largest message or error, plus the frame header. */
 const frameBytesMax = messageBytesMax + 4_096
-/** Connections of gossip are many, and their messages short. */
+/**
+ * The initial size of a write buffer. It is small because a node has many gossip connections and their messages are
+ * short.
+ */
 const writerBytes = 1_024
 
 export type GossipProtocol = Protocol<PeerMessage, PeerMessage>
@@ -63,7 +66,7 @@ class GossipReader extends FrameReader implements MessageReader<PeerMessage, Pee
     return message
   }
 
-  /** An error ends the connection. */
+  /** Reads a gossip response. An error frame is thrown, which closes the connection. */
   reply(): PeerMessage {
     if (this.type === frameTypes.error) throw readAnswer(this) as RingholdError
     return this.request()

@@ -1,10 +1,11 @@
 /**
- * The shell of membership: the core decides, this performs. It owns the clock, the ticks and the connections.
+ * The I/O layer of the membership protocol. It owns the clock, the timers and the connections, feeds their events to
+ * the `Membership` state machine, and performs the effects that it returns.
  *
- *      beat ── tick ──►┌────────────┐── exchange ──► a connection to the peer ── settled ──┐
- *      peer  ─ receive►│ Membership │── answer ────► the reply to a peer                   │
- *                      └────────────┘── view, woke, drop-entries, … ──► the node           │
- *                            ▲─────────────────────────────────────────────────────────────┘
+ *       timer ── tick ──►┌────────────┐── exchange ──► a connection to the peer ── result ──┐
+ *       peer ── receive ►│ Membership │── answer ────► the response to a peer               │
+ *                        └────────────┘── view, woke, drop-entries, … ──► the node          │
+ *                              ▲────────────────────────────────────────────────────────────┘
  */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
@@ -18,21 +19,21 @@ import { GossipLinks } from './gossip-links.ts'
 import type { GossipProtocol, Traffic } from './gossip-protocol.ts'
 import type { Keyring } from './keyring.ts'
 
-/** GossipCounters only rise; bytes are those of messages. */
+/** Gossip counters, which only increase. The byte counts cover the message bodies only. */
 export interface GossipCounters extends Traffic {
   exchangesSent: number
   exchangesFailed: number
 }
 
-/** GossipEvents is what the node around does when the core says so. */
+/** Callbacks through which the rest of the node reacts to membership events. */
 export interface GossipEvents {
-  /** The view has changed. */
+  /** Called when the member list has changed. */
   readonly onView: () => void
-  /** The node stood still: whatever it was in charge of may be with others by now. */
+  /** Called when the process resumes from a pause. Other nodes may have taken over its ring tokens. */
   readonly onWake: () => void
-  /** What this node holds may be outdated: drop it before anything else is sent. */
+  /** Called when the node's entries may be outdated. They must be dropped before anything else is sent. */
   readonly onDropEntries: (why: string) => void
-  /** The node cannot be a member any more, after it had joined. */
+  /** Called when a node that has already joined must leave the fleet, for example after losing a name conflict. */
   readonly onFatal: (error: RingholdError) => void
 }
 
@@ -42,7 +43,7 @@ export interface GossiperOptions {
   readonly protocol: GossipProtocol
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
-  /** Sends the answer to a message that receive() was called with. */
+  /** Sends the response to a request that was passed to `receive()`. */
   readonly answer: (requestId: number, message: PeerMessage) => void
   readonly logger: FastifyBaseLogger
   readonly timer: Pick<SharedTimer, 'every'>
@@ -54,15 +55,18 @@ type Exchange = Extract<Effect, { type: 'exchange' }>
 
 const tickMs = 100
 const lookMs = 1_000
-/** Until a connection to a peer stands: as long as the core lets any exchange take. */
+/**
+ * The timeout for connecting to a peer. It equals the longest time that `Membership` lets a request take, four probe
+ * timeouts.
+ */
 const connectTimeoutMs = 4_000
-/** How long a leave may take to be announced. */
+/** How long the node waits for its peers to acknowledge a leave announcement. */
 const announceMsMax = 500
 
 export class Gossiper {
   readonly #options: GossiperOptions
   readonly #links: GossipLinks
-  /** Exchanges that tell of our end, and what is to be done when they are over. */
+  /** The requests that announce this node's leave, by id, each with a callback to run when it completes. */
   readonly #announced = new Map<number, () => void>()
   #stopTicks = () => {}
   #stopLooks = () => {}
@@ -82,7 +86,7 @@ export class Gossiper {
     })
   }
 
-  /** join resolves when the node is a member of its fleet, and rejects with what keeps it from becoming one. */
+  /** Joins the fleet. Resolves when the node is a member, and rejects with the error that prevents it from joining. */
   join(): Promise<void> {
     const joined = new Promise<void>((resolve, reject) => {
       this.#join = { joined: resolve, failed: reject }
@@ -94,32 +98,34 @@ export class Gossiper {
     return joined
   }
 
-  /** receive takes the message of a peer, and leads to one answer to it, at once or later. */
+  /** Handles a peer's request. Exactly one response is sent, either immediately or later. */
   receive(requestId: number, message: PeerMessage): void {
     this.#perform(this.#options.membership.receive(requestId, message, this.#now()))
   }
 
-  /** suspectRing asks for an exchange with a peer whose ring is not ours. */
+  /** Requests a push/pull with a peer whose ring differs from this node's. */
   suspectRing(peerUrl: string): void {
     this.#perform(this.#options.membership.suspectRing(peerUrl, this.#now()))
   }
 
-  /** leave announces that the node is about to go; resolves when its peers know, or after 500 ms. */
+  /**
+   * Announces that the node is leaving. Resolves when the announcements to its peers have completed, or after 500 ms.
+   */
   leave(): Promise<void> {
     return this.#announce(this.#options.membership.leave(this.#now()))
   }
 
-  /** depart announces that the node is gone; resolves when its peers know, or after 500 ms. */
+  /** Announces that the node has left. Resolves when the announcements to its peers have completed, or after 500 ms. */
   depart(): Promise<void> {
     return this.#announce(this.#options.membership.departed(this.#now()))
   }
 
-  /** keepOnly closes the connections to all other peers. */
+  /** Closes the gossip connections to all peers except the given ones. */
   keepOnly(peerUrls: ReadonlySet<string>): void {
     this.#links.keepOnly(peerUrls)
   }
 
-  /** close stops the timers and cuts all connections. */
+  /** Stops the timers and closes all gossip connections. */
   close(): void {
     this.#stopTicks()
     this.#stopLooks()
@@ -143,7 +149,10 @@ export class Gossiper {
     }
   }
 
-  /** The time for the next input. That the machine may have stood still is to be known before anything else is. */
+  /**
+   * Returns the current time for the next input to `Membership`. If the clock detected a possible suspend, that is
+   * reported first.
+   */
   #now(): number {
     const { clock, membership } = this.#options
     const now = clock.now()

@@ -1,18 +1,21 @@
 /**
- * The secrets of a fleet, and how two nodes prove to each other that they have one. No secret is ever sent.
+ * Holds the fleet's shared secrets and implements the handshake with which two nodes authenticate each other. A secret
+ * is never sent.
  *
- *      who asks                                              who answers
- *      nonce, an HMAC of nonce and request             ─►    has a secret that gives one of these codes? That one it is
- *        with each of its secrets
- *      is the proof right? Then it asks, sealed        ◄─    nonce, proof
+ *       connecting node                                       accepting node
+ *       nonce, and for each secret an HMAC              ─►    selects the first of its secrets that matches
+ *         of the nonce and the request                        one of the HMACs
+ *       verifies the proof, then sends requests         ◄─    nonce, proof
  *
- * Both derive from the secret and the two nonces (HKDF) a key for each direction of this one connection, and the proof. Who
- * repeats the request of another gets a proof, and no further: the first thing that it asks has to be sealed (seal.ts).
+ * Both nodes derive the proof and a session key for each direction from the secret and the two nonces, using HKDF. An
+ * attacker who replays a handshake request receives a proof but gets no further, because the first request already
+ * needs a valid MAC (see mac.ts).
  *
- * With several secrets a fleet changes them node by node. Newest first: of those that both know, the newest is used.
+ * A node can have several secrets, so that a fleet can rotate them one node at a time. Two nodes use the newest secret
+ * that they share.
  *
- * How a nonce ends says whether its node has a code of its own for short writes. All proofs are over both nonces, so nobody on
- * the way can talk two nodes out of it.
+ * A marker at the end of a nonce announces that the node supports the faster MAC for short writes. The proof covers
+ * both nonces, so a man-in-the-middle cannot downgrade the connection by removing the marker.
  */
 import { createHmac, createSecretKey, hkdfSync, type KeyObject, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
@@ -24,51 +27,60 @@ import { secretsMax } from './secrets.ts'
 
 const hash = 'sha256'
 const keyBytes = 32
-/** Older releases have random bytes in this place. */
+/**
+ * The nonce suffix that announces support for the short-write MAC. Nodes older than version 0.1.0 send random bytes in
+ * its place.
+ */
 const shortCodesMark = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'
 const proofHeader = 'ringhold-proof'
-/** What of the head of an upgrade both sides must have seen alike. */
+/** The headers of the upgrade request that the handshake's HMAC covers, so that they cannot be altered in transit. */
 const boundHeaders = ['ringhold-fleet', 'ringhold-to', 'ringhold-knows'] as const
 
 type Headers = Readonly<Record<string, string>>
 
-/** Bond is what two nodes have agreed on for one connection. */
+/** The result of a handshake: the secret that was used, and the MAC signer and verifier for that connection. */
 export interface Bond {
   readonly secret: Secret
   readonly sealer: Sealer
   readonly unsealer: Unsealer
 }
 
-/** Secret is one secret of the fleet. */
+/** One of the fleet's shared secrets. */
 type Secret = KeyObject
 
-/** Greeting is the asking side of a handshake. */
+/** A handshake in progress, on the side of the connecting node. */
 export interface Greeting {
-  /** For the request. */
+  /** The headers to add to the upgrade request. */
   readonly headers: Headers
-  /** bond checks the answer; undefined: it does not prove anything. `knows` is what the answer says the other side knows. */
+  /**
+   * Verifies the proof in the upgrade response and returns the session keys, or undefined if the proof is invalid.
+   * `knows` holds the capability bits that the response announced.
+   */
   readonly bond: (headers: IncomingHttpHeaders, knows: number) => Bond | undefined
 }
 
-/** Welcome is the answering side of one. */
+/** A successful handshake on the side of the accepting node: the response headers and the session keys. */
 export interface Welcomed {
   readonly headers: Headers
   readonly bond: Bond
 }
 
 export interface KeyringOptions {
-  /** Newest first. None: nobody proves anything. */
+  /** The fleet's secrets, newest first. If the list is empty, peers are not authenticated. */
   readonly secrets: readonly string[]
-  /** Whether nodes that cannot prove themselves are taken all the same. */
+  /** Whether peers that fail authentication are accepted anyway. */
   readonly isInsecure: boolean
-  /** What connections over TLS are made with. Default: there are none. */
+  /** The certificates for TLS connections to peers. Default: none. */
   readonly certificates?: Certificates | undefined
-  /** Called once a minute at most, with how many strangers there were since, and the address of the last one. */
+  /**
+   * Called at most once per minute with the number of unauthenticated peers since the last call, and the address of the
+   * latest one.
+   */
   readonly onStrangers: (count: number, address: string) => void
 }
 
-/** Strangers may come as often as they like; the log is for others too. */
+/** The minimum time between two reports of unauthenticated peers, so that they cannot flood the log. */
 const strangersGapMs = 60_000
 
 export class Keyring {
@@ -84,47 +96,48 @@ export class Keyring {
   }
 
   /**
-   * tls is what a connection over TLS is made with. The fleet has an authority of its own: whoever has a certificate of it is
-   * a node, whatever its address is. Without one, a node must have a certificate for the name at which it is reached.
+   * The TLS options for connections to peers. If the fleet has its own certificate authority, any certificate that it
+   * signed is accepted regardless of host name. Otherwise, a peer's certificate must match the name at which it is
+   * reached.
    */
   get tls(): TlsOptions | undefined {
     const options = this.#options.certificates?.options
     return options?.ca === undefined ? options : { ...options, checkServerIdentity: () => undefined }
   }
 
-  /** replace has other secrets from now on. */
+  /** Replaces the secrets and notifies the listeners registered with `onReplaced()`. */
   replace(secrets: readonly string[]): void {
     this.#secrets = secrets.map((secret) => createSecretKey(Buffer.from(secret)))
     for (const replaced of this.#onReplaced) replaced()
   }
 
-  /** onReplaced has `replaced` called whenever there are other secrets. */
+  /** Registers a listener that is called whenever the secrets are replaced. */
   onReplaced(replaced: () => void): void {
     this.#onReplaced.push(replaced)
   }
 
-  /** isNewest tells whether a connection with this bond, or without one, is as well protected as one can be. */
+  /** Returns true if a connection's session keys come from the newest secret, or if the keyring has no secrets. */
   isNewest(bond: Bond | undefined): boolean {
     const [newest] = this.#secrets
     return newest === undefined || bond?.secret.equals(newest) === true
   }
 
-  /** knows tells whether the secret of a bond is still one of the fleet. */
+  /** Returns true if the secret from which the session keys were derived is still in the keyring. */
   knows({ secret }: Bond): boolean {
     return this.#secrets.some((known) => known.equals(secret))
   }
 
-  /** isEmpty tells whether there is no secret. */
+  /** True if no secret is configured. */
   get isEmpty(): boolean {
     return this.#secrets.length === 0
   }
 
-  /** takesStrangers tells whether nodes that prove nothing are taken. */
+  /** True if peers are accepted without authentication. */
   get takesStrangers(): boolean {
     return this.#options.isInsecure || this.isEmpty
   }
 
-  /** stranger is the error for whoever should have proved itself, at this address. */
+  /** Counts a peer that failed authentication, and returns the error to reject it with. */
   stranger(address = 'unknown'): RingholdError {
     this.#strangers++
     const now = performance.now()
@@ -136,7 +149,10 @@ export class Keyring {
     return new RingholdError('RINGHOLD_UNAUTHORIZED', { detail: 'only nodes with a secret of this fleet are peers' })
   }
 
-  /** greet begins a connection for `protocol`, whose request has these headers; undefined: there is nothing to prove. */
+  /**
+   * Starts a handshake for an upgrade request with the given protocol and headers. Returns undefined if no secret is
+   * configured.
+   */
   greet(protocol: string, headers: Headers): Greeting | undefined {
     const secrets = this.#secrets
     if (this.isEmpty) return undefined
@@ -157,7 +173,10 @@ export class Keyring {
     }
   }
 
-  /** welcome answers the request of a peer; undefined: it has none of our secrets. `knows` is what the answer says we know. */
+  /**
+   * Verifies a peer's handshake request, and returns undefined if it matches none of this node's secrets. `knows` holds
+   * the capability bits that the response will announce.
+   */
   welcome(protocol: string, headers: IncomingHttpHeaders, knows: number): Welcomed | undefined {
     const nonce = bytesOf(headers[nonceHeader])
     if (nonce.length !== keyBytes) return undefined

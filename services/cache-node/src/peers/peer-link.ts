@@ -1,14 +1,14 @@
 /**
- * The link to one peer: what this node asks it, over one connection, which is made when it is needed.
+ * Sends requests to one peer over a single connection, which is opened on demand.
  *
- *      ask ─► writer ──────────────► connection ─► …      all that is asked in one go leaves in one write
- *             not sent               sent
- *             │ nobody listens:      │ the connection breaks, or is silent:
- *             ▼ 'refused'            ▼ 'failed', for it may have been executed
+ *       send ─► writer ─────────────► connection ─► …      requests from one callback are batched into one write
+ *               not yet sent          sent
+ *               │ connection refused  │ the connection breaks or goes silent
+ *               ▼ 'refused'           ▼ 'failed' (the request may have been executed)
  *
- * It guarantees that every request is settled once, and not before ask() returns; that what was not sent yet outlives a
- * broken connection; that it holds no more bytes than `queueBytesMax`. Deadlines are the core's business: a late reply is
- * one that nobody waits for.
+ * Every request completes exactly once, and never before `send()` returns. Unsent requests survive a broken connection,
+ * and at most `queueBytesMax` bytes are buffered. The caller enforces request deadlines, and ignores replies that
+ * arrive too late.
  */
 import { type Upgraded, upgrade } from '@ringhold/sdk/lane'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
@@ -18,7 +18,10 @@ import { Connection } from './connection.ts'
 import type { Bond, Keyring } from './keyring.ts'
 import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'
 
-/** Settled is how a request ended. 'refused': nobody of that name listens there. 'failed': whether it was executed is unknown. */
+/**
+ * The result of a request to a peer. 'refused' means that the intended node is not listening at its address. 'failed'
+ * means that it is unknown whether the request was executed.
+ */
 export type Settled<Reply> =
   | { readonly type: 'reply'; readonly message: Reply }
   | { readonly type: 'refused' | 'failed' }
@@ -26,39 +29,47 @@ export type Settled<Reply> =
 export interface PeerLinkOptions<Request, Reply> {
   readonly url: string
   readonly protocol: Protocol<Request, Reply>
-  /** Of the request for the upgrade. */
+  /** Additional headers for the HTTP upgrade request. */
   readonly headers?: Readonly<Record<string, string>>
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
   readonly onSettled: (id: number, outcome: Settled<Reply>) => void
-  /** Called when a connection that stood is lost, and not because we closed it. */
+  /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost?: () => void
   readonly onProblem: (problem: Error) => void
-  /** Until the connection stands. */
+  /** The timeout for establishing the connection, in milliseconds. */
   readonly connectTimeoutMs: number
-  /** Bytes that wait to be sent at most; what is asked beyond fails. Default: 64 MiB. */
+  /** The maximum number of bytes waiting to be sent. Further requests fail. Default: 64 MiB. */
   readonly queueBytesMax?: number
 }
 
 interface Asked {
   readonly id: number
-  /** In which look it was asked. */
+  /** The value of the link's once-per-second tick counter when the request was made. */
   readonly look: number
 }
 
-/** Bonded is a connection that stands; without a bond where nobody has to prove anything. */
+/** An established connection with its session keys, which are undefined if the peer was not authenticated. */
 type Bonded = Extract<Upgraded, { type: 'upgraded' }> & { readonly bond: Bond | undefined }
 
-/** In looks, of one second each: without a byte from a peer that owes replies, until a reply is given up for good, and until a connection that nobody uses is closed. */
+/**
+ * Timeouts in seconds: for a peer that owes replies to send any byte, for a single request to get its reply, and for
+ * closing an idle connection.
+ */
 const silentLooksMax = 5
 const answerLooksMax = 60
 const idleLooksMax = 60
-/** How old a connection is at least when it is replaced by one with a newer secret: the other side may not have that yet. */
+/**
+ * The minimum age in seconds of a connection before it is reopened to use a newer secret. The peer may not have that
+ * secret yet, so this limits the rate of attempts.
+ */
 const renewalLooks = 3
 const askedMax = 131_072
-/** After a connection could not be made, how long what is asked ends the same way without another try. */
+/**
+ * For this long after a failed connection attempt, new requests fail with the same result and no new attempt is made.
+ */
 const retryGapMs = 20
-/** Numbers begin anew behind it. */
+/** The highest request id on the wire. After it, ids wrap around to 1. */
 const numberMax = 0xffff_ffff
 
 export class PeerLink<Request, Reply> {
@@ -66,44 +77,48 @@ export class PeerLink<Request, Reply> {
   readonly #writer: MessageWriter<Request, Reply>
   readonly #asked = new OpenRequests<Asked>()
   readonly #abort = new AbortController()
-  /** The numbers of what is not sent yet. */
+  /** The wire ids of the requests that are buffered but not yet sent. */
   #unsent: number[] = []
-  /** What waits until a connection tells whether the peer knows such requests. */
+  /** Requests that need a capability. They wait here until a handshake shows whether the peer supports it. */
   #held: { readonly id: number; readonly request: Request }[] = []
   #known = 0
   #numbers = 0
   #connection: Connection | undefined
   #bond: Bond | undefined
   #openedLook = 0
-  /** Whether nothing is sent until all that was sent is answered, so that the connection can be replaced without a loss. */
+  /**
+   * True while the link waits for outstanding replies and sends nothing new, so that it can reconnect with a newer
+   * secret without losing requests.
+   */
   #isRenewing = false
-  /** Whether it is we who end the connection. */
+  /** True if this node closed the connection on purpose. */
   #isCut = false
   #isConnecting = false
   #isClosed = false
-  /** How the last try to connect ended, and when. */
+  /** The result and time of the last connection attempt, if it failed. */
   #failure: { readonly type: 'refused' | 'failed'; readonly at: number } | undefined
   #look = 0
   #lastAskedLook = 0
   #silentLooks = 0
-  /** Of the connection, at the last look. */
+  /** The connection's read count at the last tick, used to detect a silent peer. */
   #reads = 0
 
   constructor(options: PeerLinkOptions<Request, Reply>) {
     this.#options = options
     const { newWriter, additions } = options.protocol
     this.#writer = newWriter()
-    // What is written before the first connection stands is written for a peer of this release; an older one never gets it.
+    // Until the first handshake, requests are encoded for a peer of the same version. If the peer turns out to be
+    // older, they fail without being sent.
     this.#known = additions?.known ?? 0
     this.#writer.knows = this.#known
   }
 
-  /** size is how many requests are under way. */
+  /** The number of requests in flight. */
   get size(): number {
     return this.#asked.size
   }
 
-  /** isOpen tells whether there is a connection, or will be. */
+  /** True if the link has a connection, or has pending requests that will open one. */
   get isOpen(): boolean {
     return this.#connection !== undefined || this.#asked.size > 0
   }
@@ -117,7 +132,10 @@ export class PeerLink<Request, Reply> {
     return this.#options.url
   }
 
-  /** ask sends a request, soon; `onSettled` is called once. Where requests go one by one, none may be under way. */
+  /**
+   * Queues a request for sending, and later calls `onCompleted` exactly once. If the protocol allows only one request
+   * at a time, no other may be in flight.
+   */
   ask(id: number, request: Request): void {
     const { additions } = this.#options.protocol
     const bits = additions?.bitsOf(request) ?? 0
@@ -141,7 +159,9 @@ export class PeerLink<Request, Reply> {
     } else if (this.#unsent.length === 1) setImmediate(() => this.#connect())
   }
 
-  /** look is to be called every second: it finds a peer that is silent, and replies that will not come. */
+  /**
+   * Closes a silent or idle connection, and fails requests whose replies are overdue. Must be called once per second.
+   */
   look(): void {
     this.#look++
     const reads = this.#connection?.reads ?? 0
@@ -153,12 +173,16 @@ export class PeerLink<Request, Reply> {
     this.#renew()
     const overdue = this.#asked.numbers(({ look }) => this.#look - look > answerLooksMax)
     if (overdue.length === 0) return
-    // Without numbers, a late reply would pass for that to the next request.
+    // Without request ids, a late reply would be mistaken for the reply to the next request, so the connection must be
+    // closed.
     if (this.#options.protocol.isOneByOne) this.#cut()
     else this.#settleAll(overdue, 'failed')
   }
 
-  /** What is asked until the next look waits; if something is not answered by then, all goes on for a while. */
+  /**
+   * Reconnects if the connection does not use the newest secret. New requests are held back until the next tick. If
+   * replies are still outstanding by then, sending resumes and the link tries again later.
+   */
   #renew(): void {
     if (this.#isRenewing) {
       this.#isRenewing = false
@@ -174,7 +198,7 @@ export class PeerLink<Request, Reply> {
     if (this.#isRenewing && this.#asked.size === this.#unsent.length) this.#cut()
   }
 
-  /** destroy breaks the connection; what is under way fails. */
+  /** Closes the link for good, and fails all requests in flight. */
   destroy(): void {
     this.#isClosed = true
     this.#abort.abort()
@@ -219,7 +243,7 @@ export class PeerLink<Request, Reply> {
     const upgraded = await this.#upgrade()
     this.#isConnecting = false
     if (upgraded.type === 'upgraded') {
-      // An older release could not read what was written for a newer one.
+      // A peer with fewer capabilities could not decode the requests that are already encoded, so they fail.
       if ((this.#known & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
       this.#known = upgraded.knows
       this.#writer.knows = upgraded.knows
@@ -231,7 +255,10 @@ export class PeerLink<Request, Reply> {
     this.#giveUpUnsent(type)
   }
 
-  /** To whoever has to prove itself and does not, nothing is said. */
+  /**
+   * Connects to the peer and performs the handshake. If authentication is required and the peer fails it, the socket is
+   * closed before any request is sent.
+   */
   async #upgrade(): Promise<Exclude<Upgraded, { type: 'upgraded' }> | Bonded> {
     const { url, protocol, headers = {}, keyring, connectTimeoutMs } = this.#options
     const { name, path } = protocol

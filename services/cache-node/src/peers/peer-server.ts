@@ -1,4 +1,4 @@
-/** The peer server takes the connections of peers, and keeps track of what they ask until it is answered. */
+/** Accepts connections from peers, authenticates them, and tracks each incoming request until its reply is sent. */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -13,15 +13,15 @@ export interface PeerServerOptions<Request, Reply> {
   readonly protocol: Protocol<Request, Reply>
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
-  /** Why the request for an upgrade is refused; undefined: it is not. */
+  /** Returns the error with which to reject an upgrade request, or undefined to accept it. */
   readonly refusal: (request: IncomingMessage) => RingholdError | undefined
-  /** Leads to one answer() with that id, at once or later. */
+  /** Handles a request. The handler must call `answer()` exactly once with the same id, either immediately or later. */
   readonly receive: (requestId: number, request: Request) => void
-  /** Called with what could not be read, or not be told. */
+  /** Called with the error when a request is malformed or a reply is too large to send. */
   readonly onProblem: (problem: RingholdError) => void
 }
 
-/** Peer is who asks over one connection. */
+/** The state of one incoming peer connection. */
 interface Peer<Request, Reply> {
   readonly connection: Connection
   readonly bond: Bond | undefined
@@ -33,13 +33,22 @@ interface Pending<Request, Reply> {
   readonly number: number
 }
 
-/** pendingMax is how many requests may wait for their answers; those beyond are refused. */
+/**
+ * The maximum number of peer requests that are awaiting a reply. Further requests are rejected with
+ * RINGHOLD_OVERLOADED.
+ */
 export const pendingMax = 65_536
-/** How long a peer may be silent before the system asks whether it is still there. */
+/** How long a peer connection may be idle before TCP keep-alive probes start. */
 const keepAliveMs = 15_000
-/** How long a peer may take for its first request, which proves that it did not repeat the greeting of another. */
+/**
+ * How long an authenticated peer has to send its first request. The MAC of that request proves that the handshake was
+ * not a replay.
+ */
 const provenWithinMs = 10_000
-/** How long connections may outlive the secret that they were made with: peers make new ones meanwhile. */
+/**
+ * How long a connection stays open after its secret was removed from the keyring. This gives peers time to reconnect
+ * with a current secret.
+ */
 const outdatedMsMax = 30_000
 
 export class PeerServer<Request, Reply> {
@@ -53,18 +62,18 @@ export class PeerServer<Request, Reply> {
     options.keyring.onReplaced(() => setTimeout(() => this.#endOutdated(), outdatedMsMax).unref())
   }
 
-  /** size is how many connections are open. */
+  /** The number of open incoming connections. */
   get size(): number {
     return this.#peers.size
   }
 
-  /** offer is what the listener for peers upgrades to. */
+  /** The protocol upgrade to register with the peer listener. */
   get offer(): Offer {
     const { name, path } = this.#options.protocol
     return { protocol: name, path, welcome: (request) => this.#welcome(request) }
   }
 
-  /** answer sends the reply to a request, unless the connection it came from is closed. */
+  /** Sends the reply to a request, unless its connection has closed. */
   answer(requestId: number, reply: Reply): void {
     const pending = this.#pending.take(requestId)
     if (pending !== undefined) this.#reply(pending, reply)

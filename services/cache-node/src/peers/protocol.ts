@@ -1,54 +1,72 @@
 /**
- * What two nodes say to each other, as one of them asks and the other replies. There are two protocols, each with
- * connections of its own, so that a burst of copies never holds up a heartbeat:
+ * The interface of a request/response protocol between nodes. There are two such protocols. Each has its own
+ * connections, so that a burst of replication traffic never delays a heartbeat:
  *
- *      gossip-protocol.ts     membership: one request at a time on each connection, for its replies have no number
- *      copy-protocol.ts       entries: many requests at a time, whose replies come in any order
+ *       gossip-protocol.ts        membership; one request at a time per connection, because responses have no request id
+ *       replication-protocol.ts   entries; many concurrent requests, with responses in any order
  *
- * Both are frames (sdk/src/protocol has their head) on an HTTP/1.1 connection that was upgraded. Number 0 is for what has
- * no number, or concerns the whole connection.
+ * Both send frames over an upgraded HTTP/1.1 connection, with the frame header defined in sdk/src/protocol. Request id
+ * 0 marks a frame that has no id or that concerns the whole connection.
  */
 import type { ErrorCode, FrameReader, FrameWriter, RingholdError } from '@ringhold/sdk/protocol'
 
-/** MessageReader finds messages in the chunks of a connection. What cannot be read throws a RingholdError. */
+/** Parses messages from the chunks that a connection receives. Throws a RingholdError for malformed input. */
 export interface MessageReader<Request, Reply> extends FrameReader {
-  /** How many copies of entries were read since the last chunk. */
+  /** How many replicated records have been read from the current chunk. */
   readonly copiesRead: number
-  /** request and reply read the message in which the reader stands. What is needed beyond the next one has memory of its own. */
+  /**
+   * `request()` and `reply()` decode the current frame. Data that must outlive the next frame is copied out of the
+   * chunk.
+   */
   request(): Request
   reply(): Reply
 }
 
-/** MessageWriter appends messages; false, and nothing is written, where one is too long. */
+/** Appends messages to a write buffer. Its methods return false, and write nothing, if a message is too large. */
 export interface MessageWriter<Request, Reply> extends FrameWriter {
-  /** What the other side knows beyond the first release; undefined: messages are the same for all. */
+  /**
+   * The peer's capability bits, which decide how messages are encoded. Undefined if the encoding is the same for all
+   * peers.
+   */
   knows?: number
   request(number: number, request: Request): boolean
   reply(number: number, reply: Reply): boolean
 }
 
-/** Additions are the requests that the first release does not know, each with its bits: only who says that it knows them is sent any. */
+/**
+ * Describes the requests that older versions do not support. Each needs capability bits, and is sent only to peers that
+ * announce them.
+ */
 export interface Additions<Request, Reply> {
-  /** The bits of all of them, for the header `ringhold-knows` of the answer to an upgrade. */
+  /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
   readonly known: number
-  /** 0: every release knows this request. */
+  /** Returns the capability bits that a request needs, or 0 if every version supports it. */
   readonly bitsOf: (request: Request) => number
-  /** Stands for the reply of a peer that does not know a request. */
+  /** The reply that is generated locally when the peer does not support a request. */
   readonly unsupported: Reply
 }
 
 export interface Protocol<Request, Reply> {
-  /** As the Upgrade header names it. */
+  /** The protocol name in the HTTP Upgrade header. */
   readonly name: string
   readonly path: string
-  /** Whether replies have no number, and a connection carries one request at a time. */
+  /** True if replies carry no request id, so that a connection can have only one request in flight. */
   readonly isOneByOne: boolean
-  /** How a request ends where somebody else answers at the address: 'refused' if the head of the upgrade says who is meant. */
+  /**
+   * The result of a request when the server at the peer's address declines the upgrade. It is 'refused' for protocols
+   * whose upgrade request names the intended node.
+   */
   readonly declined: 'refused' | 'failed'
   readonly additions?: Additions<Request, Reply>
-  /** `fault` is the code of what cannot be read: whose fault it is depends on the side. */
+  /**
+   * Creates a message reader. `fault` is the error code for malformed input, which differs between requests and
+   * replies.
+   */
   readonly newReader: (fault: ErrorCode) => MessageReader<Request, Reply>
   readonly newWriter: () => MessageWriter<Request, Reply>
-  /** refuse writes why a request has no reply, or, as number 0, why nothing more is taken from the connection. */
+  /**
+   * Writes an error in place of the reply to a request. With request id 0, the error explains why the connection is
+   * being closed.
+   */
   readonly refuse: (writer: MessageWriter<Request, Reply>, number: number, error: RingholdError) => void
 }

@@ -1,11 +1,12 @@
 /**
- * The shell of copies: the core decides, this performs. It owns the clocks, the timer and the connections, which are not
- * those of gossip: a burst of copies never holds up a heartbeat.
+ * The I/O layer of replication. It owns the clocks, the timers and the connections, feeds their events to the
+ * `ReplicationEngine`, and performs the effects that it returns. Its connections are separate from those of gossip, so
+ * that a burst of replication traffic never delays a heartbeat.
  *
- *      timer ─ tick ────────►┌────────┐── ask ─────► a link to the peer ── settled ──┐
- *      peer  ─ receive ─────►│ Copies │── answer ──► the peer that asked             │
- *      node  ─ viewChanged, …►└────────┘── suspect-ring ─► gossip                     │
- *                                 ▲──────────────────────────────────────────────────┘
+ *       timer ─ tick ─────────►┌───────────────────┐── ask ─────► a link to the peer ── result ──┐
+ *       peer  ─ receive ──────►│ ReplicationEngine │── answer ──► the requesting peer            │
+ *       node  ─ viewChanged, …►└───────────────────┘── suspect-ring ─► gossip                    │
+ *                                        ▲───────────────────────────────────────────────────────┘
  */
 import { isGone, type View } from '@ringhold/sdk/membership'
 import { capabilities, type Limits } from '@ringhold/sdk/protocol'
@@ -40,33 +41,33 @@ export interface ReplicatorOptions {
   readonly clock: Pick<NodeClock, 'now'>
   readonly settings: Pick<ReplicationSettings, 'tickIntervalMs' | 'idleTickIntervalMs'>
   readonly view: () => View
-  /** Called with the peer URL of a node that has another ring. */
+  /** Called with the peer URL of a node whose ring differs from this node's. */
   readonly onRingSuspect: (peerUrl: string) => void
-  /** Called when all entries of a cache were deleted, or all with a tag. */
+  /** Called when a whole cache, or all entries with a tag, were invalidated. */
   readonly onCut: (cache: string, isOfTag: boolean) => void
 }
 
 type Link = PeerLink<CopyRequest, CopyReply>
 
-/** How long a copy may wait for others where its write was answered without it. */
+/** How long an asynchronously replicated write may wait to be batched with others. */
 const gatherMs = 2
 const lookIntervalMs = 1_000
-/** Until a connection to a peer stands. */
+/** The timeout for connecting to a peer. */
 const connectTimeoutMs = 1_000
 
 export class Replicator {
-  /** What the listener for peers hands its connections to. */
+  /** The server to which the peer listener passes incoming replication connections. */
   readonly server: PeerServer<CopyRequest, CopyReply>
   readonly #options: ReplicatorOptions
   readonly #protocol: CopyProtocol
   readonly #links = new Map<string, Link>()
-  /** Effects that are not performed yet, in their order. */
+  /** The queue of effects that have not been performed yet. */
   readonly #effects: ReplicationEffect[] = []
   #isPerforming = false
   #isScheduled = false
   #gathering: NodeJS.Timeout | undefined
   #nextTick: NodeJS.Timeout | undefined
-  /** Whether ticks come with the shared timer, as rarely as may be at rest. */
+  /** True while the engine is idle, so that it is ticked only by the slow shared timer. */
   #isResting = false
   #stopTicks = () => {}
   #stopLooks = () => {}
@@ -87,7 +88,7 @@ export class Replicator {
     })
   }
 
-  /** start begins to tick. */
+  /** Starts the timers that tick the replication engine and the peer links. */
   start(): void {
     const { timer, settings } = this.#options
     this.#tickLater()
@@ -100,7 +101,9 @@ export class Replicator {
     })
   }
 
-  /** performSoon performs what commands led to, once for all that are executed in this turn of the event loop. */
+  /**
+   * Schedules the effects of executed commands to be performed in one batch at the end of this event-loop iteration.
+   */
   performSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -110,7 +113,10 @@ export class Replicator {
     })
   }
 
-  /** performLater is for copies that nobody waits for: those of many turns leave together, and wake their replica once. */
+  /**
+   * Schedules the effects of asynchronously replicated writes after a short delay. Writes from many event-loop
+   * iterations are then sent together, and wake the replica only once.
+   */
   performLater(): void {
     this.#gathering ??= setTimeout(() => {
       this.#gathering = undefined
@@ -131,7 +137,7 @@ export class Replicator {
     this.#perform(this.#options.copies.dropEverything(this.#moment()))
   }
 
-  /** close stops the timers and cuts all connections. */
+  /** Stops the timers and closes all replication connections. */
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#gathering)
@@ -154,7 +160,7 @@ export class Replicator {
     return { now: this.#options.clock.now(), wallMs: Date.now() }
   }
 
-  /** Sets the time of the next tick; the one that was set before does not count any more. */
+  /** Schedules the next tick, and cancels any tick that was scheduled earlier. */
   #tickLater(): void {
     const { copies, settings } = this.#options
     if (this.#isClosed) return
@@ -168,7 +174,7 @@ export class Replicator {
     this.#tickLater()
   }
 
-  /** Performs effects in the order in which they came, also when performing one leads to others. */
+  /** Performs effects in FIFO order, including effects that are produced while others are being performed. */
   #perform(effects: readonly ReplicationEffect[]): void {
     for (const effect of effects) this.#effects.push(effect)
     if (this.#isPerforming) return
@@ -211,7 +217,7 @@ export class Replicator {
     else setImmediate(() => this.#settled(id, { type: 'refused' }))
   }
 
-  /** Undefined for a name that the view does not have, and once all is closed. */
+  /** Creates a link to the named member. Returns undefined if the member is unknown or the replicator is closed. */
   #linkTo(name: string): Link | undefined {
     const { fleet, pool, keyring, view, logger } = this.#options
     const url = view().get(name)?.urls.peer

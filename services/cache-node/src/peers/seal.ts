@@ -1,24 +1,26 @@
 /**
- * What makes the bytes of a connection those of the node that proved itself (keyring.ts): before each write go its length
- * and a code over it.
+ * Authenticates the bytes of a peer connection with the session keys from the handshake (keyring.ts). Each write is
+ * sent as one or more segments, and each segment starts with its length and a message authentication code (MAC).
  *
- *      │ length u32 │ code, 16 bytes │ frames, up to 64 KiB │ length │ code │ frames …
+ *       │ length u32 │ MAC, 16 bytes │ frames, up to 64 KiB │ length │ MAC │ frames …
  *
- *      up to 2 KiB    SHA-512/256 of key, length, number and frames. It shows a part of its state only, so that nobody can
- *                     go on from a code to that of a longer write: a key in front is enough.
- *      longer         GMAC: AES-256-GCM over bytes which it leaves as they are, with the number as its nonce. It takes a tenth of
- *                     the time for each byte, and four times as long to begin.
+ *       up to 2 KiB    SHA-512/256 of the key, length, sequence number and frames. This hash reveals only part of its
+ *                      state, so it resists length extension and a key prefix is enough.
+ *       longer         GMAC (AES-256-GCM without encryption), with the sequence number as the nonce. It is ten times
+ *                      faster per byte, but takes four times as long to set up.
  *
- * The number is that of the write, and each direction has keys of its own: what is forged, changed, left out, sent twice or in
- * another order gives another code. Nothing is taken before its code is right. It hides nothing.
+ * Each direction has its own keys and sequence numbers, so a forged, modified, dropped, replayed or reordered segment
+ * fails verification. No data is processed before its MAC is verified. The data is not encrypted.
  */
 import { createCipheriv, hash, type KeyObject } from 'node:crypto'
 import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
 import { free } from '../runtime/tuning/free.ts'
 
-/** sealedBytesMax bounds what one code is for, and so what is kept of a peer before it is checked. */
+/**
+ * The maximum number of bytes that one MAC covers. This also limits how much unverified data is buffered for a peer.
+ */
 export const sealedBytesMax = 65_536
-/** shortBytesMax is the longest write that is hashed. */
+/** The largest segment that is authenticated with SHA-512/256. Larger ones use GMAC. */
 export const shortBytesMax = 2_048
 
 const lengthBytes = 4
@@ -26,20 +28,22 @@ const codeBytes = 16
 const headBytes = lengthBytes + codeBytes
 const numberBytes = 6
 const nonceBytes = 12
-/** What came in one large read is copied out of it, so that its memory can be given back. */
+/**
+ * Data from a socket read of at least this many bytes is copied out, so that the read buffer can be freed immediately.
+ */
 const largeRead = 16_384
 
-/** SealKeys are those of one direction. */
+/** The MAC keys for one direction of a connection. */
 export interface SealKeys {
   readonly long: KeyObject
-  /** Undefined: the other side is of a release that has GMAC for all writes. */
+  /** The key for short segments. Undefined if the peer is older than version 0.1.0 and uses GMAC for all segments. */
   readonly short?: Uint8Array | undefined
 }
 
-/** What is hashed has to lie in one piece. It is never sent, for the key is in it. */
+/** Scratch buffer for the hash input, which must be contiguous. It contains the key, so it must never be sent. */
 const hashed = Buffer.alloc(128 + shortBytesMax)
 
-/** Counts the writes of one direction. */
+/** Computes the MACs for one direction of a connection, and keeps its sequence number. */
 class Codes {
   readonly #keys: SealKeys
   readonly #nonce = Buffer.alloc(nonceBytes)
@@ -53,9 +57,12 @@ class Codes {
     return this.#keys.short !== undefined && length <= shortBytesMax
   }
 
-  /** next returns the code of the next write, with a character for each byte: no object is made for it. */
+  /**
+   * Returns the MAC of the next segment as a binary string with one character per byte, which avoids allocating a
+   * Buffer.
+   */
   next(bytes: Uint8Array): string {
-    // Throws beyond 2^48 writes: no number ever comes again.
+    // This throws after 2^48 segments, so a nonce is never reused.
     this.#nonce.writeUIntBE(this.#writes++, nonceBytes - numberBytes, numberBytes)
     const { short, long } = this.#keys
     if (short !== undefined && bytes.length <= shortBytesMax) return this.#hash(short, bytes)
@@ -75,7 +82,7 @@ class Codes {
   }
 }
 
-/** Sealer makes the heads of what this side writes. */
+/** Adds length and MAC headers to the data that this node writes to a peer. */
 export class Sealer {
   readonly #codes: Codes
 
@@ -83,7 +90,10 @@ export class Sealer {
     this.#codes = new Codes(keys)
   }
 
-  /** seal returns what is to be written for these bytes, in order. Only short ones are copied, to leave in one piece. */
+  /**
+   * Returns the buffers to write for the given bytes, in order, including the MAC headers. A short write is copied into
+   * one buffer with its header, and longer writes are not copied.
+   */
   seal(bytes: Uint8Array): Uint8Array[] {
     if (this.#codes.isShort(bytes)) {
       const whole = this.#head(bytes, headBytes + bytes.length)
@@ -98,7 +108,7 @@ export class Sealer {
     return parts
   }
 
-  /** The head of a write, in a new buffer of that size. */
+  /** Allocates a buffer of the given size, and writes the segment's length and MAC at its start. */
   #head(bytes: Uint8Array, size: number): Buffer {
     const head = Buffer.allocUnsafe(size)
     head.writeUInt32LE(bytes.length)
@@ -108,11 +118,14 @@ export class Sealer {
   }
 }
 
-/** Unsealer checks what the other side has written. */
+/** Verifies the MACs of the data that a peer sends. */
 export class Unsealer {
   readonly #codes: Codes
   readonly #fault: ErrorCode
-  /** What is there of a write that came in several reads: room for its head, and, when that is there, for all of it. */
+  /**
+   * Buffers a segment that spans several reads. It is first sized for the header, and then for the whole segment once
+   * the length is known.
+   */
   #partial: Uint8Array | undefined
   #partialLength = 0
 
@@ -121,7 +134,10 @@ export class Unsealer {
     this.#fault = fault
   }
 
-  /** unseal returns what is whole and right, without heads. Throws a RingholdError for anything else; then nothing more may be read. */
+  /**
+   * Returns the payloads of the complete, verified segments, and buffers any remainder. Throws a RingholdError if
+   * verification fails, after which nothing more may be read from the connection.
+   */
   unseal(chunk: Uint8Array): Uint8Array[] {
     const isLarge = chunk.length >= largeRead
     const whole: Uint8Array[] = []
@@ -136,7 +152,7 @@ export class Unsealer {
     return whole
   }
 
-  /** Where the write that begins there ends; undefined: its head is not whole. */
+  /** Returns the end offset of the segment that starts at `at`, or undefined if its header is incomplete. */
   #endOf(bytes: Uint8Array, at: number): number | undefined {
     if (bytes.length - at < headBytes) return undefined
     const length = lengthAt(bytes, at)
@@ -144,7 +160,10 @@ export class Unsealer {
     return at + headBytes + length
   }
 
-  /** Keeps what belongs to a write that is not whole yet, and returns how much that was. */
+  /**
+   * Buffers bytes of an incomplete segment, and returns how many it consumed. Once the segment is complete, it is
+   * verified and added to the output list.
+   */
   #keep(bytes: Uint8Array, whole: Uint8Array[]): number {
     this.#partial ??= new Uint8Array(headBytes)
     const part = bytes.subarray(0, this.#partial.length - this.#partialLength)
@@ -167,7 +186,7 @@ export class Unsealer {
   #checked(bytes: Uint8Array, at: number, end: number): Uint8Array {
     const write = bytes.subarray(at + headBytes, end)
     const code = this.#codes.next(write)
-    // All of them, whichever is wrong: the time that it takes tells nobody how much of a code was right.
+    // Compare in constant time, so that timing does not reveal how many bytes of a forged MAC were correct.
     let differences = 0
     for (let index = 0; index < codeBytes; index++) {
       differences |= code.charCodeAt(index) ^ (bytes[at + lengthBytes + index] as number)

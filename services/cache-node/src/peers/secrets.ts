@@ -1,13 +1,18 @@
-/** Reading the secrets of a fleet as users write them. What is wrong with one is said without the secret. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 
-/** secretsMax is how many secrets a node can have at a time: two while they change, and some that were forgotten. */
+/**
+ * The maximum number of secrets that a node can have. A rotation needs two, and the rest allows for old ones that were
+ * not removed.
+ */
 export const secretsMax = 4
-/** secretCharsMin is the least length; `openssl rand -hex 32` makes 64 characters. */
+/** The minimum length of a fleet secret. `openssl rand -hex 32` generates 64 characters. */
 export const secretCharsMin = 16
 const secretCharsMax = 1_024
 
-/** readSecrets returns the secrets in a text, with commas or on lines of their own. Throws RINGHOLD_BAD_CONFIG, naming the variable. */
+/**
+ * Parses a list of fleet secrets separated by commas or whitespace. Throws RINGHOLD_BAD_CONFIG with a message that
+ * names the variable but never contains a secret.
+ */
 export function readSecrets(variable: string, text: string): string[] {
   const secrets = text.split(/[\s,]+/).filter((secret) => secret !== '')
   const problem = problemOf(secrets)
