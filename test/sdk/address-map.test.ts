@@ -2,7 +2,7 @@ import { type AddressMap, Ringhold, type RingholdError } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { overBoth, smallFleet } from './small-fleet.ts'
 
-overBoth('nodes are reached where the map says: by name, by advertised URL, or by a function', async (t, transport) => {
+overBoth('addressMap overrides node URLs by name, by advertised URL, or with a function', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   const real = new Map(fleet.members.map(({ name, url }) => [name, url]))
   for (const node of fleet.members) node.url = `http://${node.name}.internal:7001`
@@ -17,7 +17,7 @@ overBoth('nodes are reached where the map says: by name, by advertised URL, or b
 })
 
 overBoth(
-  'a map that answers nonsense for one node is reported, and the node is reached through the others',
+  'if addressMap throws for one node, the error is emitted and the node is reached through the others',
   async (t, transport) => {
     const fleet = await smallFleet(t, 3)
     const node = fleet.owner('a')
@@ -35,7 +35,7 @@ overBoth(
   },
 )
 
-overBoth('where no node has a usable address, the error names them', async (t, transport) => {
+overBoth('if no node has a usable address, the error lists the nodes', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, addressMap: () => 'nowhere' })
   await t.rejects(cache.get('a'), {

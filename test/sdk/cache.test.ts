@@ -6,7 +6,7 @@ interface User {
   readonly name: string
 }
 
-overBoth('a value comes back as what it was, and a miss is undefined', async (t, transport) => {
+overBoth('a value is read back with its original type, and a miss is undefined', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   t.match(await cache.set('user:42', { name: 'Ada' }, { ttlMs: 60_000 }), { stored: true, created: true, copies: 1 })
@@ -24,7 +24,7 @@ overBoth('a value comes back as what it was, and a miss is undefined', async (t,
   }
 })
 
-overBoth('lookup tells what there is, or why there is nothing', async (t, transport) => {
+overBoth('lookup returns the entry, or the reason for the miss', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   t.strictSame(await cache.lookup('a'), { found: false, reason: undefined })
@@ -34,12 +34,12 @@ overBoth('lookup tells what there is, or why there is nothing', async (t, transp
   t.strictSame(await cache.lookup('a'), { found: false, reason: 'deleted' })
 })
 
-test('lookup of a client that fails open says that nobody could be asked', async (t) => {
+test('lookup reports "unreachable" when it fails open', async (t) => {
   await using cache = await Ringhold.connect({ nodes: ['http://127.0.0.1:9'], failOpen: true, timeoutMs: 500 })
   t.strictSame(await cache.lookup('a'), { found: false, reason: 'unreachable' })
 })
 
-overBoth('getEntry tells version, time to live and content type; getBytes what is stored', async (t, transport) => {
+overBoth('getEntry returns the version, TTL and content type, and getBytes the stored bytes', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const { version } = (await cache.set('a', { b: 1 }, { ttlMs: 60_000 })) as { version: number }
@@ -51,35 +51,32 @@ overBoth('getEntry tells version, time to live and content type; getBytes what i
   t.equal(await cache.getBytes('b'), undefined)
 })
 
-overBoth(
-  'what is asked for at once keeps what is its own: value, version, time to live and content type',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-    const keys = ['a', 'b', 'c', 'd']
-    const written = await Promise.all(
-      keys.map((key, index) =>
-        cache.set(key, `<${key}>`, { contentType: `text/x-${key}`, ...(index % 2 === 0 && { ttlMs: 60_000 }) }),
-      ),
-    )
-    const expected = keys.map((key, index) => {
-      const { version } = written[index] as { version: number }
-      return { version, ttlMs: index % 2 === 0 ? 60_000 : undefined, contentType: `text/x-${key}` }
-    })
-    const texts = await Promise.all(keys.map((key) => cache.getEntry(key)))
-    t.strictSame(
-      texts,
-      expected.map((about, index) => ({ value: `<${keys[index]}>`, ...about })),
-    )
-    const bytes = await Promise.all(keys.map((key) => cache.getBytes(key)))
-    t.strictSame(
-      bytes,
-      texts.map((entry) => ({ ...entry, value: new TextEncoder().encode(entry?.value as string) })),
-    )
-  },
-)
+overBoth('concurrent reads each get their own value, version, TTL and content type', async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+  const keys = ['a', 'b', 'c', 'd']
+  const written = await Promise.all(
+    keys.map((key, index) =>
+      cache.set(key, `<${key}>`, { contentType: `text/x-${key}`, ...(index % 2 === 0 && { ttlMs: 60_000 }) }),
+    ),
+  )
+  const expected = keys.map((key, index) => {
+    const { version } = written[index] as { version: number }
+    return { version, ttlMs: index % 2 === 0 ? 60_000 : undefined, contentType: `text/x-${key}` }
+  })
+  const texts = await Promise.all(keys.map((key) => cache.getEntry(key)))
+  t.strictSame(
+    texts,
+    expected.map((about, index) => ({ value: `<${keys[index]}>`, ...about })),
+  )
+  const bytes = await Promise.all(keys.map((key) => cache.getBytes(key)))
+  t.strictSame(
+    bytes,
+    texts.map((entry) => ({ ...entry, value: new TextEncoder().encode(entry?.value as string) })),
+  )
+})
 
-overBoth('a value that is not what its content type says can still be read as bytes', async (t, transport) => {
+overBoth('a value that does not match its content type can still be read as bytes', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await cache.set('a', '{', { contentType: 'application/json' })
@@ -88,23 +85,26 @@ overBoth('a value that is not what its content type says can still be read as by
   await t.rejects(cache.getMany(['a', 'b']), { code: 'RINGHOLD_PARTIAL' })
 })
 
-overBoth('writes with a condition happen only when it holds, and say which version is there', async (t, transport) => {
-  const fleet = await smallFleet(t)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  t.match(await cache.set('a', 1, { ifPresent: true }), { stored: false, reason: 'condition' })
-  const first = await cache.set('a', 1, { ifAbsent: true })
-  t.match(first, { stored: true, created: true })
-  const { version } = first as { version: number }
-  t.strictSame(await cache.set('a', 2, { ifAbsent: true }), { stored: false, reason: 'condition', version })
-  t.match(await cache.set('a', 2, { ifVersion: version + 1 }), { stored: false, version })
-  t.equal(await cache.delete('a', { ifVersion: version + 1 }), false)
-  t.match(await cache.set('a', 2, { ifVersion: [7, version] }), { stored: true, created: false })
-  t.match(await cache.set('a', 3, { ifPresent: true, ifAbsent: false }), { stored: true })
-  const entry = await cache.getEntry('a')
-  t.equal(await cache.delete('a', { ifVersion: entry?.version ?? 0 }), true)
-})
+overBoth(
+  'a conditional write applies only if its condition holds, and reports the current version',
+  async (t, transport) => {
+    const fleet = await smallFleet(t)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    t.match(await cache.set('a', 1, { ifPresent: true }), { stored: false, reason: 'condition' })
+    const first = await cache.set('a', 1, { ifAbsent: true })
+    t.match(first, { stored: true, created: true })
+    const { version } = first as { version: number }
+    t.strictSame(await cache.set('a', 2, { ifAbsent: true }), { stored: false, reason: 'condition', version })
+    t.match(await cache.set('a', 2, { ifVersion: version + 1 }), { stored: false, version })
+    t.equal(await cache.delete('a', { ifVersion: version + 1 }), false)
+    t.match(await cache.set('a', 2, { ifVersion: [7, version] }), { stored: true, created: false })
+    t.match(await cache.set('a', 3, { ifPresent: true, ifAbsent: false }), { stored: true })
+    const entry = await cache.getEntry('a')
+    t.equal(await cache.delete('a', { ifVersion: entry?.version ?? 0 }), true)
+  },
+)
 
-overBoth('key spaces share connections and nothing else', async (t, transport) => {
+overBoth('named caches share connections but not keys', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, connectionsMax: 1 })
   const sessions = cache.cache('sessions')
@@ -117,7 +117,7 @@ overBoth('key spaces share connections and nothing else', async (t, transport) =
   t.throws(() => cache.cache('No'), { code: 'RINGHOLD_BAD_CACHE' })
 })
 
-overBoth('what is wrong with a call is found before anything is sent', async (t, transport) => {
+overBoth('invalid arguments are rejected before anything is sent', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 10 })
   const rows: [code: string, call: () => Promise<unknown>][] = [
@@ -170,7 +170,7 @@ overBoth('what is wrong with a call is found before anything is sent', async (t,
   t.equal(cache.stats().requests, 0)
 })
 
-overBoth('every usable key reaches its own entry, whatever characters it has', async (t, transport) => {
+overBoth('every valid key addresses its own entry, whatever characters it contains', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const keys = [
@@ -203,7 +203,7 @@ overBoth('every usable key reaches its own entry, whatever characters it has', a
   t.equal(await cache.deleteMany(keys), keys.length - 1)
 })
 
-overBoth('bytes that are transferred away before they were sent harm no other call', async (t, transport) => {
+overBoth('detaching a buffer before it is sent does not affect other calls', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const bytes = new Uint8Array(4)
@@ -213,7 +213,7 @@ overBoth('bytes that are transferred away before they were sent harm no other ca
   t.strictSame(await cache.getMany(['a', 'c']), [1, 3])
 })
 
-overBoth('a write of which nobody wants to hear is accepted, and never rejects', async (t, transport) => {
+overBoth("a write with ack: 'none' is accepted and never rejects", async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const accepted = { stored: false, reason: 'accepted', version: undefined }
@@ -239,6 +239,6 @@ overBoth('a write of which nobody wants to hear is accepted, and never rejects',
   for (const name of ['node-1', 'node-2', 'node-3']) await fleet.node(name)?.crash()
   t.match(await cache.set('a', 2, { ack: 'none', timeoutMs: 200 }), { stored: false, reason: 'unreachable' })
   t.equal(await cache.delete('a', { ack: 'none', timeoutMs: 200 }), false)
-  t.ok(errors.length >= 2, 'what failed is emitted')
-  await t.rejects(cache.set('a', 2, { timeoutMs: 200 }), 'a write that is waited for rejects')
+  t.ok(errors.length >= 2, 'the failures are emitted')
+  await t.rejects(cache.set('a', 2, { timeoutMs: 200 }), 'a write with the default ack rejects')
 })

@@ -14,7 +14,7 @@ function codeOf(promise: Promise<unknown>): Promise<unknown> {
   )
 }
 
-overBoth('close lets calls under way end, refuses new ones, and leaves no connection', async (t, transport) => {
+overBoth('close waits for calls in flight, rejects new calls, and closes all connections', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   const cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -36,14 +36,14 @@ overBoth('close lets calls under way end, refuses new ones, and leaves no connec
   t.match(await call, { stored: true })
   await closing
   t.equal(cache.status, 'closed')
-  await until(() => node.connections === 0, 'the end of all connections')
+  await until(() => node.connections === 0, 'all connections to close')
   await cache.close()
   await cache.destroy()
   t.equal(await codeOf(cache.cache('other').get('a')), 'RINGHOLD_CLOSED')
   t.strictSame(events, ['close'])
 })
 
-overBoth('close waits no longer than it is told, then drops what is left', async (t, transport) => {
+overBoth('close waits at most timeoutMs, and then rejects the remaining calls', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   const cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 60_000 })
   fleet.node('node-1').onCommand = silent
@@ -56,7 +56,7 @@ overBoth('close waits no longer than it is told, then drops what is left', async
 })
 
 overBoth(
-  'destroy drops calls under way, also those that wait for a better moment, and while connecting',
+  'destroy rejects calls in flight, calls that are waiting to retry, and a pending connect',
   async (t, transport) => {
     const fleet = await smallFleet(t, 2)
     const cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 60_000 })
@@ -113,7 +113,7 @@ async function exitOf(
 }
 
 overBoth(
-  'a client that is idle, closed or destroyed does not keep its process alive; a call under way does',
+  'an idle, closed or destroyed client does not keep the process alive, but a call in flight does',
   async (t, transport) => {
     const fleet = await smallFleet(t, 3)
     const node = fleet.node('node-1')

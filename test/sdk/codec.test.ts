@@ -10,7 +10,7 @@ function there(value: unknown): unknown {
   return decode(Buffer.from(stored), contentType)
 }
 
-test('JSON values, text and bytes come back as what they were', async (t) => {
+test('JSON values, strings and bytes survive a round trip', async (t) => {
   const text = fc.string({ unit: 'grapheme' })
   const bytes = fc.uint8Array()
   const json = fc.jsonValue({ noUnicodeString: false }).filter((value) => !hasMinusZero(value))
@@ -25,13 +25,13 @@ test('JSON values, text and bytes come back as what they were', async (t) => {
   }
 })
 
-/** JSON has no minus zero. */
+/** Returns whether a value contains negative zero, which JSON.stringify turns into 0. */
 function hasMinusZero(value: unknown): boolean {
   if (typeof value === 'object' && value !== null) return Object.values(value).some(hasMinusZero)
   return Object.is(value, -0)
 }
 
-test('the content type says which of the three it is', async (t) => {
+test('the content type distinguishes JSON, strings and bytes', async (t) => {
   t.equal(encode({ a: 1 }).contentType, 'application/json')
   t.equal(encode('a').contentType, 'text/plain; charset=utf-8')
   t.equal(encode(new Uint8Array(1)).contentType, 'application/octet-stream')
@@ -48,7 +48,7 @@ test('a Buffer comes back as a Buffer, a Uint8Array as a Uint8Array', async (t) 
   t.equal((there(Buffer.alloc(0)) as Buffer).constructor, Buffer)
 })
 
-test('bytes have memory of their own, exactly as long as they are', async (t) => {
+test('decoded bytes are copied into their own buffer of exactly their length', async (t) => {
   const network = Buffer.alloc(65_536, 1)
   for (const type of ['application/octet-stream', 'application/octet-stream; type=buffer', 'image/png']) {
     for (const length of [0, 1, 64, 65, 1_024, 1_025, network.length]) {
@@ -59,13 +59,13 @@ test('bytes have memory of their own, exactly as long as they are', async (t) =>
   }
   t.ok(
     network.every((byte) => byte === 1),
-    'what is done to a value is not done to what was received',
+    'modifying a value does not change the network buffer',
   )
   const floats = Float32Array.of(0.5, 1.5)
   t.strictSame(new Float32Array((there(new Uint8Array(floats.buffer)) as Uint8Array).buffer as ArrayBuffer), floats)
 })
 
-test('what clients before the mark of Buffers stored comes back as it did', async (t) => {
+test('values stored by clients that predate the Buffer content type decode unchanged', async (t) => {
   const rows: [type: string, stored: string, value: unknown][] = [
     ['text/plain; charset=utf-8', '', ''],
     ['text/plain; charset=utf-8', 'é€😀', 'é€😀'],
@@ -79,7 +79,7 @@ test('what clients before the mark of Buffers stored comes back as it did', asyn
   for (const [type, stored, value] of rows) t.strictSame(decode(Buffer.from(stored), type), value, type)
 })
 
-test('bytes that were transferred away are refused, empty ones are not', async (t) => {
+test('a detached array is rejected, but an empty one is accepted', async (t) => {
   const bytes = new Uint8Array(4)
   structuredClone(bytes, { transfer: [bytes.buffer] })
   t.throws(() => encode(bytes), { code: 'RINGHOLD_BAD_VALUE' })
@@ -88,7 +88,7 @@ test('bytes that were transferred away are refused, empty ones are not', async (
   }
 })
 
-test('a value over the limit is refused by its bytes, a content type by its form', async (t) => {
+test('a value over the byte limit and a malformed content type are rejected', async (t) => {
   const limits = { ...defaultLimits, valueBytesMax: 4 }
   const options = { limits }
   for (const value of ['abcd', '😀', Buffer.alloc(4), 1234]) t.doesNotThrow(() => encode(value, options))
@@ -98,7 +98,7 @@ test('a value over the limit is refused by its bytes, a content type by its form
   t.throws(() => encode('a', { contentType: 'nonsense' }), { code: 'RINGHOLD_BAD_CONTENT' })
 })
 
-test('values that others stored are read by their content type', async (t) => {
+test('values from other clients are decoded by their content type', async (t) => {
   const rows: [type: string, stored: string, value: unknown][] = [
     ['application/json; charset=utf-8', '[1]', [1]],
     ['APPLICATION/JSON', '[1]', [1]],
@@ -121,7 +121,7 @@ test('values that others stored are read by their content type', async (t) => {
   t.strictSame(decode(image, 'application/x-www-form-urlencoded'), image, 'as curl --data-binary sends it')
 })
 
-test('bytes that are not what their content type says are RINGHOLD_BAD_REPLY', async (t) => {
+test('bytes that do not match their content type throw RINGHOLD_BAD_REPLY', async (t) => {
   const refused = { code: 'RINGHOLD_BAD_REPLY' }
   t.throws(() => decode(Buffer.from('{'), 'application/json'), refused)
   t.throws(() => decode(new Uint8Array(0), 'application/json'), refused)

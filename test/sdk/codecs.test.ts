@@ -8,7 +8,10 @@ import { until } from '#support/until.js'
 import { holds } from '../property.ts'
 import { smallFleet } from './small-fleet.ts'
 
-/** What JSON does not know, anywhere among what it does. Names begin like marks now and then. */
+/**
+ * Generates JSON values with nested Date, Map, Set and BigInt. Some property names look like the type tags of
+ * typedJson.
+ */
 const names = fc.oneof(fc.string(), fc.constantFrom('$date', '$map', '$object', '$', 'toJSON'))
 const { value: values } = fc.letrec((tie) => ({
   value: fc.oneof(
@@ -25,7 +28,7 @@ const { value: values } = fc.letrec((tie) => ({
 }))
 
 for (const [name, codec] of Object.entries({ typedJson, msgpack })) {
-  test(`${name} keeps Date, Map, Set and BigInt wherever they are`, async (t) => {
+  test(`${name} preserves Date, Map, Set and BigInt at any depth`, async (t) => {
     const comesBack = (value: unknown) => {
       const { value: stored, contentType } = encode(value, { codec })
       return isDeepStrictEqual(decode(Buffer.from(stored), contentType, codec), value)
@@ -33,7 +36,7 @@ for (const [name, codec] of Object.entries({ typedJson, msgpack })) {
     holds(t, name, fc.property(values, comesBack), 2_000)
   })
 
-  test(`what ${name} cannot keep is refused, with the reason`, async (t) => {
+  test(`${name} rejects values that it cannot serialize`, async (t) => {
     const loop: { self?: unknown } = {}
     loop.self = loop
     for (const value of [undefined, () => 1, Symbol('a'), Promise.resolve(1), loop]) {
@@ -42,7 +45,7 @@ for (const [name, codec] of Object.entries({ typedJson, msgpack })) {
   })
 }
 
-test('typed JSON is plain JSON to whoever knows no more, and refuses what says nothing', async (t) => {
+test('typedJson writes valid plain JSON, and rejects values whose content would be lost', async (t) => {
   const textOf = (value: unknown) => encode(value, { codec: typedJson }).value
   t.equal(textOf({ name: 'Ada', tags: ['a'], none: undefined }), '{"name":"Ada","tags":["a"]}')
   t.equal(textOf({ born: new Date(0), n: 5n }), '{"born":{"$date":"1970-01-01T00:00:00.000Z"},"n":{"$bigint":"5"}}')
@@ -55,10 +58,10 @@ test('typed JSON is plain JSON to whoever knows no more, and refuses what says n
     t.throws(() => textOf(value), { code: 'RINGHOLD_BAD_VALUE' })
 })
 
-test('a codec is left out where anybody can read the value, or its type is given', async (t) => {
+test('the codec is bypassed for primitives, bytes and explicit content types', async (t) => {
   const codec: Codec = {
     contentType: 'application/x-none',
-    encode: () => String(t.fail('it is asked')),
+    encode: () => String(t.fail('the codec was called')),
     decode: () => 0,
   }
   for (const value of ['text', 5, true, null, Buffer.from('a')]) {
@@ -82,14 +85,14 @@ test('clients with and without a codec read the same cache', async (t) => {
   t.strictSame([await plain.get('user'), await typed.get('user')], [user, user])
   await plain.set('user', { name: 'Eve' })
   t.strictSame(await typed.getMany(['user']), [{ name: 'Eve' }])
-  t.strictSame(await typed.getOrSet('day', () => new Date(5)), new Date(5), 'the one who loads gets what is stored')
+  t.strictSame(await typed.getOrSet('day', () => new Date(5)), new Date(5), 'the loading caller gets the stored value')
   t.strictSame(await typed.update<Date>('day', (day) => new Date(Number(day) + 1)), new Date(6))
   const packed = typed.cache('packed', { codec: msgpack })
   await packed.set('map', new Map([[1, 2n]]))
   t.strictSame(await packed.get('map'), new Map([[1, 2n]]))
 })
 
-test('what a codec cannot read is a miss, and told', async (t) => {
+test('a value that the codec cannot decode is a miss, and an error is emitted', async (t) => {
   const { urls: nodes } = await smallFleet(t)
   const plain = await connected(t, { nodes })
   const typed = await connected(t, { nodes, codec: msgpack })
@@ -99,15 +102,15 @@ test('what a codec cannot read is a miss, and told', async (t) => {
   await spoil()
   t.strictSame([await typed.get('a'), await typed.getEntry('a')], [undefined, undefined])
   t.strictSame(await typed.lookup('a'), { found: false, reason: undefined })
-  await until(() => codes.join() === 'RINGHOLD_BAD_REPLY', 'it is told once')
+  await until(() => codes.join() === 'RINGHOLD_BAD_REPLY', 'one error event')
   t.strictSame(await typed.getOrSet('a', () => ({ is: 'loaded' })), { is: 'loaded' })
   await spoil()
   t.strictSame(await typed.update('a', (value) => ({ was: value ?? 'nothing' })), { was: 'nothing' })
   await plain.set('b', '{', { contentType: 'application/json' })
-  await t.rejects(plain.get('b'), { code: 'RINGHOLD_BAD_REPLY' }, 'without a codec the call says so itself')
+  await t.rejects(plain.get('b'), { code: 'RINGHOLD_BAD_REPLY' }, 'without a codec, the call rejects')
 })
 
-test('what is no codec is refused at once', async (t) => {
+test('the constructor rejects an invalid codec', async (t) => {
   const others = [null, 'msgpack', {}, { ...typedJson, decode: 5 }, { ...typedJson, contentType: 'application/json' }]
   for (const codec of others as Codec[]) {
     t.throws(() => new Ringhold({ nodes: 'http://127.0.0.1:1', codec }), { code: 'RINGHOLD_BAD_OPTION' })

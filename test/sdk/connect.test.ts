@@ -6,7 +6,7 @@ import { patienceMs, until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
 import { overBoth, smallFleet } from './small-fleet.ts'
 
-/** A port that accepts connections and never answers. */
+/** Returns the URL of a local port that accepts connections but never responds. */
 async function silentUrl(t: Test): Promise<string> {
   const server: Server = createServer(() => undefined)
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -15,14 +15,14 @@ async function silentUrl(t: Test): Promise<string> {
   return `http://127.0.0.1:${(server.address() as { port: number }).port}`
 }
 
-/** A port where nobody listens. */
+/** Returns the URL of a local port that refuses connections. */
 async function deadUrl(): Promise<string> {
   const [port] = await freePorts(1)
   return `http://127.0.0.1:${port}`
 }
 
 overBoth(
-  'no seed reachable: connect rejects within its deadline and says why of each address',
+  'if no seed is reachable, connect rejects within its timeout and gives the reason for each seed',
   async (t, transport) => {
     const [dead, silent] = [await deadUrl(), await silentUrl(t)]
     const other = await smallFleet(t, 1)
@@ -48,14 +48,14 @@ overBoth(
   },
 )
 
-overBoth('a list of dead addresses only is reported as soon as all have refused', async (t, transport) => {
+overBoth('connect rejects as soon as every seed has refused the connection', async (t, transport) => {
   const nodes = [await deadUrl(), await deadUrl(), await deadUrl()]
   const tookMs = stopwatch(t)
   await t.rejects(Ringhold.connect({ transport, nodes, connectTimeoutMs: 5000 }), { code: 'RINGHOLD_NO_NODES' })
   t.ok(tookMs() < 1000)
 })
 
-overBoth('one seed that answers is enough, whatever the others do', async (t, transport) => {
+overBoth('one responding seed is enough to connect', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   const silent = await Promise.all(Array.from({ length: 8 }, () => silentUrl(t)))
   const nodes = [...silent, await deadUrl(), fleet.node('node-2').url]
@@ -64,7 +64,7 @@ overBoth('one seed that answers is enough, whatever the others do', async (t, tr
   t.equal(cache.topology?.members.length, 3)
 })
 
-overBoth('a seed that answers 304 without having been asked is no way in', async (t, transport) => {
+overBoth('a seed that answers an unconditional request with 304 is not used', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   const [first, second] = fleet.urls as [string, string]
   fleet.node('node-1').hook = (_request, response) => {
@@ -76,7 +76,7 @@ overBoth('a seed that answers 304 without having been asked is no way in', async
   t.equal(cache.status, 'ready')
 })
 
-overBoth('a node that has no ring yet is no way in', async (t, transport) => {
+overBoth('a seed that has no ring yet is not used', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   fleet.node('node-1').status = 'joining'
   await t.rejects(Ringhold.connect({ transport, nodes: fleet.urls }), {
@@ -85,22 +85,19 @@ overBoth('a node that has no ring yet is no way in', async (t, transport) => {
   })
 })
 
-overBoth(
-  'a ring that is not the one that the members make is refused: the release of that node does not fit',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
-    fleet.node('node-1').hook = (_request, response) => {
-      response.end(JSON.stringify({ ...fleet.node('node-1').topology(), ring: '0123456789abcdef' }))
-      return true
-    }
-    await t.rejects(Ringhold.connect({ transport, nodes: fleet.urls }), {
-      message: /does not match its member list/,
-    })
-  },
-)
+overBoth('a topology whose ring checksum does not match its members is rejected', async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  fleet.node('node-1').hook = (_request, response) => {
+    response.end(JSON.stringify({ ...fleet.node('node-1').topology(), ring: '0123456789abcdef' }))
+    return true
+  }
+  await t.rejects(Ringhold.connect({ transport, nodes: fleet.urls }), {
+    message: /does not match its member list/,
+  })
+})
 
 overBoth(
-  'a client made with new connects with its first call, and many first calls fetch one topology',
+  'a client created with new connects on its first call, and concurrent first calls share one topology fetch',
   async (t, transport) => {
     const fleet = await smallFleet(t, 3)
     await using cache = new Ringhold({ transport, nodes: fleet.urls })
@@ -126,24 +123,21 @@ overBoth(
     await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
     const tookMs = stopwatch(t)
     await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
-    t.ok(tookMs() < 50, 'within a second of the failure others fail at once')
+    t.ok(tookMs() < 50, 'calls fail fast for a second after the failure')
     await node.listen(port)
-    await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' }, 'but each begins another fetch')
+    await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' }, 'but each call starts another topology fetch')
     await until(() => cache.status === 'ready', 'the connection')
     t.equal(await cache.get('a'), undefined)
   },
 )
 
-overBoth(
-  'a client is an observer: it sends nothing but its commands and reads of the topology',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
-    await cache.set('a', 1)
-    await until(() => fleet.requests('GET', '/v1/topology') > 3, 'checks of the topology')
-    const others = fleet.members
-      .flatMap(({ seen }) => seen)
-      .filter(({ method, url }) => url !== '/v1/topology' && method !== 'PUT')
-    t.strictSame(others, [])
-  },
-)
+overBoth('a client sends only its commands and topology requests', async (t, transport) => {
+  const fleet = await smallFleet(t, 3)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
+  await cache.set('a', 1)
+  await until(() => fleet.requests('GET', '/v1/topology') > 3, 'topology polls')
+  const others = fleet.members
+    .flatMap(({ seen }) => seen)
+    .filter(({ method, url }) => url !== '/v1/topology' && method !== 'PUT')
+  t.strictSame(others, [])
+})

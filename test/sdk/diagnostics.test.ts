@@ -3,7 +3,7 @@ import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { smallFleet } from './small-fleet.ts'
 
-/** heard lists what comes over a channel until the test ends. */
+/** Returns an array that collects the messages of a diagnostics channel until the test ends. */
 function heard(t: Test, name: string): unknown[] {
   const messages: unknown[] = []
   const listener = (message: unknown) => messages.push(message)
@@ -12,7 +12,7 @@ function heard(t: Test, name: string): unknown[] {
   return messages
 }
 
-test('tracers hear of each call, its keys and its failure, and never of a value', async (t) => {
+test('subscribers receive each call with its keys and error, but never a value', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using client = await Ringhold.connect({ nodes: fleet.urls })
   const cache = client.cache('users')
@@ -37,7 +37,7 @@ test('tracers hear of each call, its keys and its failure, and never of a value'
   t.notMatch(JSON.stringify([starts, ends]), /secret/)
 })
 
-test('what is sent again is told, and a ring that changed', async (t) => {
+test('retries and ring changes are published', async (t) => {
   const fleet = await smallFleet(t, 2)
   const [retries, rings] = [heard(t, 'ringhold:retry'), heard(t, 'ringhold:ring')]
   await using cache = await Ringhold.connect({ nodes: fleet.urls })

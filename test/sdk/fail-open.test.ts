@@ -8,7 +8,7 @@ import { silent } from './small-node.ts'
 const nowhere = ['http://127.0.0.1:1', 'http://127.0.0.1:2']
 
 overBoth(
-  'a fleet that is away is a miss: nothing rejects, and what was swallowed is counted and emitted',
+  'an unreachable fleet is a miss: no call rejects, and suppressed errors are counted and emitted',
   async (t, transport) => {
     await using cache = await Ringhold.connect({ transport, nodes: nowhere, failOpen: true })
     const errors: RingholdError[] = []
@@ -32,7 +32,7 @@ overBoth(
   },
 )
 
-overBoth('mistakes of the caller, aborts and a closed client still reject', async (t, transport) => {
+overBoth('invalid arguments, aborts and calls on a closed client still reject', async (t, transport) => {
   const cache = new Ringhold({ transport, nodes: nowhere, failOpen: true })
   await t.rejects(cache.set('a', undefined), { code: 'RINGHOLD_BAD_VALUE' })
   await t.rejects(cache.get(''), { code: 'RINGHOLD_BAD_KEY' })
@@ -42,7 +42,7 @@ overBoth('mistakes of the caller, aborts and a closed client still reject', asyn
 })
 
 overBoth(
-  'a node that never answers is a miss at the deadline, and the keys of the others come',
+  'keys of an unresponsive node miss at the deadline, while keys of other nodes are returned',
   async (t, transport) => {
     const fleet = await smallFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
@@ -59,7 +59,7 @@ overBoth(
   },
 )
 
-overBoth('a fleet whose nodes say that they do not serve is a miss at once', async (t, transport) => {
+overBoth('a read misses immediately if all nodes report that they are not ready', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true, timeoutMs: 60_000 })
   await cache.set('a', 1)
@@ -71,11 +71,11 @@ overBoth('a fleet whose nodes say that they do not serve is a miss at once', asy
   }
   for (let round = 0; round < 10; round++) t.equal(await cache.get('a'), undefined)
   fleet.owner('a').onCommand = undefined
-  t.equal(await cache.get('a'), 1, 'the first node that serves again is used')
+  t.equal(await cache.get('a'), 1, 'the first node that recovers is used')
 })
 
 overBoth(
-  'a delete that failed open is sent as soon as a node takes it, and before its key is read',
+  'a delete that failed open is retried as soon as a node accepts it, and before its key is read',
   async (t, transport) => {
     const fleet = await smallFleet(t, 1)
     const node = fleet.node('node-1')
@@ -102,7 +102,7 @@ overBoth(
   },
 )
 
-test('more late deletes than the bound push out the oldest, and a client that ends gives up the rest', async (t) => {
+test('a full queue of late deletes drops the oldest, and destroy abandons the rest', async (t) => {
   const cache = new Ringhold({ nodes: nowhere, failOpen: true })
   const lost: string[] = []
   cache.on('lateDelete', ({ key, state }) => state === 'lost' && lost.push(key))
@@ -114,7 +114,7 @@ test('more late deletes than the bound push out the oldest, and a client that en
   await until(() => lost.length > lateDeletesMax, 'the others')
 })
 
-overBoth('it connects by itself once the fleet is there', async (t, transport) => {
+overBoth('the client connects automatically once the fleet is reachable', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   const { port } = node
@@ -125,16 +125,16 @@ overBoth('it connects by itself once the fleet is there', async (t, transport) =
   t.equal((await cache.set('a', 1)).stored, true)
 })
 
-overBoth('an error event that nobody listens to is no fault', async (t, transport) => {
+overBoth('an error event without a listener does not throw', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
   await node.crash()
-  await until(() => cache.stats().refreshFailures > 1, 'failed checks')
-  t.pass('still here')
+  await until(() => cache.stats().refreshFailures > 1, 'failed topology polls')
+  t.pass('the process is still running')
 })
 
-overBoth('a key space and a call decide for themselves whether they go on without the fleet', async (t, transport) => {
+overBoth('a cache and a call can each override failOpen', async (t, transport) => {
   await using cache = new Ringhold({ transport, nodes: nowhere, timeoutMs: 300 })
   const pages = cache.cache('pages', { failOpen: true })
   t.equal(await pages.get('a'), undefined)

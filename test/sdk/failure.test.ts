@@ -27,7 +27,7 @@ async function caught(promise: Promise<unknown>): Promise<RingholdError> {
 }
 
 overBoth(
-  'a connection that breaks before or within a reply: reads and plain writes are sent again',
+  'reads and unconditional writes are retried if the connection breaks before or during the reply',
   async (t, transport) => {
     const fleet = await smallFleet(t, 3)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -45,7 +45,7 @@ overBoth(
 )
 
 overBoth(
-  'a conditional write whose connection breaks is not sent again: it may have been executed',
+  'a conditional write is not retried after its connection breaks, because it may have been executed',
   async (t, transport) => {
     const fleet = await smallFleet(t, 3)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -61,7 +61,7 @@ overBoth(
 )
 
 overBoth(
-  'where nodes know a write again it is sent again, also by a client that has met only one of them',
+  'a conditional write is retried if nodes deduplicate, even if the client has contacted only one node',
   async (t, transport) => {
     const fleet = await smallFleet(t, 3)
     for (const node of fleet.members) node.knows = capabilities.identity
@@ -72,35 +72,32 @@ overBoth(
   },
 )
 
-overBoth(
-  'a call in the seconds between a crash and the new ring succeeds, whatever it writes',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 5)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-    const node = fleet.owner('a')
-    const ring = node.ring()
-    const ownersOf = (key: string) => ring.owners(ring.token(key)).join()
-    const other = Array.from({ length: 1_000 }, (_, at) => `key-${at}`).find((key) => ownersOf(key) === ownersOf('a'))
-    const replica = fleet.node(ring.owners(ring.token('a'))[1] as string)
-    await cache.set('a', 1)
-    await Promise.all([node.crash(), replica.crash()])
-    const calls = Promise.all([
-      cache.set('a', 2),
-      cache.set(other as string, 3, { ifAbsent: true }),
-      ...Array.from({ length: 40 }, () => cache.get('a')),
-    ])
-    await until(() => cache.stats().retries > 6, 'a while of retries')
-    node.status = 'dead'
-    replica.status = 'dead'
-    const [plain, conditional] = await calls
-    t.match([plain, conditional], [{ stored: true }, { stored: true, created: true }])
-    await until(() => cache.ownerOf('a') !== node.name, 'the new ring')
-    t.equal(cache.stats().failures, 0)
-  },
-)
+overBoth('reads and writes succeed between a crash and the new ring', async (t, transport) => {
+  const fleet = await smallFleet(t, 5)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+  const node = fleet.owner('a')
+  const ring = node.ring()
+  const ownersOf = (key: string) => ring.owners(ring.token(key)).join()
+  const other = Array.from({ length: 1_000 }, (_, at) => `key-${at}`).find((key) => ownersOf(key) === ownersOf('a'))
+  const replica = fleet.node(ring.owners(ring.token('a'))[1] as string)
+  await cache.set('a', 1)
+  await Promise.all([node.crash(), replica.crash()])
+  const calls = Promise.all([
+    cache.set('a', 2),
+    cache.set(other as string, 3, { ifAbsent: true }),
+    ...Array.from({ length: 40 }, () => cache.get('a')),
+  ])
+  await until(() => cache.stats().retries > 6, 'several retries')
+  node.status = 'dead'
+  replica.status = 'dead'
+  const [plain, conditional] = await calls
+  t.match([plain, conditional], [{ stored: true }, { stored: true, created: true }])
+  await until(() => cache.ownerOf('a') !== node.name, 'the new ring')
+  t.equal(cache.stats().failures, 0)
+})
 
 overBoth(
-  'when the owner of a key has crashed the next owner is asked at once, whatever the command',
+  "any command fails over to the next owner immediately when the key's owner has crashed",
   async (t, transport) => {
     const fleet = await smallFleet(t, 5)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -126,10 +123,10 @@ overBoth('an owner that only this client cannot reach is reached through another
   t.equal(await cache.get('a'), 1)
   t.equal(node.store.size, 1)
   const used = fleet.members.filter(({ seen }) => seen.some(({ url }) => url.includes('/keys/')))
-  t.equal(used.length, 1, 'the replica passes all of it on')
+  t.equal(used.length, 1, 'one replica forwards all commands')
 })
 
-overBoth('a node that never answers: the call ends at its deadline and says so', async (t, transport) => {
+overBoth('a call to an unresponsive node rejects with RINGHOLD_TIMEOUT at its deadline', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
   fleet.node('node-1').onCommand = silent
@@ -144,37 +141,34 @@ overBoth('a node that never answers: the call ends at its deadline and says so',
   t.equal(cache.stats().retryTokens, 480)
 })
 
-overBoth(
-  'connections that vanish without a word are replaced as soon as one call has waited in vain',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
-    await using cache = await Ringhold.connect({
-      transport,
-      nodes: fleet.urls,
-      timeoutMs: 300,
-      checkIntervalMs: 60_000,
-    })
-    const node = fleet.node('node-1')
-    await cache.set('a', 1)
-    // So that there are several.
-    const held: Exchange[] = []
-    node.onCommand = (exchange) => held.push(exchange) > 0
-    const calls: Promise<unknown>[] = []
-    for (let count = 1; count <= 4; count++) {
-      calls.push(cache.get('a', { timeoutMs: 10_000 }))
-      await until(() => held.length === count, 'the command')
-    }
-    for (const exchange of held) exchange.answer({ type: 'miss' })
-    await Promise.all(calls)
-    node.onCommand = undefined
-    node.forget()
-    // A new connection may happen to be opened at first.
-    for (let count = 0; count < 10; count++) await cache.get('a').catch(() => {})
-    t.match(cache.stats(), { timeouts: 1, failures: 1 })
-  },
-)
+overBoth('silently dropped connections are replaced after one call has timed out', async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  await using cache = await Ringhold.connect({
+    transport,
+    nodes: fleet.urls,
+    timeoutMs: 300,
+    checkIntervalMs: 60_000,
+  })
+  const node = fleet.node('node-1')
+  await cache.set('a', 1)
+  // Hold back four replies, so that the client opens several connections.
+  const held: Exchange[] = []
+  node.onCommand = (exchange) => held.push(exchange) > 0
+  const calls: Promise<unknown>[] = []
+  for (let count = 1; count <= 4; count++) {
+    calls.push(cache.get('a', { timeoutMs: 10_000 }))
+    await until(() => held.length === count, 'the command')
+  }
+  for (const exchange of held) exchange.answer({ type: 'miss' })
+  await Promise.all(calls)
+  node.onCommand = undefined
+  node.forget()
+  // Make several calls, because the first ones may happen to use a new connection.
+  for (let count = 0; count < 10; count++) await cache.get('a').catch(() => {})
+  t.match(cache.stats(), { timeouts: 1, failures: 1 })
+})
 
-overBoth('a node that sends its reply drop by drop cannot hold a call beyond its deadline', async (t, transport) => {
+overBoth('a node that sends its reply byte by byte cannot hold a call beyond its deadline', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
   const timers: NodeJS.Timeout[] = []
@@ -188,9 +182,9 @@ overBoth('a node that sends its reply drop by drop cannot hold a call beyond its
   await t.rejects(cache.get('a'), { code: 'RINGHOLD_TIMEOUT' })
 })
 
-overBoth('a call that was never sent is known not to have been executed', async (t, transport) => {
+overBoth("a call that was never sent reports executed: 'no'", async (t, transport) => {
   const fleet = await smallFleet(t, 1)
-  // More than sockets and a node that does not read can take, or than one request does.
+  // The value is too large for the socket buffers of a node that does not read, and fills a whole request.
   const large = new Uint8Array(8_000_000)
   const limits = { connectionsMax: 1, timeoutMs: 300, valueBytesMax: large.length }
   const node = fleet.node('node-1')
@@ -206,7 +200,7 @@ overBoth('a call that was never sent is known not to have been executed', async 
 })
 
 overBoth(
-  'a signal ends a call with its reason, before, during and after, and leaves no listener behind',
+  'an abort rejects a call with its reason, before or during the call, and leaks no listener',
   async (t, transport) => {
     const fleet = await smallFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -214,7 +208,7 @@ overBoth(
     const gone = AbortSignal.abort(new Error('too late'))
     await t.rejects(cache.get('a', { signal: gone }), { message: 'too late' })
     await t.rejects(cache.getMany(['a', 'b'], { signal: gone }), { message: 'too late' })
-    t.equal(fleet.requests('GET', '/v1/caches'), 0, 'nothing is sent for a call that is over')
+    t.equal(fleet.requests('GET', '/v1/caches'), 0, 'nothing is sent for a call that is already aborted')
 
     const controller = new AbortController()
     let listeners = 0
@@ -235,7 +229,7 @@ overBoth(
     const many = cache.getMany(['a', 'b', 'c', 'd'], { signal })
     const call = cache.get('a', { signal })
     const others = Array.from({ length: 20 }, () => caught(cache.get('a', { signal })))
-    t.equal(listeners, 1, 'one for all calls that share it')
+    t.equal(listeners, 1, 'calls with the same signal share one listener')
     await until(() => fleet.requests('GET', '/v1/caches') > before, 'a request')
     const reason = { any: 'thing' }
     controller.abort(reason)
@@ -252,39 +246,42 @@ overBoth(
   },
 )
 
-overBoth('a node that failed three times is left alone for a second, then probed by one call', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 60_000 })
-  const node = fleet.owner('a')
-  const breaker = () => cache.stats().nodes[node.name]?.breaker
-  node.onCommand = silent
-  for (let count = 0; count < 2; count++) await caught(cache.get('a', { timeoutMs: 50 }))
-  t.equal(breaker(), 'closed')
-  // The second runs by the clock: where the machine takes longer than that for two calls, they are made again.
-  let isInTime = false
-  while (!isInTime) {
-    const begun = performance.now()
-    await caught(cache.get('a', { timeoutMs: 50 }))
-    t.equal(breaker(), 'open')
+overBoth(
+  'three failures open the circuit breaker for a second, and then one call probes the node',
+  async (t, transport) => {
+    const fleet = await smallFleet(t, 2)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 60_000 })
+    const node = fleet.owner('a')
+    const breaker = () => cache.stats().nodes[node.name]?.breaker
+    node.onCommand = silent
+    for (let count = 0; count < 2; count++) await caught(cache.get('a', { timeoutMs: 50 }))
+    t.equal(breaker(), 'closed')
+    // The breaker stays open for one second of real time. Repeat the two calls if the machine was too slow for that.
+    let isInTime = false
+    while (!isInTime) {
+      const begun = performance.now()
+      await caught(cache.get('a', { timeoutMs: 50 }))
+      t.equal(breaker(), 'open')
+      const before = node.seen.length
+      const ended = await cache.get('a', { timeoutMs: 500 }).then(
+        () => 'answered',
+        () => 'failed',
+      )
+      isInTime = performance.now() - begun < 1_000
+      if (isInTime) t.strictSame([ended, node.seen.length], ['answered', before], 'the other node forwards')
+      else await until(() => breaker() === 'half-open', 'the half-open breaker')
+    }
+    node.onCommand = undefined
+    await until(() => breaker() === 'half-open', 'the half-open breaker')
     const before = node.seen.length
-    const ended = await cache.get('a', { timeoutMs: 500 }).then(
-      () => 'answered',
-      () => 'failed',
-    )
-    isInTime = performance.now() - begun < 1_000
-    if (isInTime) t.strictSame([ended, node.seen.length], ['answered', before], 'the other node forwards')
-    else await until(() => breaker() === 'half-open', 'the end of the second')
-  }
-  node.onCommand = undefined
-  await until(() => breaker() === 'half-open', 'the end of the second')
-  const before = node.seen.length
-  await cache.get('a')
-  t.equal(node.seen.length, before + 1)
-  t.equal(cache.stats().nodes[node.name]?.breaker, 'closed')
-})
+    await cache.get('a')
+    t.equal(node.seen.length, before + 1)
+    t.equal(cache.stats().nodes[node.name]?.breaker, 'closed')
+  },
+)
 
 overBoth(
-  'when the whole fleet is away for longer than a moment, calls reject at once, and work again when it is back',
+  'during a lasting outage of the whole fleet calls fail fast, and they succeed again afterwards',
   async (t, transport) => {
     const fleet = await smallFleet(t, 2)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -296,7 +293,7 @@ overBoth(
     t.equal(cache.status, 'away')
     t.equal(error.code, 'RINGHOLD_NO_NODES')
     for (const { name } of fleet.members) t.ok(error.message.includes(name))
-    t.notOk(error.message.includes('(timed out)'), 'it says why')
+    t.notOk(error.message.includes('(timed out)'), 'the error gives the real cause')
     const tookMs = stopwatch(t)
     await t.rejects(cache.get('a'), { code: 'RINGHOLD_NO_NODES' })
     t.ok(tookMs() < 50, 'at once')
@@ -308,43 +305,40 @@ overBoth(
   },
 )
 
-overBoth(
-  'while no node serves for a moment, because nobody listens or because all are joining, calls wait for them',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 2)
-    // Some of what is sent meets connections that are just being closed.
-    for (const node of fleet.members) node.knows = capabilities.identity
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 10_000 })
-    const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
-    await cache.setMany(keys.map((key) => [key, key]))
-    const ports = fleet.members.map(({ port }) => port)
-    const call = () =>
-      Promise.all(keys.map((key, at) => (at % 2 ? cache.get(key) : cache.set(key, 1, { ifAbsent: true }))))
+overBoth('calls wait out a short outage in which all nodes are down or joining', async (t, transport) => {
+  const fleet = await smallFleet(t, 2)
+  // Enable deduplication, because some commands are sent on connections that are just closing.
+  for (const node of fleet.members) node.knows = capabilities.identity
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 10_000 })
+  const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
+  await cache.setMany(keys.map((key) => [key, key]))
+  const ports = fleet.members.map(({ port }) => port)
+  const call = () =>
+    Promise.all(keys.map((key, at) => (at % 2 ? cache.get(key) : cache.set(key, 1, { ifAbsent: true }))))
 
-    await Promise.all(fleet.members.map((node) => node.crash()))
-    const refused = call()
-    await until(() => cache.stats().refreshFailures > 1, 'a while of it')
-    await Promise.all(fleet.members.map((node, index) => node.listen(ports[index])))
-    await refused
+  await Promise.all(fleet.members.map((node) => node.crash()))
+  const refused = call()
+  await until(() => cache.stats().refreshFailures > 1, 'several failed topology fetches')
+  await Promise.all(fleet.members.map((node, index) => node.listen(ports[index])))
+  await refused
 
-    let answers = 0
-    for (const node of fleet.members) {
-      node.onCommand = (exchange) => {
-        answers++
-        exchange.answer(new RingholdError('RINGHOLD_NOT_READY'))
-        return true
-      }
+  let answers = 0
+  for (const node of fleet.members) {
+    node.onCommand = (exchange) => {
+      answers++
+      exchange.answer(new RingholdError('RINGHOLD_NOT_READY'))
+      return true
     }
-    const joining = call()
-    await until(() => answers > 4 * keys.length, 'a while of it')
-    for (const node of fleet.members) node.onCommand = undefined
-    await joining
-    t.equal(cache.stats().failures, 0)
-  },
-)
+  }
+  const joining = call()
+  await until(() => answers > 4 * keys.length, 'several retries of each call')
+  for (const node of fleet.members) node.onCommand = undefined
+  await joining
+  t.equal(cache.stats().failures, 0)
+})
 
 overBoth(
-  'calls that fail together, more than the budget pays for, are all sent again while nothing else succeeds',
+  'a burst of failures that exceeds the retry budget is still retried in full, even without other successes',
   async (t, transport) => {
     const fleet = await smallFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 20_000 })
@@ -374,7 +368,7 @@ overBoth(
   },
 )
 
-overBoth('a reply that is larger than any value is given up, not read', async (t, transport) => {
+overBoth('a reply that exceeds the value size limit is rejected without being read', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 100_000 })
   const node = fleet.node('node-1')
@@ -384,39 +378,36 @@ overBoth('a reply that is larger than any value is given up, not read', async (t
     return true
   }
   await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: /invalid frame length 10000\d\d:/ })
-  await until(() => node.connections <= 1, 'the end of the connection')
+  await until(() => node.connections <= 1, 'the connection to close')
+})
+
+overBoth('replies from a server that is not a Ringhold node reject with RINGHOLD_BAD_REPLY', async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+  const node: SmallNode = fleet.node('node-1')
+  for (const status of transport === 'post' ? [200, 204, 301, 404, 500, 502] : []) {
+    node.hook = (_request, response) => {
+      response.writeHead(status, { location: '/' }).end(status === 204 ? undefined : '<html>')
+      return true
+    }
+    await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: new RegExp(String(status)) })
+  }
+  node.hook = undefined
+  for (const bytes of [
+    Buffer.from('HTTP/1.1 400 Bad Request'),
+    new Uint8Array(20),
+    Buffer.from([6, 0, 0, 0, 9, 0, 0, 0, 17, 0]),
+  ]) {
+    node.onCommand = (exchange) => {
+      exchange.write(bytes)
+      return true
+    }
+    await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY' })
+  }
 })
 
 overBoth(
-  'replies of something else than a node are RINGHOLD_BAD_REPLY, and its errors those of the table',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-    const node: SmallNode = fleet.node('node-1')
-    for (const status of transport === 'post' ? [200, 204, 301, 404, 500, 502] : []) {
-      node.hook = (_request, response) => {
-        response.writeHead(status, { location: '/' }).end(status === 204 ? undefined : '<html>')
-        return true
-      }
-      await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: new RegExp(String(status)) })
-    }
-    node.hook = undefined
-    for (const bytes of [
-      Buffer.from('HTTP/1.1 400 Bad Request'),
-      new Uint8Array(20),
-      Buffer.from([6, 0, 0, 0, 9, 0, 0, 0, 17, 0]),
-    ]) {
-      node.onCommand = (exchange) => {
-        exchange.write(bytes)
-        return true
-      }
-      await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY' })
-    }
-  },
-)
-
-overBoth(
-  'no more calls and bytes are under way than the bounds allow, and room is free again afterwards',
+  'calls and bytes in flight stay within their limits, and capacity is released afterwards',
   async (t, transport) => {
     const fleet = await smallFleet(t, 1)
     const options = { transport, nodes: fleet.urls, inFlightMax: 10, inFlightBytesMax: 1000, timeoutMs: 300 }
@@ -433,8 +424,8 @@ overBoth(
     t.match(cache.stats(), { inFlight: 0, inFlightBytes: 0 })
     node.onCommand = undefined
     await until(() => cache.stats().nodes['node-1']?.breaker !== 'open', 'the breaker')
-    t.equal((await cache.set('a', 'x'.repeat(2000))).stored, true, 'one large value always has room')
+    t.equal((await cache.set('a', 'x'.repeat(2000))).stored, true, 'a single large value is always admitted')
     const many = Array.from({ length: 100 }, (_, index) => [`key-${index}`, 'x'.repeat(300)] as const)
-    t.equal((await cache.setMany(many, { timeoutMs: 5000 })).length, 100, 'multi-key calls wait for room')
+    t.equal((await cache.setMany(many, { timeoutMs: 5000 })).length, 100, 'multi-key calls wait for capacity')
   },
 )

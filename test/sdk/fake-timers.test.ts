@@ -3,7 +3,7 @@ import { Ringhold } from '#sdk/index.js'
 import { overBoth, smallFleet } from './small-fleet.ts'
 import { silent } from './small-node.ts'
 
-overBoth('calls are answered, and end in time, while a test fakes the timers of the process', async (t, transport) => {
+overBoth('calls complete and time out normally while a test fakes the timers', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'setImmediate', 'Date'] })
@@ -12,7 +12,7 @@ overBoth('calls are answered, and end in time, while a test fakes the timers of 
   t.strictSame(await Promise.all(['a', 'b', 'c'].map((key) => cache.get(key))), ['a', 'b', 'c'])
   t.strictSame(await cache.getMany(['d', 'e', 'f', 'x']), ['d', 'e', 'f', undefined])
   await using later = await Ringhold.connect({ transport, nodes: fleet.urls })
-  t.equal(await later.get('a'), 'a', 'a client that connects meanwhile, too')
+  t.equal(await later.get('a'), 'a', 'a new client can connect too')
   fleet.owner('a').onCommand = silent
   await t.rejects(cache.get('a', { timeoutMs: 50 }), { code: 'RINGHOLD_TIMEOUT' })
 })
