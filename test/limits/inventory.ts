@@ -247,12 +247,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/replication/wire/wire': {
     'a message that would be too long is not written': ['replication/wire/layout#messageBytesMax'],
-    'what exceeds the limits of a node is refused: frame, value, key, cache name, token': [
+    'an oversized frame or value, or an invalid key, cache name or token, is rejected': [
       'replication/wire/layout#messageBytesMax',
     ],
   },
   'node/replication/writes': {
-    'hints are bounded: what is let go is left to repair': [
+    'hints are limited in size and age, and dropped hints are left to repair': [
       'replication/settings#hintBytesMax',
       'replication/settings#hintMs',
     ],
@@ -291,7 +291,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'the list is handed over in parts, in order, and what it had no room for is counted': ['store/engine#listedMax'],
   },
   'node/replication/watches': {
-    'nothing waits for a stream that is behind: the next number tells that it has missed something': [
+    'messages for a slow stream are dropped, and the gap in sequence numbers reveals the loss': [
       'session/session#outputBytes',
     ],
   },

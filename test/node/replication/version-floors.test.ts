@@ -1,4 +1,4 @@
-/** Fleets whose budgets for deletion records hold only a few records. */
+/** Tests version floors, using fleets whose budgets hold only a few deletion records. */
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
@@ -23,7 +23,10 @@ function fleet(): SmallNet {
   return net
 }
 
-/** Deletes and invalidates the keys through node a, one after another, and then enough others to drop every record. */
+/**
+ * Deletes and invalidates the test keys through node a. Further deletes and invalidations then overflow the budgets, so
+ * that all those deletion records are dropped.
+ */
 function overflow(net: SmallNet): void {
   const node = net.node('a')
   for (const key of [...deleted, ...named('absent')]) {
@@ -53,7 +56,7 @@ function readable(net: SmallNet, at: string): string[] {
   })
 }
 
-/** Returns the keys of which any node has an entry, each as often as it is held. */
+/** Returns the test keys stored on running nodes, listing each key once per copy. */
 function held(net: SmallNet): string[] {
   const nodes = [...net.nodes.values()].filter(({ isDown }) => !isDown)
   return everything.flatMap((key) => nodes.flatMap((node) => (node.holding(key) === undefined ? [] : key)))
@@ -61,7 +64,7 @@ function held(net: SmallNet): string[] {
 
 const twice = (keys: readonly string[]) => keys.flatMap((key) => [key, key])
 
-test('a paused node serves nothing that was deleted meanwhile, although no record of it is left', async (t) => {
+test('a node that was paused serves no key deleted in the meantime, even after the deletion records were dropped', async (t) => {
   const net = fleet()
   isolate(net, false)
   for (const key of late) net.node('a').set(key, 'new')
@@ -70,13 +73,13 @@ test('a paused node serves nothing that was deleted meanwhile, although no recor
   net.fate = () => 1
   net.node('c').incarnation++
   net.tell(net.all)
-  t.strictSame(readable(net, 'c'), [...kept, ...late], 'at once')
+  t.strictSame(readable(net, 'c'), [...kept, ...late], 'immediately after it resumes')
   net.run(8_000)
   t.strictSame(held(net), twice([...kept, ...late]))
 })
 
 for (const claims of ['all nodes claim their tokens again', 'the isolated node keeps its tokens']) {
-  test(`after a partition nothing deleted returns and the majority loses nothing: ${claims}`, async (t) => {
+  test(`after a partition, no deleted key reappears and the majority loses nothing: ${claims}`, async (t) => {
     const net = fleet()
     isolate(net, true)
     for (const key of late) net.node('a').set(key, 'new')
@@ -90,7 +93,7 @@ for (const claims of ['all nodes claim their tokens again', 'the isolated node k
   })
 }
 
-test('a join and a crash lose nothing, and the fleet stops repairing although tombstones differ', async (t) => {
+test('a join and a crash lose no entries, and repair goes idle even though the tombstones differ', async (t) => {
   const net = fleet()
   net.add('d')
   net.tell(net.all)
@@ -112,7 +115,7 @@ test('a join and a crash lose nothing, and the fleet stops repairing although to
     t.match(net.node(name).copies.status, { underReplicatedTokens: 0, strayTokens: 0 })
 })
 
-test('a replicated write that arrives after its tombstone was dropped is refused', async (t) => {
+test('a replicated write that arrives after its tombstone was dropped is rejected', async (t) => {
   const net = fleet()
   const key = net.keyOf('a', ['a', 'b'])
   net.fate = ({ request, isReply }) => (request.type === 'apply' && !isReply ? 2_000 : 1)
@@ -124,7 +127,7 @@ test('a replicated write that arrives after its tombstone was dropped is refused
   t.equal(net.node('b').holding(key), undefined)
 })
 
-test('a returning node does not serve a value whose successor has expired', async (t) => {
+test('a returning node does not serve an old value after the value that replaced it has expired', async (t) => {
   const net = fleet()
   isolate(net, false)
   for (const key of deleted) net.node('a').set(key, 'short-lived', { ttlMs: 100 })

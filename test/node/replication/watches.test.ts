@@ -19,7 +19,7 @@ function newWatch(watches = new Watches(seed)) {
   return { watches, watch: watches.open(port), port, heard }
 }
 
-test('a stream hears of all keys of the tokens that it watches, and of no others', async (t) => {
+test('an invalidation stream receives changes only for the tokens that it watches', async (t) => {
   const { watches, watch, heard } = newWatch()
   const second = newWatch(watches)
   watch.add(3)
@@ -34,7 +34,7 @@ test('a stream hears of all keys of the tokens that it watches, and of no others
   t.match(second.heard(), [{ number: 1, cache: 'pages' }])
 })
 
-test('nothing waits for a stream that is behind: the next number tells that it has missed something', async (t) => {
+test('messages for a slow stream are dropped, and the gap in sequence numbers reveals the loss', async (t) => {
   const { watches, watch, port, heard } = newWatch()
   watch.add(3)
   port.isFull = true
@@ -46,7 +46,7 @@ test('nothing waits for a stream that is behind: the next number tells that it h
   t.match(heard(), [{ number: 100_000, id: 9, hash: undefined }, { number: 100_001 }])
 })
 
-test('a stream is told when the node hears of changes no more, and then nothing until it reads again', async (t) => {
+test('a stream is notified when the node stops tracking its tokens, and gets no key changes until its next read', async (t) => {
   const { watches, watch, heard } = newWatch()
   watch.add(3)
   watches.lost()

@@ -11,7 +11,7 @@ function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
   return net
 }
 
-test('a write is readable only when a replica has it, and acknowledged when all have answered', async (t) => {
+test('a write is readable only once a replica has it, and is acknowledged once all replicas have replied', async (t) => {
   const net = fleet(['a', 'b', 'c'], { copies: 3 })
   const key = net.keyOf('a', ['a', 'b', 'c'])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name))
@@ -19,14 +19,14 @@ test('a write is readable only when a replica has it, and acknowledged when all 
   const box = a?.set(key, 'x')
   for (let ms = 0; ms < 60; ms++) {
     if (a?.holding(key) !== undefined) t.equal(b?.holding(key) ?? c?.holding(key), 'x')
-    if (box?.answer !== undefined) t.equal(c?.holding(key), 'x', 'all have it')
+    if (box?.answer !== undefined) t.equal(c?.holding(key), 'x', 'the slowest replica has the write')
     net.run(1)
-    if (ms === 25) t.equal(a?.holding(key), 'x', 'it is applied with the first answer')
+    if (ms === 25) t.equal(a?.holding(key), 'x', 'the coordinator applies the write after the first reply')
   }
   t.match(box?.answer, { by: 'a', outcome: { type: 'created', copies: 3 } })
 })
 
-/** A set as a client sends it, again with the same number. */
+/** Returns a set command with an idempotency key. Using the same sequence number again simulates a retry. */
 function numbered(key: string, value: string, sequence: number, condition?: Condition): CommandView {
   const set = { type: 'set' as const, cache: 'default', key: Buffer.from(key), condition }
   const command = CommandView.of({ ...set, value: Buffer.from(value), contentType: 'text/plain' })
@@ -35,7 +35,7 @@ function numbered(key: string, value: string, sequence: number, condition?: Cond
   return command
 }
 
-test('a write that comes again has its first outcome, wherever it comes to', async (t) => {
+test('a retried write returns its original outcome, whichever node receives it', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [SmallNode, SmallNode, SmallNode]
   const key = net.keyOf('a', ['a', 'b'])
@@ -45,7 +45,7 @@ test('a write that comes again has its first outcome, wherever it comes to', asy
   const created = { outcome: { type: 'created' } }
   t.match(boxes[0]?.answer, created)
   const version = a.store.version({ token: a.copies.ring.token(key), cache: 'default', key: Buffer.from(key) }, net.now)
-  t.match(boxes[1]?.answer, { outcome: { type: 'created', version } }, 'it waited for itself')
+  t.match(boxes[1]?.answer, { outcome: { type: 'created', version } }, 'the duplicate waited for the original')
   a.set(key, 'second')
   net.run(5)
   const retried = a.execute(again())
@@ -62,7 +62,7 @@ test('a write that comes again has its first outcome, wherever it comes to', asy
   t.equal(b.holding(key), 'second')
 })
 
-test('a client reads what it wrote just before, and nobody else waits for that', async (t) => {
+test('a client reads its own pending write, and other clients do not wait for that write', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   const key = net.keyOf('a', ['a', 'b'])
@@ -90,7 +90,7 @@ test('a client reads what it wrote just before, and nobody else waits for that',
   t.equal(textOf(last), 'if once more')
 })
 
-test('who takes a token over knows what was executed before', async (t) => {
+test('a node that takes over a token deduplicates writes executed by the previous coordinator', async (t) => {
   const net = new SmallNet(['a', 'b'], { copies: 1 })
   const a = net.node('a')
   net.tell({ a: 'alive' })
@@ -107,7 +107,7 @@ test('who takes a token over knows what was executed before', async (t) => {
   t.equal(b.holding(keys[moved] as string), 'y')
 })
 
-test('a write is not begun after its deadline, wherever it waited', async (t) => {
+test('a write does not start after its deadline, even if it was queued in time', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   const key = net.keyOf('a', ['a', 'b'])
@@ -120,18 +120,18 @@ test('a write is not begun after its deadline, wherever it waited', async (t) =>
   const inTime = write()
   const late = write()
   const waits = write({ type: 'present' })
-  t.equal(a.execute(inTime).answer, undefined, 'it is on its way to the replica')
+  t.equal(a.execute(inTime).answer, undefined, 'the timely write is being replicated')
   net.fate = () => 100
   a.set(key, 'first')
   const box = a.execute(waits)
   net.run(40)
   t.match(a.execute(late).answer, { code: 'RINGHOLD_TIMEOUT', executed: 'no' })
   net.run(200)
-  t.match(box.answer, { executed: 'no' }, 'the write before it took too long')
+  t.match(box.answer, { executed: 'no' }, 'the preceding write took too long')
   t.equal(a.holding(key), 'first')
 })
 
-test('a write without another owner is acknowledged at once, with one copy', async (t) => {
+test('a write on a single node is acknowledged immediately, with one copy', async (t) => {
   const net = fleet(['a'])
   t.match(net.node('a').set('k', 'x').answer, { outcome: { type: 'created', copies: 1 } })
   t.match(net.node('a').set('k', 'y').answer, { outcome: { type: 'replaced', copies: 1 } })
@@ -140,7 +140,7 @@ test('a write without another owner is acknowledged at once, with one copy', asy
   t.match(net.node('a').get('k').answer, { outcome: { type: 'miss', reason: 'deleted' } })
 })
 
-test('a write to a token that had no other owner goes to the one that has come since', async (t) => {
+test('writes are replicated as soon as a token gains a second owner', async (t) => {
   const net = new SmallNet(['a', 'b'])
   const a = net.node('a')
   net.tell({ a: 'alive' })
@@ -157,7 +157,7 @@ test('a write to a token that had no other owner goes to the one that has come s
   t.equal(net.node('b').holding(key), 'y')
 })
 
-test('writes of one turn leave as one request for each replica', async (t) => {
+test('the writes of one event-loop iteration are batched into one request per replica', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   const keys = [0, 1, 2, 3, 4].map((nth) => net.keyOf('a', ['a', 'b'], nth))
@@ -174,7 +174,7 @@ test('writes of one turn leave as one request for each replica', async (t) => {
   t.equal(done, 5)
 })
 
-test('a delete travels like a value, and leaves a tombstone also where there is nothing', async (t) => {
+test('a delete is replicated like a value, and leaves a tombstone even if the key was absent', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('a', ['a', 'b'])
   const place = { token: net.node('a').copies.ring.token(key), cache: 'default', key: Buffer.from(key) }
@@ -189,7 +189,7 @@ test('a delete travels like a value, and leaves a tombstone also where there is 
   }
 })
 
-test('a replica that does not answer costs one wait, is skipped from then on, and gets what it missed', async (t) => {
+test('an unresponsive replica delays one write, is then skipped, and later receives the missed writes as hints', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   const keys = [0, 1, 2].map((nth) => net.keyOf('a', ['a', 'b'], nth))
@@ -199,7 +199,7 @@ test('a replica that does not answer costs one wait, is skipped from then on, an
   t.equal(first.answer, undefined)
   net.run(50 + 2 * settings.tickIntervalMs)
   t.match(first.answer, { outcome: { type: 'created', copies: 1 } })
-  t.match(a.set(keys[1] as string, 'y').answer, { outcome: { copies: 1 } }, 'no wait')
+  t.match(a.set(keys[1] as string, 'y').answer, { outcome: { copies: 1 } }, 'the second write does not wait')
   a.remove(keys[2] as string)
   t.equal(a.copies.status.hints, 3)
   net.fate = () => 1
@@ -215,7 +215,7 @@ test('a replica that does not answer costs one wait, is skipped from then on, an
   )
 })
 
-test('hints are bounded: what is let go is left to repair', async (t) => {
+test('hints are limited in size and age, and dropped hints are left to repair', async (t) => {
   const missed: string[] = []
   const { settledParts } = await import('./settled-parts.ts')
   const net = fleet(['a', 'b'], {
@@ -233,7 +233,7 @@ test('hints are bounded: what is let go is left to repair', async (t) => {
   t.same(missed, ['b', 'b'])
   net.run(2_000)
   t.equal(a.copies.status.hints, 0)
-  t.equal(missed.length, 4, 'also those that became too old')
+  t.equal(missed.length, 4, 'expired hints are also reported to repair')
 })
 
 test('conditional writes of one key are executed one after another', async (t) => {
@@ -247,11 +247,15 @@ test('conditional writes of one key are executed one after another', async (t) =
   t.match(boxes[0]?.answer, { outcome: { type: 'created', copies: 2 } })
   const { version } = (boxes[0] as { answer: { outcome: { version: number } } }).answer.outcome
   for (const box of boxes.slice(1)) t.match(box.answer, { outcome: { type: 'condition-failed', version } })
-  t.match(last.answer, { outcome: { type: 'replaced' } }, 'a write waits behind conditional ones of its key')
+  t.match(
+    last.answer,
+    { outcome: { type: 'replaced' } },
+    'an unconditional write queues behind the conditional writes to its key',
+  )
   t.equal(a.copies.status.waiting, 0)
 })
 
-test('unconditional writes of one key do not wait for each other; the last one wins everywhere', async (t) => {
+test('unconditional writes to one key run concurrently, and the last one wins on every node', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('a', ['a', 'b'])
   const delays = [50, 10]
@@ -263,7 +267,7 @@ test('unconditional writes of one key do not wait for each other; the last one w
   t.equal(net.node('b').holding(key), '2')
 })
 
-test('a write does not follow a later one of its key that was evicted while both were in flight', async (t) => {
+test('an earlier write in flight is not applied after a later write to the key has been evicted', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   const key = net.keyOf('a', ['a', 'b'])
@@ -276,12 +280,12 @@ test('a write does not follow a later one of its key that was evicted while both
   t.ok(a.store.evict(place, a.store.version(place, net.now) as number, net.now))
   for (let ms = 0; ms < 80; ms++) {
     net.run(1)
-    t.equal(a.holding(key), undefined, 'neither the first nor, after it, the second')
+    t.equal(a.holding(key), undefined, 'neither of the earlier writes is applied')
   }
   for (const { answer } of boxes) t.match(answer, { outcome: { type: 'replaced', copies: 2 } })
 })
 
-test('ack one is answered with the own copy, ack none before anything; the copies follow', async (t) => {
+test("ack 'one' replies after the local write and ack 'none' before it, and both are replicated afterwards", async (t) => {
   const net = fleet(['a', 'b'])
   const [one, none] = [0, 1].map((nth) => net.keyOf('a', ['a', 'b'], nth)) as [string, string]
   t.match(net.node('a').set(one, 'x', { ack: 'one' }).answer, { outcome: { type: 'created', copies: 1 } })
@@ -293,7 +297,7 @@ test('ack one is answered with the own copy, ack none before anything; the copie
   t.equal(net.node('b').holding(none), 'y')
 })
 
-test('who stood still acknowledges no write that was in flight', async (t) => {
+test('a node that was paused or fenced does not acknowledge the writes that were in flight', async (t) => {
   const net = fleet(['a', 'b'])
   const a = net.node('a')
   net.fate = () => 30
@@ -309,7 +313,7 @@ test('who stood still acknowledges no write that was in flight', async (t) => {
   t.match(fenced.answer, { code: 'RINGHOLD_OWNER_TIMEOUT' })
 })
 
-test('the time to live is what remains, on each node', async (t) => {
+test('an entry expires after its TTL on the coordinator and on the replica', async (t) => {
   const net = fleet(['a', 'b'])
   const key = net.keyOf('a', ['a', 'b'])
   net.node('a').set(key, 'x', { ttlMs: 100 })
@@ -320,7 +324,7 @@ test('the time to live is what remains, on each node', async (t) => {
   t.equal(net.node('b').holding(key), undefined)
 })
 
-test('what is replicated, or waits, has bytes of its own: those of the command may change once execute returned', async (t) => {
+test('a replicated or queued write copies its buffers, so the caller may reuse them after execute returns', async (t) => {
   const net = fleet(['a', 'b'])
   const [own, foreign] = [net.keyOf('a', ['a', 'b']), net.keyOf('b', ['a', 'b'])]
   const [a, b] = ['a', 'b'].map((name) => net.node(name))
@@ -349,7 +353,7 @@ test('what is replicated, or waits, has bytes of its own: those of the command m
   for (const node of [a, b]) for (const key of [own, foreign]) t.equal(node?.holding(key), 'value')
 })
 
-/** Memory that spoils what is released, as the next who uses it would. */
+/** Returns an allocator that overwrites each buffer on release, to expose use-after-free bugs. */
 function spoilingMemory() {
   const lent = new Set<Uint8Array>()
   const copy = (value: Uint8Array) => {
@@ -358,7 +362,7 @@ function spoilingMemory() {
     return own
   }
   const release = (own: Uint8Array) => {
-    if (!lent.delete(own)) throw new Error('released twice')
+    if (!lent.delete(own)) throw new Error('A buffer was released twice')
     own.fill(0x21)
   }
   return { lent, copy, release }
@@ -369,7 +373,10 @@ const sink = {
   ...{ now: 0, isPutOff: false, onFound: () => {} },
 }
 
-/** A write whose bytes are good only until it is begun; what was begun is not sent yet. */
+/**
+ * Starts a write without sending it to the replicas yet. The command's buffers are then zeroed, as if the connection
+ * had reused them.
+ */
 function begin({ copies, moment }: SmallNode, command: ByteCommand & { type: 'set' }): void {
   const done = { succeed: () => undefined, fail: () => undefined }
   const { key, value } = command
@@ -384,7 +391,7 @@ const setOf = (key: string, value: string) => ({
   ...{ contentType: 'text/plain', ttlMs: undefined },
 })
 
-test('the copy of a value is released once, when every replica has answered or is given up', async (t) => {
+test('the buffer of a value is released once, after every replica has replied or timed out', async (t) => {
   const memory = spoilingMemory()
   const net = fleet(['a', 'b', 'c'], { copies: 3, memory })
   const key = net.keyOf('a', ['a', 'b', 'c'])
@@ -395,8 +402,8 @@ test('the copy of a value is released once, when every replica has answered or i
     begin(a, setOf(key, value))
     a.perform(a.copies.takeEffects())
     net.run(30)
-    t.equal(a.holding(key), value, 'it is applied')
-    t.equal(memory.lent.size, 1, 'a replica has not answered')
+    t.equal(a.holding(key), value, 'the write is applied')
+    t.equal(memory.lent.size, 1, 'one replica has not replied yet')
     net.run(settings.replicaTimeoutMs)
     t.equal(memory.lent.size, 0)
     for (const name of ['a', 'b']) t.equal(net.node(name).holding(key), value)
@@ -404,7 +411,7 @@ test('the copy of a value is released once, when every replica has answered or i
   }
 })
 
-test('the copy of a value is released where the write comes to nothing', async (t) => {
+test('the buffer of a value is released even if the write reaches no replica', async (t) => {
   const memory = spoilingMemory()
   const net = fleet(['a', 'b'], { memory })
   const a = net.node('a')
@@ -412,7 +419,7 @@ test('the copy of a value is released where the write comes to nothing', async (
   begin(a, setOf(net.keyOf('a', ['a', 'b'], 0), 'x'))
   begin(a, { ...setOf(net.keyOf('a', ['a', 'b'], 1), 'x'), condition: { type: 'present' } })
   a.perform(a.copies.takeEffects())
-  t.equal(memory.lent.size, 1, 'a condition that fails needs no copy')
+  t.equal(memory.lent.size, 1, 'a write whose condition fails needs no buffer')
   net.run(settings.replicaTimeoutMs + 100)
   begin(a, setOf(net.keyOf('a', ['a', 'b'], 2), 'x'))
   a.perform(a.copies.takeEffects())
@@ -420,7 +427,7 @@ test('the copy of a value is released where the write comes to nothing', async (
   t.equal(memory.lent.size, 0)
 })
 
-test('copies that gather are not sent by what peers say meanwhile, but by the next tick at the latest', async (t) => {
+test('a pending replication batch is not flushed by incoming peer messages, but by the next tick at the latest', async (t) => {
   const net = fleet(['a', 'b'])
   const [a, b] = [net.node('a'), net.node('b')]
   const key = net.keyOf('a', ['a', 'b'])
@@ -432,10 +439,10 @@ test('copies that gather are not sent by what peers say meanwhile, but by the ne
   net.run(settings.tickIntervalMs)
   t.equal(b.holding(key), 'x')
   for (let count = 0; count < 100; count++) begin(a, { ...setOf(key, 'x'), ack: 'one' })
-  t.notOk(a.copies.canDeferFlush, 'many do not wait for more')
+  t.notOk(a.copies.canDeferFlush, 'a full batch is not deferred')
 })
 
-test('a process that stands still before it has sent a write sends what was written', async (t) => {
+test('a node that is paused before it replicates a write still sends the correct value', async (t) => {
   const memory = spoilingMemory()
   const net = fleet(['a', 'b'], { memory, settings: { pageBytesMax: 1 } })
   const a = net.node('a')
@@ -448,7 +455,7 @@ test('a process that stands still before it has sent a write sends what was writ
   t.equal(net.node('b').holding(key), 'x')
 })
 
-test('what is overwritten is gone from a node that leaves before the next reader could find it there', async (t) => {
+test('a leaving node promptly drops a value that has been overwritten', async (t) => {
   const net = fleet(['a', 'b', 'c'], { parts: dataParts })
   const [a, c] = [net.node('a'), net.node('c')]
   const key = net.keyOf('a', ['a', 'c'])
@@ -458,14 +465,14 @@ test('what is overwritten is gone from a node that leaves before the next reader
   net.fate = ({ from, request }) => (from === 'c' && request.type === 'compare' ? 'lost' : 1)
   net.tell({ ...net.all, c: 'leaving' })
   net.run(50)
-  t.equal(c.holding(key), 'old', 'it keeps what nobody has overwritten')
+  t.equal(c.holding(key), 'old', 'the leaving node keeps a value that is still current')
   a.set(key, 'new')
   net.run(50)
   t.equal(c.holding(key), undefined)
   t.equal(a.holding(key), 'new')
 })
 
-test('what was overwritten stays with a node that leaves as long as the new value has one copy less than it should', async (t) => {
+test('a leaving node keeps an overwritten value while the new value is under-replicated', async (t) => {
   const net = fleet(['a', 'b', 'c'], { parts: dataParts })
   const [a, c] = [net.node('a'), net.node('c')]
   const key = net.keyOf('a', ['a', 'c'])

@@ -1,4 +1,4 @@
-/** Any request and reply that nodes can say to each other. */
+/** Random generators (fast-check arbitraries) for the requests and replies that nodes send to each other. */
 import fc from 'fast-check'
 import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
 import { TokenSet } from '#node/replication/token-set.js'

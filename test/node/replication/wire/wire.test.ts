@@ -29,7 +29,9 @@ function newWriter(): PeerWriter {
   return writer
 }
 
-/** plain makes of arrays with their own buffers, bitmaps and prototypes what can be compared. */
+/**
+ * Converts a message to plain JSON data, so that typed arrays, bitmaps and class instances can be compared by content.
+ */
 function plain(value: unknown): unknown {
   return JSON.parse(
     JSON.stringify(value, (_name, field) => {
@@ -41,10 +43,10 @@ function plain(value: unknown): unknown {
   )
 }
 
-test('every request comes back as it was, with its id and who speaks', async (t) => {
+test('every request survives encoding and decoding, with its ID and envelope', async (t) => {
   holds(
     t,
-    'requests come back',
+    'requests round-trip',
     fc.property(anyRequest, anyEnvelope, id, (request, from, number) => {
       const writer = newWriter()
       assert.ok(writer.request(number, { envelope: from, request }))
@@ -58,7 +60,7 @@ test('every request comes back as it was, with its id and who speaks', async (t)
   )
 })
 
-test('nothing but copies needs the memory of the chunk that it was read from', async (t) => {
+test('only replicated records keep references to the chunk that they were decoded from', async (t) => {
   const isOwn = fc.property(anyRequest, anyReply, (request, reply) => {
     fc.pre(request.type !== 'apply' && reply.type !== 'copies')
     const [writer, reader] = [newWriter(), newReader()]
@@ -71,10 +73,10 @@ test('nothing but copies needs the memory of the chunk that it was read from', a
     chunk.fill(0x21)
     assert.deepEqual(plain(read), before)
   })
-  holds(t, 'they stay as they were read', isOwn, 200)
+  holds(t, 'overwriting the chunk does not change other messages', isOwn, 200)
 })
 
-test('the version that was reserved for a write goes with it', (t) => {
+test('a forwarded write carries its reserved version', (t) => {
   const content = { value: Buffer.from('v'), contentType: 'text/plain' }
   const command = CommandView.of({ type: 'set', cache: 'c', key: Buffer.from('k'), ...content })
   Object.assign(command, { client: 7, sequence: 9, leftMs: 100 })
@@ -91,10 +93,10 @@ test('the version that was reserved for a write goes with it', (t) => {
   t.end()
 })
 
-test('every reply comes back as it was, with its id and who speaks', async (t) => {
+test('every reply survives encoding and decoding, with its ID and envelope', async (t) => {
   holds(
     t,
-    'replies come back',
+    'replies round-trip',
     fc.property(anyReply, anyEnvelope, id, (reply, from, number) => {
       const writer = newWriter()
       assert.ok(writer.reply(number, { envelope: from, reply }))
@@ -107,10 +109,10 @@ test('every reply comes back as it was, with its id and who speaks', async (t) =
   )
 })
 
-test('a refusal comes back with its code, its facts and whether the command was executed', async (t) => {
+test('an error reply keeps its code and whether the command was executed', async (t) => {
   holds(
     t,
-    'refusals come back',
+    'error replies round-trip',
     fc.property(anyRefusal, (error) => {
       const writer = newWriter()
       writer.reply(1, { envelope, reply: { type: 'refused', error } })
@@ -125,7 +127,7 @@ test('a refusal comes back with its code, its facts and whether the command was 
   )
 })
 
-test('messages come back wherever the stream is cut', async (t) => {
+test('messages are decoded correctly however the stream is split into chunks', async (t) => {
   const cuts = fc.array(fc.nat({ max: 6_000 }), { maxLength: 40 })
   holds(
     t,
@@ -152,7 +154,7 @@ test('messages come back wherever the stream is cut', async (t) => {
   )
 })
 
-/** BufferPool that spoils what is given back, as the next who borrows it would. */
+/** Returns a buffer pool that overwrites each returned buffer, to expose use-after-free bugs. */
 function spoilingRoom() {
   const lent = new Set<Uint8Array>()
   const take = (bytes: number) => {
@@ -167,7 +169,7 @@ function spoilingRoom() {
   return { lent, take, give }
 }
 
-test('with room, copies to apply are good until the next message, and all else for as long as the chunks', async (t) => {
+test('with a buffer pool, replicated records are valid until the next message, and other messages stay valid', async (t) => {
   const large: PeerRequest = {
     type: 'apply',
     copies: [5_000, 40_000].map((bytes) => ({
@@ -185,7 +187,7 @@ test('with room, copies to apply are good until the next message, and all else f
   const requests = fc.array(fc.oneof(anyRequest, fc.constantFrom(large, command)), { minLength: 1, maxLength: 8 })
   holds(
     t,
-    'room is used again',
+    'pooled buffers are reused safely',
     fc.property(requests, fc.array(fc.integer({ min: 1, max: 9_000 }), { maxLength: 30 }), (sent, sizes) => {
       const writer = newWriter()
       for (const request of sent) assert.ok(writer.request(1, { envelope, request }))
@@ -214,7 +216,10 @@ test('with room, copies to apply are good until the next message, and all else f
   )
 })
 
-/** Reads until there is nothing left, or until it throws what must be a coded error. */
+/**
+ * Decodes every message in a chunk. If decoding throws, asserts that the error is a RingholdError with an expected
+ * code.
+ */
 function readAll(chunk: Uint8Array, read: 'request' | 'reply'): void {
   const reader = newReader()
   try {
@@ -226,7 +231,7 @@ function readAll(chunk: Uint8Array, read: 'request' | 'reply'): void {
   }
 }
 
-test('random bytes, and messages with a changed byte, lead to nothing but a coded error', async (t) => {
+test('random or corrupted bytes never cause an error other than a RingholdError', async (t) => {
   holds(
     t,
     'random bytes',
@@ -256,7 +261,7 @@ test('random bytes, and messages with a changed byte, lead to nothing but a code
   )
 })
 
-test('a message that ends early, or goes on too long, is refused', async (t) => {
+test('a truncated message or one with trailing bytes is rejected', async (t) => {
   const writer = newWriter()
   writer.request(1, { envelope, request: { type: 'reclaim', tokens: new TokenSet() } })
   const whole = writer.take().slice()
@@ -271,7 +276,7 @@ test('a message that ends early, or goes on too long, is refused', async (t) => 
   }
 })
 
-test('what exceeds the limits of a node is refused: frame, value, key, cache name, token', async (t) => {
+test('an oversized frame or value, or an invalid key, cache name or token, is rejected', async (t) => {
   const reader = newReader()
   const head = new Uint8Array(10)
   new DataView(head.buffer).setUint32(0, messageBytesMax + 1, true)
@@ -302,7 +307,7 @@ test('what exceeds the limits of a node is refused: frame, value, key, cache nam
   }
 })
 
-test('a value that the other side could not read is as good as deleted there', async (t) => {
+test('a value that is too large for the peer is sent as a tombstone', async (t) => {
   const writer = newWriter()
   writer.knows = allCapabilities & ~capabilities.largeValues
   const copy = { type: 'entry' as const, cache: 'c', key: new Uint8Array(1), version: 7, contentType: 'a/b', ttlMs: 5 }
@@ -314,7 +319,7 @@ test('a value that the other side could not read is as good as deleted there', a
   t.match(reader.request().request, { copies: [{ type: 'tombstone', version: 7, ttlMs: 5 }, { type: 'entry' }] })
 })
 
-test('the value limit of a take and wide operands go only to peers that read them', async (t) => {
+test('the value limit of a take and wide increment operands are sent only to peers that support them', async (t) => {
   const place = { cache: 'c', key: new Uint8Array(1) }
   const limits = [allCapabilities, allCapabilities & ~capabilities.exactReplies].map((knows) => {
     const writer = Object.assign(newWriter(), { knows })
@@ -347,7 +352,7 @@ test('a message that would be too long is not written', async (t) => {
   t.ok(writer.request(1, { envelope, request: { type: 'apply', copies: new Array(15).fill(copy) } }))
 })
 
-test('a time to live travels rounded up, so that nothing expires early', async (t) => {
+test('a TTL is rounded up on the wire, so that nothing expires early', async (t) => {
   const writer = newWriter()
   const copy = { type: 'tombstone' as const, cache: 'c', key: new Uint8Array(1), version: 1, ttlMs: 0.25 }
   writer.request(1, { envelope, request: { type: 'apply', copies: [copy, { ...copy, ttlMs: -3 }] } })
@@ -358,7 +363,7 @@ test('a time to live travels rounded up, so that nothing expires early', async (
   t.match(request, { copies: [{ ttlMs: 1 }, { ttlMs: 0 }] })
 })
 
-test('of more outcomes than an answer to a claim holds, the newest come', async (t) => {
+test('a claim reply keeps the newest deduplication entries when not all of them fit', async (t) => {
   const answer = { type: 'counted', value: 1n, created: false, version: 1, copies: 1 } as const
   const noted = { client: 1, token: 7, version: 1, type: 'replaced', answer } as const
   const outcomes = Array.from({ length: 40_000 }, (_, at) => ({ ...noted, sequence: at + 1 }))
@@ -369,5 +374,9 @@ test('of more outcomes than an answer to a claim holds, the newest come', async 
   reader.next()
   const { reply } = reader.reply()
   const last = reply.type === 'released' && reply.dedupEntries?.slice(-2)
-  t.match(last, [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }], 'and a floor for the others')
+  t.match(
+    last,
+    [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }],
+    'a sequence floor replaces the older entries',
+  )
 })
