@@ -1,6 +1,6 @@
 /**
- * What it costs that nodes and clients prove who they are, or that all is encrypted: `npm run bench:access`. Fleets of three
- * nodes, each protected in another way, are asked by turns. Figures are ratios to the fleet that is open to all.
+ * `npm run bench:access` measures the cost of authentication and TLS. It alternates the load between three-node fleets
+ * with different security settings, and reports throughput relative to the unsecured fleet.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -48,10 +48,10 @@ const fleets = {
 const [small, large] = ['x'.repeat(100), 'x'.repeat(20_000)]
 const reading = ({ cache }, key) => (key % 5 === 0 ? cache.set(`k${key}`, small) : cache.get(`k${key}`))
 const loads = [
-  ['streams, 80 % reads, 256 under way', 256, reading],
-  ['streams, writes, 64 under way', 64, ({ cache }, key) => cache.set(`k${key}`, small)],
-  ['streams, writes of 20 kB, 16 under way', 16, ({ cache }, key) => cache.set(`l${key % 100}`, large)],
-  ['REST, 80 % reads, 64 under way', 64, ({ rest }, key) => rest(key)],
+  ['streams, 80% reads, 256 in flight', 256, reading],
+  ['streams, writes, 64 in flight', 64, ({ cache }, key) => cache.set(`k${key}`, small)],
+  ['streams, 20 kB writes, 16 in flight', 16, ({ cache }, key) => cache.set(`l${key % 100}`, large)],
+  ['REST, 80% reads, 64 in flight', 64, ({ rest }, key) => rest(key)],
 ]
 console.log(`${''.padEnd(40)}${Object.keys(fleets).join('   ')}`)
 for (const [what, underWay, call] of loads) {
@@ -61,16 +61,16 @@ for (const [what, underWay, call] of loads) {
     if (round % 2 !== 0) order.reverse()
     for (const name of order) {
       const done = await turn(fleets[name], underWay, call)
-      // The first round is for the engine.
+      // The first round only warms up V8.
       if (round >= 0) calls[name] += done
     }
   }
   const ratios = Object.values(calls).map((count) => `× ${(count / calls.open).toFixed(2)}`)
-  console.log(`${what.padEnd(40)}${ratios.join('   ')}   (× 1: ${Math.round(calls.open / rounds)} a second)`)
+  console.log(`${what.padEnd(40)}${ratios.join('   ')}   (baseline: ${Math.round(calls.open / rounds)} ops/s)`)
 }
 process.exit()
 
-/** turn returns how many calls a second there were. */
+/** Runs the load against one fleet for `turnMs` and returns the throughput in ops/s. */
 async function turn(fleet, underWay, call) {
   const begunAt = performance.now()
   let calls = 0
@@ -96,12 +96,12 @@ async function startFleet(env, { tls, token }) {
     const all = await Promise.all(urls.map(async (url) => (await request(`${url}/v1/stats`, asking)).body.json()))
     return all.every(({ copies }) => copies.underReplicatedTokens === 0)
   }
-  await until(areWhole, 'all have two copies', { everyMs: 200 })
+  await until(areWhole, 'all tokens have two copies', { everyMs: 200 })
   const rest = async (key) => {
     const url = `${urls[key % size]}/v1/caches/default/keys/k${key}`
     const { statusCode, body } = await request(url, { ...asking, ...(key % 5 === 0 && { method: 'PUT', body: small }) })
     await body.dump()
-    if (statusCode >= 400 && statusCode !== 404) throw new Error(`${url} answered with ${statusCode}`)
+    if (statusCode >= 400 && statusCode !== 404) throw new Error(`${url} returned status ${statusCode}`)
   }
   return { cache, rest }
 }

@@ -1,8 +1,9 @@
 #!/usr/bin/env node
 /**
- * npm run bench:calls prints what a call costs an application without its sockets: checks, ring, deadline, frames both ways
- * and the promise, with a thousand calls under way to five nodes that answer in the next turn of the event loop. Beside it
- * a promise alone that is settled in the next turn. What the answers take to make is not counted.
+ * `npm run bench:calls` measures the SDK's CPU cost per call without socket I/O: validation, ring lookup, deadline,
+ * frame encoding and decoding, and the promise. It keeps 1,024 calls in flight to five fake nodes that reply in the
+ * next event-loop iteration. The fake nodes' own time is subtracted. The baseline is a bare promise resolved by
+ * `setImmediate`.
  */
 import { performance } from 'node:perf_hooks'
 import { defaultLimits, FrameReader, FrameWriter, frameTypes, writeHello, writeOutcome } from '@ringhold/sdk/protocol'
@@ -21,7 +22,7 @@ const roundMs = 1_000
 const contentType = 'text/plain; charset=utf-8'
 const value = 'x'.repeat(100)
 
-/** A socket behind which every command is answered in the next turn. */
+/** A fake socket that replies to every command in the next event-loop iteration. */
 class AnsweringNode {
   writableLength = 0
   errored = null
@@ -63,14 +64,14 @@ class AnsweringNode {
 }
 
 const keys = Array.from({ length: keyCount }, (_, index) => `100:${String(index).padStart(6, '0')}`)
-/** What the other side took of the time. */
+/** Time spent in the fake nodes, which is subtracted from the result. */
 let othersMs = 0
 
 const cache = new Cache(newEngine(), 'default')
 const calls = {
   get: (key) => cache.get(key),
   set: (key) => cache.set(key, value),
-  'a promise alone': () => new Promise((resolve) => setImmediate(resolve)),
+  'bare promise': () => new Promise((resolve) => setImmediate(resolve)),
 }
 const rows = []
 for (const [name, call] of Object.entries(calls)) {
@@ -80,17 +81,17 @@ for (const [name, call] of Object.entries(calls)) {
   each.sort((a, b) => a - b)
   rows.push({ call: name, 'ns, median': each[rounds >> 1], least: each[0], most: each[rounds - 1] })
 }
-console.log(`Node ${process.version}; ${inFlight} calls under way, values of ${value.length} bytes`)
+console.log(`Node ${process.version}; ${inFlight} calls in flight, values of ${value.length} bytes`)
 console.table(rows)
 process.exit()
 
-/** Nanoseconds a call. */
+/** Runs `call` concurrently for `ms` milliseconds and returns the nanoseconds per call. */
 async function nsOf(call, ms) {
   let count = 0
   const endAt = performance.now() + ms
   const work = async () => {
     while (performance.now() < endAt) {
-      // The clock is no part of a call.
+      // Read the clock only every 16 calls, to keep its cost out of the result.
       for (let left = 16; left > 0; left--) await call(keys[Math.floor(Math.random() * keyCount)])
       count += 16
     }
@@ -101,7 +102,7 @@ async function nsOf(call, ms) {
   return Math.round(((performance.now() - begunMs - othersMs) * 1e6) / count)
 }
 
-/** An engine whose streams end in this process. */
+/** Creates an SDK engine that is connected to fake nodes in this process. */
 function newEngine() {
   const settings = settingsOf({ nodes: ['http://node-1'], awakeUs: 0 })
   const engine = new Engine(settings)

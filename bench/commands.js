@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /**
- * npm run bench:commands prints what a command costs a node without its socket: a session, execution and the store,
- * in batches of a hundred and compiled as by default, beside a Map behind frames (peers/bare-stream.js)
- * that answers as many. `after others` is with the caches of the processor emptied before every batch, as they are where
- * other processes take turns.
+ * `npm run bench:commands` measures a node's CPU cost per command without socket I/O: the session, the executor and the
+ * store, in batches of 100 commands with default V8 settings. The baseline is a plain Map behind a minimal frame
+ * protocol (peers/bare-stream.js). The `cold CPU cache` rows flush the CPU caches before each batch, as happens when
+ * other processes share the core.
  */
 import { defaultLimits, FrameWriter, writeCommand, writeHello } from '@ringhold/sdk/protocol'
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
@@ -21,12 +21,12 @@ const memoryBytes = 64 * 2 ** 20
 const keyCount = 2_000
 const batchCommands = 100
 const batchCount = 200
-/** Every so many batches the event loop turns, so that a session has a new slice of it. */
+/** Yield to the event loop after this many batches, so that the session gets a new time slice. */
 const batchesInTurn = 4
-/** Virtual ticks until the node holds all tokens, at most. */
+/** Maximum number of simulated ticks to wait for the node to claim all tokens. */
 const ticksMax = 1_000
 const contentType = 'text/plain; charset=utf-8'
-/** Larger than the second cache of a processor. */
+/** A buffer larger than the CPU's L2 cache. Writing to all of it flushes that cache. */
 const evicting = new Uint8Array(8 * 2 ** 20)
 
 const rows = []
@@ -45,7 +45,7 @@ for (const valueBytes of [100, 1_024]) {
         ns[name] = await run(batches, isCold ? 1_000 : 4_000, isCold ? evict : undefined)
       }
       rows.push({
-        command: `${type}, ${valueBytes} bytes${isCold ? ', after others' : ''}`,
+        command: `${type}, ${valueBytes} bytes${isCold ? ', cold CPU cache' : ''}`,
         'node ns': Math.round(ns.node),
         'bare ns': Math.round(ns.bare),
         ratio: Number((ns.node / ns.bare).toFixed(2)),
@@ -55,7 +55,7 @@ for (const valueBytes of [100, 1_024]) {
 console.log(`Node ${process.version}; ${keyCount} keys of 10 to 11 bytes, ${batchCommands} commands in a batch`)
 console.table(rows)
 
-/** A node with one copy of each key, alone in its fleet. */
+/** Sets up a single node with a replication factor of 1. */
 function nodeSide(valueBytes) {
   const now = () => performance.now() + 1_000
   const store = new ByteStore({ bytesMax: memoryBytes, secret: [1, 2], now: 0 })
@@ -138,7 +138,7 @@ function bareSide(valueBytes) {
   }
 }
 
-/** Nanoseconds a command. */
+/** Runs `count` batches and returns the nanoseconds per command. */
 async function timed(batches, count, { take, before }) {
   let tookMs = 0
   for (let index = 0; index < count; index++) {

@@ -1,4 +1,7 @@
-/** Awaited hits of the near cache a second, beside a bare get of the library that it rests on: `npm run bench:near`. */
+/**
+ * `npm run bench:near` measures awaited near-cache hits per second, compared with direct reads from the underlying
+ * lru-cache.
+ */
 import { startNode } from '@ringhold/cache-node'
 import { Ringhold } from '@ringhold/sdk'
 import { LRUCache } from 'lru-cache'
@@ -16,7 +19,9 @@ for (const key of keys) {
   bare.set(key, { name: key }, { size: 1 })
 }
 
-/** Of awaited calls a second, in turns that are short enough for news to be read. */
+/**
+ * Returns awaited calls per second. It yields to the event loop regularly so that invalidation messages are still read.
+ */
 async function perSecond(get) {
   const startedMs = performance.now()
   let calls = 0
@@ -36,7 +41,7 @@ for (let round = 0; round < rounds; round++) {
   best['lru-cache, an async function'] = Math.max(best['lru-cache, an async function'], await perSecond(get))
 }
 for (const [what, calls] of Object.entries(best))
-  console.log(`${what.padEnd(30)} ${Math.round(calls).toLocaleString('en')} a second`)
+  console.log(`${what.padEnd(30)} ${Math.round(calls).toLocaleString('en')} ops/s`)
 const { hits, misses } = cache.stats().nearCache
 console.log(`${hits} hits, ${misses} misses`)
 await cache.close()

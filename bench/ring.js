@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * npm run bench:ring prints what the ring costs: building it, and finding the owner of a key. Best of many warm runs,
- * since whatever else the machine does only ever makes a run slower.
+ * `npm run bench:ring` measures the time to build a ring and to look up a key's coordinator. It reports the fastest of
+ * many runs, because other activity on the machine can only slow a run down.
  */
 import { Ring } from '@ringhold/sdk/ring'
 
@@ -21,10 +21,10 @@ const rows = [5, 20, 100, 1000].map((size) => {
   }
 })
 
-console.log(`Node ${process.version}; keys of ${keys[0].length} bytes; two owners a token`)
+console.log(`Node ${process.version}; keys of ${keys[0].length} bytes; two owners per token`)
 console.table(rows)
 
-/** Finds the owner of every key; the sum of the names' lengths keeps the work from being optimised away. */
+/** Looks up the coordinator of every key. Summing the name lengths stops V8 from optimizing the lookups away. */
 function lookUp(ring) {
   let sum = 0
   for (const key of keys) sum += ring.coordinator(ring.token(key)).length

@@ -1,6 +1,7 @@
 /**
- * The process of some connections: opens its share of streams, and on each command of its parent has every one of them store
- * and read a value of its own. It answers with how many got the right one, and how long the last of them took.
+ * A client process of the connections benchmark. It opens its share of the streams. On each message from the parent,
+ * every stream writes and reads its own key. The process reports the number of correct replies and the time until the
+ * last one.
  */
 import { connect } from 'node:net'
 import {
@@ -16,7 +17,7 @@ import {
 } from '@ringhold/sdk/protocol'
 
 const [, , port, share, first] = process.argv.map(Number)
-/** So many connect at a time, that the listener's queue of new connections is not what is measured. */
+/** Limits concurrent connection attempts, so that the listener's accept backlog does not affect the result. */
 const connectingMax = 100
 const upgrade = `GET /v1/stream HTTP/1.1\r\nhost: n1\r\nconnection: Upgrade\r\nupgrade: ${upgradeProtocol}\r\n\r\n`
 
@@ -47,7 +48,7 @@ class Client {
     return this.#settled()
   }
 
-  /** ask stores a value and reads it again; false when it was not the one. */
+  /** Writes a value and reads it back. Resolves with whether the read returned that value. */
   ask() {
     this.#round++
     const key = `connection:${this.#name}`

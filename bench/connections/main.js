@@ -1,13 +1,12 @@
 #!/usr/bin/env node
 /**
- * npm run bench:connections: many connections to one node at a time, from several processes, since one may not have so many
- * files open. Every connection is used again and again; all answers must be right, and when they are gone nothing of them
- * may be left.
+ * Opens many concurrent connections to one node and uses each of them repeatedly. The connections are spread over
+ * several processes to stay below the open-file limit, and the node runs with the system's hard limit.
  *
- *      npm run bench:connections [-- --connections <number>] [--rounds <number>]
+ *       npm run bench:connections [-- --connections <number>] [--rounds <number>]
  *
- * Ends with exit code 1, and says why, where a connection was refused or lost, an answer wrong or missing, or memory
- * kept growing. The node is given as many files as the system lets it have.
+ * Prints the reason and exits with code 1 if a connection is refused or lost, a reply is wrong or missing, memory keeps
+ * growing, or the node does not release closed connections.
  */
 import { execFileSync, fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,9 +23,12 @@ const values = optionsOf('npm run bench:connections [-- --connections <number>] 
 const connections = Number(values.connections)
 const rounds = Number(values.rounds)
 const perProcess = 2_500
-/** A connection may take so much of the node, buffers of the engine included. */
+/** Maximum node memory per connection, including V8's buffers. */
 const bytesPerConnectionMax = 65_536
-/** Garbage comes and goes in waves of some 50 rounds: in fewer than these, growth cannot be told from a wave. */
+/**
+ * Minimum number of rounds for the memory growth check. Garbage collection makes memory rise and fall every 50 rounds
+ * or so.
+ */
 const roundsToJudge = 200
 const growthBytesMax = 33_554_432
 
@@ -73,19 +75,19 @@ for (let round = 0; round < rounds; round++) {
     }),
   )
   const right = sum(answers)
-  expect(right === connections, `round ${round + 1}: ${connections - right} answers were wrong or missing`)
+  expect(right === connections, `round ${round + 1}: ${connections - right} replies were wrong or missing`)
   slowestMs = Math.max(slowestMs, ...answers.map(({ tookMs }) => tookMs))
   memory.push(residentBytes())
 }
 const { streams } = await stats()
 expect(streams === connections, `the node counts ${streams} streams`)
 const each = (Math.max(...memory) - before) / connections
-expect(each < bytesPerConnectionMax, `${Math.round(each)} bytes of the node for a connection`)
+expect(each < bytesPerConnectionMax, `the node used ${Math.round(each)} bytes per connection`)
 const quarter = rounds >> 2
 const growth = Math.min(...memory.slice(-quarter)) - Math.min(...memory.slice(-2 * quarter, -quarter))
 if (rounds >= roundsToJudge) expect(growth < growthBytesMax, `the node grew by ${growth} bytes`)
 for (const child of children) child.send('close')
-await until(async () => (await stats()).streams === 0, 'the node has let go of all of them', {
+await until(async () => (await stats()).streams === 0, 'the node has released all connections', {
   withinMs: 20_000,
 }).catch((error) => wrong.push(error.message))
 await Promise.all(children.map((child) => child.exitCode ?? once(child, 'exit')))
@@ -93,7 +95,7 @@ await Promise.all(children.map((child) => child.exitCode ?? once(child, 'exit'))
 console.log(
   [
     `${opened} connections opened in ${Math.round(openedMs)} ms; ${rounds} rounds of a write and a read on each, all at once:`,
-    `the slowest round took ${Math.round(slowestMs)} ms, ${Math.round(each)} bytes of the node for a connection`,
+    `the slowest round took ${Math.round(slowestMs)} ms; the node used ${Math.round(each)} bytes per connection`,
     ...wrong.map((what) => `WRONG: ${what}`),
   ].join('\n'),
 )
@@ -105,7 +107,7 @@ function sum(answers) {
 
 function heard(child) {
   return new Promise((resolve, reject) => {
-    const onExit = (code) => reject(new Error(`a client process ended with ${code}`))
+    const onExit = (code) => reject(new Error(`a client process exited with code ${code}`))
     child.once('exit', onExit)
     child.once('message', (message) => {
       child.off('exit', onExit)

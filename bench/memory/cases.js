@@ -1,4 +1,4 @@
-/** What a node is driven with: how many clients, how many calls each has under way, and how commands travel. */
+/** The workloads of the memory benchmark: number of clients, calls in flight per client, transport and fleet size. */
 
 /** @typedef {{ name: string, clients: number, inFlight: number, transport: 'stream' | 'post' | 'rest', nodes: number }} Case */
 

@@ -1,10 +1,16 @@
-/** The process that drives the nodes: workers that write, read and delete values of all sizes, and compare what they read. */
+/**
+ * The load process of the memory benchmark. Its workers write, read and delete values of all sizes, and verify every
+ * read.
+ */
 import { randomFillSync } from 'node:crypto'
 import { Ringhold } from '@ringhold/sdk'
 import { restCache } from './rest-cache.js'
 
 const valueBytesMax = 1_048_576
-/** Values are pieces of it: which piece is told by their key, so that a read needs to know no more to find a wrong byte. */
+/**
+ * Every value is a slice of this random buffer at an offset derived from its key, so reads can be verified without
+ * tracking writes.
+ */
 const pattern = randomFillSync(Buffer.allocUnsafe(2 * valueBytesMax))
 
 process.on('disconnect', () => process.exit())
@@ -50,7 +56,7 @@ async function operate(cache, number, counts) {
   } else await cache.delete(key)
 }
 
-/** Half of the values are of any magnitude, the others of any size; every sixteenth is as large as can be. */
+/** Returns a random value size. One in 16 is the maximum. Half of the rest are log-uniform and half are uniform. */
 function sizeOf() {
   if (Math.random() < 1 / 16) return valueBytesMax
   const share = Math.random()

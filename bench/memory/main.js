@@ -1,14 +1,14 @@
 #!/usr/bin/env node
 /**
- * npm run bench:memory: what the process of a node takes of the machine while it is driven with values of 1 byte to 1 MiB,
- * overwrites, deletes and expiry, beside what its memory setting promises: RINGHOLD_MEMORY × 1.15 + 100 MiB.
+ * Measures a node's peak resident memory under writes of 1 byte to 1 MiB, overwrites, deletes and expiry. The result is
+ * compared with the documented bound of RINGHOLD_MEMORY × 1.15 + 100 MiB.
  *
- *      npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>]
+ *       npm run bench:memory [-- --seconds <number>] [--memory <size,…>] [--case <part of its name>]
  *
- *      client process ─► node process ─► /proc/<pid>/status, every 50 ms
+ *       client process ─► node process ─► /proc/<pid>/status, every 50 ms
  *
- * Linux only: nowhere else does a process tell its resident set this way. Every value that is read is compared byte by
- * byte. Ends with exit code 1 where a node was above its bound, or an answer wrong.
+ * Requires Linux for /proc. Every value that is read is verified byte by byte. Exits with code 1 if a node exceeds the
+ * bound or returns a wrong value.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -76,7 +76,7 @@ async function run({ name, clients, inFlight, transport, nodes: count }, memory)
   if (isOver || result === undefined || result.wrong > 0) isWrong = true
   const done =
     result === undefined
-      ? 'the client ended early'
+      ? 'the client exited early'
       : `${result.operations} operations, ${result.hits} hits, ${result.wrong} wrong, ${result.failed} failed`
   console.log(
     `${memory.padEnd(7)} ${name.padEnd(34)} ${mib(most).padStart(4)} MiB at most, ${mib(idle)} idle, bound ${mib(bound)}${isOver ? ' EXCEEDED' : ''}; ${done}`,
@@ -124,7 +124,7 @@ async function ended(child) {
   await exit
 }
 
-/** The resident set of a node; nothing of one that has ended. */
+/** Returns a node's resident set size in bytes, or 0 if it has exited. */
 function residentBytes({ child }) {
   try {
     return Number(/VmRSS:\s*(\d+) kB/.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))?.[1] ?? 0) * 1_024

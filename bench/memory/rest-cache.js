@@ -1,7 +1,7 @@
-/** A cache by plain requests, as any HTTP client would use a node. */
+/** A minimal cache client that uses plain HTTP requests instead of the SDK. */
 import { Agent, request } from 'node:http'
 
-/** restCache makes one that asks the first node. */
+/** Creates a client that sends all requests to the first URL. */
 export function restCache([url]) {
   const agent = new Agent({ keepAlive: true })
   const ask = (method, key, { headers, body } = {}) =>
@@ -32,6 +32,6 @@ export function restCache([url]) {
 }
 
 function expect(reply, statuses) {
-  if (!statuses.includes(reply.status)) throw new Error(`answered ${reply.status}: ${reply.body}`)
+  if (!statuses.includes(reply.status)) throw new Error(`unexpected status ${reply.status}: ${reply.body}`)
   return reply
 }

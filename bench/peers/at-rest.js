@@ -1,9 +1,11 @@
-/** What servers take while nobody asks them anything: the share of a core of one of them. */
+/** Measures the CPU use of idle servers, as a fraction of one core per server. */
 import { setTimeout as pause } from 'node:timers/promises'
 
-/** atRest resolves to one share for each kind of servers, measured side by side; call it when they have been under load. */
+/**
+ * Measures the idle CPU use of all kinds of servers at the same time. Call it after the servers have been under load.
+ */
 export async function atRest(servers, { settleMs, runMs }) {
-  // Engines collect and compile for a while after a load.
+  // Wait first, because V8 keeps collecting garbage and compiling for a while after the load stops.
   await pause(settleMs)
   const kinds = [...servers]
   const before = kinds.map(([, each]) => each.cpuMs())
@@ -16,8 +18,8 @@ export async function atRest(servers, { settleMs, runMs }) {
   }))
 }
 
-/** atRestTableOf is the result as text. */
+/** Formats the idle CPU use as one line of text. */
 export function atRestTableOf(shares) {
   const texts = shares.map(({ kind, share }) => `${kind} ${(100 * share).toFixed(2)} %`)
-  return texts.length === 0 ? '' : `at rest, of a core for each server: ${texts.join(', ')}\n`
+  return texts.length === 0 ? '' : `idle CPU per server, as a share of one core: ${texts.join(', ')}\n`
 }

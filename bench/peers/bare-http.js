@@ -1,11 +1,14 @@
-/** A bare node:http server that answers one reply to everything: what Node itself costs. Started with a port and the reply as JSON. */
+/**
+ * A baseline node:http server that sends the same response to every request. Its arguments are the port and the
+ * response as JSON.
+ */
 import { createServer } from 'node:http'
 import { keepTicksFast } from '@ringhold/sdk/lane'
 
 const [, , port, reply] = process.argv
 const { fields, body } = JSON.parse(reply)
 const bytes = Buffer.from(body)
-// Otherwise it would be a matter of chance whether its ticks are, and the comparison with it.
+// Apply the same `process.nextTick` tuning as the node, or the baseline's speed would vary from run to run.
 keepTicksFast()
 
 createServer((_request, response) => {

@@ -1,4 +1,4 @@
-/** A Map behind frames: what Node itself costs, see bare-stream.js. Started with a port. */
+/** The baseline server for the minimal frame protocol in bare-stream.js. Its argument is the port. */
 import { createServer } from 'node:net'
 import { BareAnswers } from './bare-stream.js'
 
@@ -9,7 +9,8 @@ createServer({ noDelay: true }, (socket) => {
   const answers = new BareAnswers(entries)
   socket.on('data', (chunk) => {
     const length = answers.take(chunk)
-    if (length > answers.out.length / 2) throw new Error('more than a bare server is made for')
+    if (length > answers.out.length / 2)
+      throw new Error('the replies to one chunk exceed the output buffer limit of the baseline server')
     if (length > 0) socket.write(answers.out.subarray(0, length))
     if (socket.writableLength > 0) answers.takeNew()
   })

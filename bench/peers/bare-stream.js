@@ -1,9 +1,9 @@
 /**
- * The least that a client and five servers in Node can take: a Map behind frames, one write for all of a turn, a promise
- * for each call. No ring, versions, expiry, deadlines, limits, copies or statistics, and no frame is checked. It is no
- * cache that anybody could use, but a measure of what Node and this machine leave room for.
+ * A minimal client and server that show the best performance Node.js can reach on this machine: a Map behind a frame
+ * protocol, one socket write per event-loop iteration and one promise per call. It is only a baseline, with no ring,
+ * versions, expiry, deadlines, limits, replication, statistics or frame validation.
  *
- *      frame   | length 4 | id 4 | type 1 | key length 1 | key | value |
+ *       frame   | length 4 | id 4 | type 1 | key length 1 | key | value |
  */
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -14,7 +14,7 @@ const headBytes = 10
 const host = '127.0.0.1'
 const bufferBytes = 2 ** 20
 
-/** writeHead writes the head of a frame, and returns where its key or value begins. */
+/** Writes a frame header and returns the offset at which the key or value starts. */
 export function writeHead(out, at, { id, type, keyBytes, valueBytes }) {
   out.writeUInt32LE(headBytes - lengthBytes + keyBytes + valueBytes, at)
   out.writeUInt32LE(id, at + 4)
@@ -23,7 +23,10 @@ export function writeHead(out, at, { id, type, keyBytes, valueBytes }) {
   return at + headBytes
 }
 
-/** eachFrame returns what takes chunks, and calls `visit` for each whole frame with what the call before returned, at first 0. */
+/**
+ * Returns a function that splits incoming chunks into frames. For each complete frame it calls `visit` with the
+ * previous call's result, starting from 0 in each chunk, like `reduce`.
+ */
 export function eachFrame(visit) {
   let rest
   return (chunk) => {
@@ -48,10 +51,10 @@ export function eachFrame(visit) {
   }
 }
 
-/** BareAnswers is what a server does with the chunks of a connection: a Map behind frames. */
+/** The server side of one connection. It executes request frames against a Map. */
 export class BareAnswers {
   out = Buffer.allocUnsafe(bufferBytes)
-  /** take puts the answers to a chunk into `out`, and returns how long they are. */
+  /** Executes the requests in a chunk, writes the replies to `out` and returns their total length. */
   take
 
   constructor(entries) {
@@ -70,7 +73,7 @@ export class BareAnswers {
     })
   }
 
-  /** takeNew goes on with another buffer: what is in the present one has not left. */
+  /** Switches to a new output buffer, because the socket has not finished sending the current one. */
   takeNew() {
     this.out = Buffer.allocUnsafe(bufferBytes)
   }
@@ -129,7 +132,7 @@ class Lane {
   }
 }
 
-/** connectBare connects to the servers at these ports. Keys and values are ASCII. */
+/** Connects to the baseline servers on the given ports. Keys and values must be ASCII. */
 export async function connectBare(ports) {
   const lanes = ports.map((port) => new Lane(port))
   await Promise.all(lanes.map(({ connected }) => connected))

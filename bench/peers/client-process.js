@@ -1,4 +1,7 @@
-/** A contestant in a process of its own, so that no two share a heap, an event loop or optimised code. */
+/**
+ * Runs each benchmarked client in its own process, so that clients do not share a heap, an event loop or optimized
+ * code.
+ */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 
@@ -21,7 +24,10 @@ export class ClientProcess {
     return client
   }
 
-  /** run measures one scenario. Times are of the client; processor time is that of both sides. */
+  /**
+   * Warms up and measures one scenario. Latency is measured in the client, and CPU time in both the client and the
+   * servers.
+   */
   async run(scenario, { warmMs, runMs }) {
     await this.#ask({ ...scenario, runMs: warmMs })
     const serverBeforeMs = this.#servers.cpuMs()
@@ -43,7 +49,7 @@ export class ClientProcess {
 
   #reply() {
     return new Promise((resolve, reject) => {
-      const onExit = (code) => reject(new Error(`${this.name} ended with ${code}`))
+      const onExit = (code) => reject(new Error(`${this.name} exited with code ${code}`))
       this.#child.once('exit', onExit)
       this.#child.once('message', (message) => {
         this.#child.off('exit', onExit)

@@ -1,14 +1,17 @@
-/** The process of one contestant: runs the scenarios that it is sent, and answers with what it measured. */
+/**
+ * The child process for one benchmarked client. It runs the scenarios that the parent sends and replies with the
+ * measurements.
+ */
 import { contestants } from './contestants.js'
 import { keyCount } from './scenarios.js'
 
-/** Latencies are kept of so many operations at most, spread over the run. */
+/** Size of the ring buffer for latency samples. */
 const samplesMax = 200_000
 
 const [, , name, ports] = process.argv
 const { connect } = contestants.find((contestant) => contestant.name === name)
 const client = await connect(ports.split(',').map(Number))
-/** Those that are filled, by the bytes of their values. */
+/** The keys that have already been written, by value size. */
 const keysOfSize = new Map()
 
 process.on('disconnect', () => process.exit())
@@ -21,7 +24,7 @@ async function run({ inFlight, valueBytes, keysPerCall, writeShare, runMs }) {
   const samples = new Float64Array(samplesMax)
   let operations = 0
   let sampled = 0
-  // A lone worker times every operation; of many, each times every eighth.
+  // Time every operation at concurrency 1, and every eighth operation otherwise.
   const timed = inFlight === 1 ? 1 : 8
   const begunMs = performance.now()
   const endMs = begunMs + runMs
@@ -61,12 +64,15 @@ async function fill(value) {
   for (let at = 0; at < keyCount; at += 500)
     await Promise.all(keys.slice(at, at + 500).map((key) => client.set(key, value)))
   if (String((await client.get(keys[0]))?.value ?? (await client.get(keys[0]))) !== value)
-    throw new Error('it does not return what was stored')
+    throw new Error('the client did not return the value that was stored')
   keysOfSize.set(value.length, keys)
   return keys
 }
 
-/** Numbers from 0 to 1, the same for every contestant. One state for all workers: a thousand of them measure the memory. */
+/**
+ * Returns a generator of numbers in [0, 1) that gives every client the same sequence. All workers share it, because a
+ * thousand separate states would add CPU cache misses to the measurement.
+ */
 function randomNumbers() {
   const state = Uint32Array.of(0x9e3779b9)
   return () => {

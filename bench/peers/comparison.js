@@ -1,4 +1,4 @@
-/** One configuration of all servers, and the clients that take turns at its scenarios. */
+/** Starts all servers with one replication factor, and runs each scenario with each client in alternation. */
 import { atRest, atRestTableOf } from './at-rest.js'
 import { ClientProcess } from './client-process.js'
 import { contestants } from './contestants.js'
@@ -9,10 +9,11 @@ import { startServers } from './servers.js'
 const rounds = 3
 
 /**
- * compare prints what it measures with so many copies of each key, and returns it.
+ * Runs the comparison for one replication factor, prints the results and returns them.
  *
  * @param {1 | 2} copies
- * @param {{ serversEach: number, chosen: readonly string[], part: string, pace: object }} options `part` is one of the scenarios' names
+ *
+ * @param {{ serversEach: number, chosen: readonly string[], part: string, pace: object }} options
  */
 export async function compare(copies, { serversEach, chosen, part, pace }) {
   const taking = contestants.filter((each) => each.copies.includes(copies) && chosen.includes(each.name))
@@ -24,7 +25,7 @@ export async function compare(copies, { serversEach, chosen, part, pace }) {
   try {
     for (const contestant of taking) {
       const started = servers.get(contestant.server)
-      if (started === undefined) console.log(`${contestant.name} is left out: ${contestant.server} is not installed`)
+      if (started === undefined) console.log(`skipping ${contestant.name}: ${contestant.server} is not installed`)
       else clients.push(ClientProcess.start(contestant, started))
     }
     const results = await inTurns(await Promise.all(clients), running, pace)
@@ -41,7 +42,8 @@ export async function compare(copies, { serversEach, chosen, part, pace }) {
 }
 
 async function inTurns(clients, running, { times, warmUps, lastRoundMs }) {
-  // Servers and clients that compile as they run are to be measured as they run for hours. In turns as well, so that all have rested as long.
+  // Warm up the JIT compilers to measure steady-state performance. The clients alternate here too, so that each has
+  // been idle equally long.
   for (const scenario of running.filter(({ name }) => warmUps.names.some((each) => name.endsWith(each)))) {
     for (const client of clientsOf(scenario, clients)) await client.run(scenario, { warmMs: 0, runMs: warmUps.runMs })
   }
@@ -49,10 +51,11 @@ async function inTurns(clients, running, { times, warmUps, lastRoundMs }) {
   const results = []
   for (let round = 1; round <= rounds; round++) {
     if (round === rounds && performance.now() - begunMs > lastRoundMs) {
-      console.log(`round ${round} is left out: this machine is slow, and --quick is to take some two minutes`)
+      console.log(`skipping round ${round} to keep --quick near two minutes on this slow machine`)
       break
     }
-    // So what is compared was measured within seconds: a shared machine is twice as fast in one minute as in the next.
+    // Run all clients back to back for each scenario, because a shared machine's speed can double from one minute to
+    // the next.
     for (const scenario of running) {
       for (const client of clientsOf(scenario, clients)) {
         const result = await client.run(scenario, times)

@@ -1,20 +1,20 @@
 /**
- * The clients, each as its documentation recommends it, behind four functions. Values are strings for all of them; memjs
- * returns its bytes as they are.
+ * Wraps each benchmarked client in a common interface, configured as its documentation recommends. Values are strings,
+ * except that memjs returns Buffers.
  *
  * @typedef {object} Client
  * @property {(key: string) => Promise<unknown>} get
  * @property {(key: string, value: string) => Promise<unknown>} set
- * @property {(keys: string[]) => Promise<unknown>} getMany  by whatever call is the fastest that the client has
+ * @property {(keys: string[]) => Promise<unknown>} getMany  uses the client's fastest way to read many keys
  * @property {() => unknown} close
  */
 
 import { connectBare } from './bare-stream.js'
 
 const host = '127.0.0.1'
-/** No entry expires while the benchmark runs. */
+/** A TTL long enough that no entry expires during the benchmark. */
 const lifetimeS = 3_600
-/** No call fails because the machine is slow. */
+/** A timeout long enough that no call fails on a slow machine. */
 const patienceMs = 30_000
 
 async function ringhold(ports, options) {
@@ -43,7 +43,7 @@ async function ioredis(ports, options) {
   }
 }
 
-/** A write that is answered when its replica has it, too: what Ringhold promises unless it is told otherwise. */
+/** An ioredis client whose writes wait for one replica (`WAIT 1`), which matches Ringhold's default guarantee. */
 async function ioredisWaiting(ports) {
   const { Cluster } = await import('ioredis')
   const cluster = new Cluster(
@@ -101,9 +101,9 @@ async function memjs(ports) {
  * @typedef {object} Contestant
  * @property {string} name
  * @property {'ringhold' | 'redis' | 'memcached' | 'bare'} server
- * @property {readonly (1 | 2)[]} copies       with how many copies of each key it takes part
- * @property {boolean} [isForWrites]           it differs from another in its writes only, and takes part where nothing else is measured
- * @property {boolean} [isYardstick]           it is no rival, but shows what could be at most
+ * @property {readonly (1 | 2)[]} copies       the replication factors at which the client is measured
+ * @property {boolean} [isForWrites]           a variant that only differs in writes, so it runs only write scenarios
+ * @property {boolean} [isYardstick]           a baseline that shows the upper bound, not a competitor
  * @property {(ports: number[]) => Promise<Client>} connect
  */
 

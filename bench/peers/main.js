@@ -1,17 +1,18 @@
 #!/usr/bin/env node
 /**
- * npm run bench: Ringhold beside Redis Cluster and memcached, on this machine, each through its clients, one client process at
- * a time. First with the defaults, two copies of each key, beside masters with one replica each; then with one copy, beside
- * masters alone and memcached.
+ * Compares Ringhold with Redis Cluster and memcached through their Node.js clients, one client process at a time. The
+ * first pass uses two copies (the default) against Redis masters with one replica each. The second uses one copy
+ * against Redis without replicas and memcached.
  *
- *      npm run bench [-- --quick] [--copies <1 or 2>] [--servers <number of each kind>] [--only <client,…>]
- *                    [--scenario <part of its name>] [--json <file>]
+ *       npm run bench [-- --quick] [--copies <1 or 2>] [--servers <number of each kind>] [--only <client,…>]
+ *                     [--scenario <part of its name>] [--json <file>]
  *
- * The clients take turns at each scenario (A B C … A B C …, three rounds), so that whatever else the machine does meets
- * all of them. The median of the rounds counts; a ratio is the median of the ratios within the rounds. Processes that it
- * starts are its own, on free ports, and are ended by their ids. A server that is not installed is left out: Debian has
- * redis-server and memcached. Bare streams are no rival, but what a client and servers in Node could do at most on this
- * machine. `--scenario 'at rest'` measures what the servers take while nobody asks them anything.
+ * The clients alternate in each scenario (A B C … A B C …, three rounds), so that background noise affects them
+ * equally. Each result is the median of the rounds, and each ratio is the median of the per-round ratios.
+ *
+ * The benchmark starts and stops its own servers on free ports. It skips servers that are not installed (Debian
+ * packages: redis-server, memcached). "bare streams" is a baseline that shows the upper bound for Node.js on this
+ * machine. `--scenario 'at rest'` measures the CPU use of idle servers.
  */
 import { writeFileSync } from 'node:fs'
 import { giveUp, optionsOf } from '../../chaos/dist/options.js'
@@ -34,15 +35,15 @@ const values = optionsOf(usage, {
 const serversEach = Number(values.servers)
 if (!serversPossible.includes(serversEach)) giveUp(usage, `--servers must be one of ${serversPossible.join(', ')}`)
 if (![undefined, '1', '2'].includes(values.copies)) giveUp(usage, '--copies must be 1 or 2')
-// Redis Cluster has replicas from three masters on, and a node alone keeps one copy.
+// A single server cannot hold two copies, and Redis Cluster needs three masters before it creates replicas.
 const isAlone = serversEach === 1
 const configurations = values.copies ? [Number(values.copies)] : isAlone ? [1] : [2, 1]
 if (isAlone && configurations.includes(2)) giveUp(usage, 'two copies need --servers 3 or more')
 
 /**
- * Nodes need some 4 s of each of the warm-ups until the engine has compiled them: large values have ways of their own, and so
- * have many commands at a time, which are answered in portions. --quick has no time for these, and half-done they would harm
- * the rest.
+ * Run and warm-up times. V8 needs about 4 s per warm-up scenario to optimize the node, because large values and high
+ * concurrency take different code paths. --quick skips the 1,024-call warm-up, because a partial one would distort the
+ * other results.
  */
 const pace = values.quick
   ? {

@@ -1,4 +1,7 @@
-/** Medians of the rounds, and each figure of ours beside the best of the others, and beside what could be at most. */
+/**
+ * Formats the benchmark report: medians over the rounds, and Ringhold's ratios to the fastest other client and to the
+ * baseline.
+ */
 import { contestants } from './contestants.js'
 
 const yardstick = contestants.find(({ isYardstick }) => isYardstick).name
@@ -7,7 +10,7 @@ const ours = new Set(contestants.filter(({ server }) => server === 'ringhold').m
 
 const figures = ['perSecond', 'clientUs', 'serverUs', 'p50Ms', 'p99Ms']
 
-/** summarise returns the median of each figure, by scenario and client. */
+/** Returns the median of each measurement, by scenario and client. */
 export function summarise(results) {
   const summary = {}
   for (const { scenario, client } of results) {
@@ -20,7 +23,7 @@ export function summarise(results) {
   return summary
 }
 
-/** tablesOf is the summary as text: all figures, then the ratios within the rounds. */
+/** Formats a table of all measurements, followed by a table of ratios. */
 export function tablesOf(summary, results) {
   return `${figureTable(summary)}\n\n${ratioTable(summary, results)}\n`
 }
@@ -40,7 +43,7 @@ function figureTable(summary) {
 
 function ratioTable(summary, results) {
   const rows = [
-    ['over the best client of others', '', 'op/s', 'best other', 'client CPU', 'p99', `op/s of ${yardstick}`],
+    ['ratio to the fastest other client', '', 'op/s', 'fastest other', 'client CPU', 'p99', `op/s vs. ${yardstick}`],
   ]
   for (const [scenario, clients] of Object.entries(summary)) {
     const rivals = Object.entries(clients).filter(([name]) => name !== yardstick && !ours.has(name))
@@ -55,7 +58,7 @@ function ratioTable(summary, results) {
   return aligned(rows)
 }
 
-/** ratioOf is the median of the ratios within the rounds: what was measured minutes apart is not compared. */
+/** Returns the median of the per-round ratios, so that only measurements taken close together are compared. */
 function ratioOf(results, { scenario, our, client, figure }) {
   const figureIn = (round, name) =>
     results.find((each) => each.round === round && each.scenario === scenario && each.client === name)[figure]
@@ -70,7 +73,7 @@ function aligned(rows) {
   return rows.map((row) => row.map(cell).join('  ').trimEnd()).join('\n')
 }
 
-/** median is the middle one of some numbers, or the mean of the middle two. */
+/** Returns the median of the numbers. */
 export function median(numbers) {
   const sorted = [...numbers].sort((a, b) => a - b)
   const middle = sorted.length >> 1

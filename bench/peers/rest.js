@@ -1,7 +1,7 @@
 /**
- * Plain REST beside Node itself: GET of one key of its node, the same through a node that passes it on, and a bare node:http
- * server that answers the same bytes, by wrk in turns. What the machine does besides meets all of them; processor time a
- * request says more than throughput where it is much.
+ * Uses wrk to compare HTTP GETs from a key's coordinator, GETs forwarded by another node, and a bare node:http server
+ * that sends the same bytes. The servers alternate so that background noise affects them equally. On a noisy machine,
+ * CPU time per request is more reliable than throughput.
  */
 import { execFileSync } from 'node:child_process'
 import { freePorts } from '../../test/support/dist/free-ports.js'
@@ -10,21 +10,18 @@ import { cpuMsOf, isInstalled, start, startNodes } from './servers.js'
 
 const host = '127.0.0.1'
 const path = '/v1/caches/default/keys/user:000042'
-/** Fields that Node adds to every reply by itself. */
+/** Response headers that Node.js adds automatically. */
 const ofNode = new Set(['date', 'connection', 'keep-alive'])
 
-/**
- * restBesideBare returns one result for each round and server; nothing where wrk is not installed. Each server is warmed once,
- * until the engine has compiled it.
- */
+/** Warms up each server and returns one result per round and server. Returns an empty array if wrk is not installed. */
 export async function restBesideBare(times) {
   if (!isInstalled('wrk')) {
-    console.log('plain REST is left out: wrk is not installed')
+    console.log('skipping the REST benchmark: wrk is not installed')
     return []
   }
   const started = []
   try {
-    // Nodes with nothing to do would take their time from the others: the fleet that passes on comes afterwards.
+    // Start the two-node fleet only after this measurement, because even idle nodes use some CPU.
     const node = await startNodes(1)
     started.push(node)
     const bare = await startBare(await setOne(node.ports[0]), started)
@@ -43,19 +40,19 @@ export async function restBesideBare(times) {
   }
 }
 
-/** theNode is a node of a fleet under load; the processor time is that of the whole fleet. */
+/** Describes one node as a load target. Its CPU time includes the whole fleet. */
 function theNode(fleet, port) {
   return { client: 'node', port, cpuMs: () => fleet.cpuMs() }
 }
 
-/** setOne sets the key by one node and returns what a GET answers. */
+/** Writes the benchmark key through one node and returns the response to a GET for it. */
 async function setOne(port) {
   const headers = { 'content-type': 'text/plain; charset=utf-8' }
   await fetch(urlOf(port), { method: 'PUT', headers, body: 'x'.repeat(100) })
   return fetch(urlOf(port))
 }
 
-/** startBare starts a server that answers what the reply says. */
+/** Starts a bare node:http server that replays the given response. */
 async function startBare(reply, started) {
   const fields = [...reply.headers].filter(([name]) => !ofNode.has(name)).flat()
   const [port] = await freePorts(1)
@@ -66,13 +63,13 @@ async function startBare(reply, started) {
   return { client: 'bare node:http', port, cpuMs: () => cpuMsOf(child.pid) }
 }
 
-/** passingOn finds the node that does not own the key. */
+/** Returns the port of a node that forwards requests for the benchmark key. */
 async function passingOn(ports) {
   for (const port of ports) {
     const reply = await fetch(urlOf(port))
     if (reply.headers.get('cache-status').includes('forwarded')) return port
   }
-  throw new Error('every node answers by itself')
+  throw new Error('no node forwarded the request')
 }
 
 function warm(servers, { warmS }) {
@@ -99,7 +96,7 @@ function urlOf(port) {
   return `http://${host}:${port}${path}`
 }
 
-/** restTableOf is the medians as lines of text. */
+/** Formats the median results of the REST benchmark. */
 export function restTableOf(results, median) {
   return [
     lineOf('plain REST GET', 'REST GET', results, median),
@@ -119,7 +116,7 @@ function lineOf(title, scenario, all, median) {
   }
   const us = (client) => median(of(client, 'serverUs')).toFixed(1)
   return [
-    `${title}, wrk -t1 -c32: ${ratio('perSecond', true)} × a bare node:http server in requests a second,`,
-    `${ratio('serverUs', false)} × by processor time (${us('node')} and ${us('bare node:http')} µs a request)`,
+    `${title}, wrk -t1 -c32: ${ratio('perSecond', true)} × the requests per second of a bare node:http server,`,
+    `${ratio('serverUs', false)} × its CPU efficiency (${us('node')} vs. ${us('bare node:http')} µs per request)`,
   ].join('\n')
 }

@@ -1,4 +1,4 @@
-/** What is measured: reads and writes 80 to 20 over 10,000 keys, writes alone, and reads of a hundred keys at a time. */
+/** The number of keys in every scenario. The scenarios cover 80% reads, writes only, and batch reads of 100 keys. */
 export const keyCount = 10_000
 
 /** @typedef {{ name: string, inFlight: number, valueBytes: number, keysPerCall: number, writeShare: number }} Scenario */
@@ -12,7 +12,7 @@ const usual = [
 ]
 const hundred = { ...mixed, name: '100 keys, 64 in flight', inFlight: 64, keysPerCall: 100 }
 
-/** What is measured with so many copies of each key. */
+/** The scenarios for each replication factor. */
 export const scenarios = {
   /** @type {readonly Scenario[]} */
   2: [

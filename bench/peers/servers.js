@@ -1,4 +1,7 @@
-/** Some servers of each kind on free ports of the loopback, with nothing written to disk but what Redis Cluster needs. */
+/**
+ * Starts the benchmarked servers on free loopback ports. Nothing is written to disk except Redis Cluster's
+ * configuration files.
+ */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -9,7 +12,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
 
-/** How many there are of each kind by default, and how many may be asked for. Redis Cluster has no two. */
+/** The default and the allowed numbers of servers of each kind. Redis Cluster does not support two masters. */
 export const serversUsual = 5
 export const serversPossible = [1, 3, 5, 7, 9]
 const startWithin = { withinMs: 20_000, everyMs: 100 }
@@ -19,7 +22,7 @@ const host = '127.0.0.1'
 /** Clock ticks per second, in which the kernel reports processor time. */
 const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK']))
 
-/** All processes that were started: they end with this one, however it ends. */
+/** All running child processes. They are killed when this process exits. */
 const all = new Set()
 process.on('exit', () => {
   for (const child of all) child.kill('SIGKILL')
@@ -32,7 +35,7 @@ class Servers {
     this.children = children
   }
 
-  /** cpuMs is the processor time that all of them have used. */
+  /** Returns the total CPU time of these servers in milliseconds. */
   cpuMs() {
     return this.children.reduce((sum, { pid }) => sum + cpuMsOf(pid), 0)
   }
@@ -46,15 +49,15 @@ class Servers {
   }
 }
 
-/** cpuMsOf is the processor time that a process has used. */
+/** Returns the CPU time that a process has used, in milliseconds. */
 export function cpuMsOf(pid) {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
   return ((Number(fields[11]) + Number(fields[12])) / ticksPerSecond) * 1_000
 }
 
 /**
- * startServers starts `count` of each of the kinds that are installed, which keep so many copies of each key: of Redis there are
- * twice as many processes for two.
+ * Starts `count` servers of each installed kind, with the given replication factor. For two copies, Redis needs twice
+ * as many processes.
  */
 export async function startServers(kinds, { count, copies }) {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
@@ -68,7 +71,7 @@ export async function startServers(kinds, { count, copies }) {
   return started
 }
 
-/** startNodes starts a fleet of Ringhold. */
+/** Starts a Ringhold fleet and waits until all nodes agree on the ring. */
 export async function startNodes(size, copies = 1) {
   const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
   const ports = await freePorts(size * 2)
@@ -107,7 +110,7 @@ async function startRedis(masters, copies, folder) {
     start('redis-server', [
       ...['--port', String(port), '--bind', host, '--save', '', '--appendonly', 'no', '--dir', folder],
       ...['--cluster-enabled', 'yes', '--cluster-config-file', `nodes-${port}.conf`],
-      // One that has met no other does not know its address, and tells clients none.
+      // A Redis node without peers does not know its own IP address, and would announce an empty one to clients.
       ...['--cluster-port', String(both[at]), '--cluster-announce-ip', host],
     ]),
   )
@@ -128,7 +131,7 @@ async function startRedis(masters, copies, folder) {
   return new Servers(ports, children)
 }
 
-/** What `--cluster create` does only for three and more. */
+/** Assigns all hash slots to one Redis server, because `--cluster create` requires at least three. */
 function takeAllSlots(port) {
   const slots = Array.from({ length: redisSlots }, (_, slot) => String(slot))
   execFileSync('redis-cli', ['-p', String(port), 'cluster', 'addslots', ...slots])
