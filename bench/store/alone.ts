@@ -1,13 +1,13 @@
 /**
- * A part of the benchmark that looks at its whole process runs in one of its own, as a node's process is set up:
- * neither the memory nor the pauses of what ran before count.
+ * Runs a benchmark part in a fresh process with the node's V8 settings, so that earlier parts do not affect its memory
+ * use or GC pauses.
  */
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { nextMessage } from './next-message.ts'
 import type { Parts } from './part.ts'
 
-/** alone runs a part with its options. */
+/** Runs the named benchmark part in a child process and returns its result. */
 export async function alone<Name extends keyof Parts>(
   name: Name,
   options: Parameters<Parts[Name]>[0],

@@ -1,16 +1,18 @@
-/** The stores that are compared, each from request bytes to response bytes in the way that suits it best. */
+/**
+ * The stores under comparison. Each one is measured from request bytes to response bytes, using its most efficient API.
+ */
 import { LRUCache } from 'lru-cache'
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import type { ReadTarget } from '#node/store/store.js'
 import type { Request } from './requests.ts'
 import { keyBytes, valueBytes } from './requests.ts'
 
-/** Contestant answers requests. */
+/** The common interface of the benchmarked stores. */
 export interface Contestant {
   set(request: Request, value: Uint8Array): void
-  /** Writes the value into the response and tells whether there was one. */
+  /** Copies the value into the response and returns whether the key was found. */
   get(request: Request, response: Uint8Array): boolean
-  /** What it can do for requests that came together before it answers them one by one, as the node does for commands. */
+  /** Prefetches the entries for a batch of requests before they are executed one by one, as the node does. */
   prepare?(requests: readonly Request[]): void
 }
 
@@ -22,7 +24,7 @@ interface MapEntry {
 }
 
 const contentType = 'application/octet-stream'
-/** Bytes for an entry and its share of the index at its emptiest. */
+/** Memory per entry, including its share of the index at the lowest load factor. */
 const entryBytes = keyBytes + valueBytes + 21 + 16
 
 class ByteStoreContestant implements Contestant {
@@ -58,7 +60,7 @@ class ByteStoreContestant implements Contestant {
   }
 }
 
-/** What a first store would be: a Map of strings to objects, each with a copy of its bytes. */
+/** The naive baseline: a Map from string keys to objects that each hold a copy of the value. */
 class MapContestant implements Contestant {
   readonly #entries = new Map<string, MapEntry>()
   #version = 0

@@ -1,13 +1,14 @@
 /**
- * One contestant in a process of its own, started by sides.ts with --expose-gc. It fills itself when told to, then runs
- * rounds of one operation when told to, so that the contestants can take turns: the machine is never equally busy.
+ * The child process for one benchmarked store, started by sides.ts with --expose-gc. It fills the store and runs one
+ * round of an operation at the parent's request. This lets the parent alternate between stores, so that background
+ * noise affects them equally.
  */
 import { type ContestantName, contestants } from './contestants.ts'
 import { random } from './random.ts'
 import { Request, valueBytes } from './requests.ts'
 
 const roundOperations = 320_000
-/** Requests that come in one read of a busy connection, and are prepared for together. */
+/** Number of requests that arrive in one read from a busy connection and are prefetched together. */
 const batchRequests = 32
 
 export type Order = 'fill' | 'idle' | 'get' | 'batch' | 'set' | 'collect'
@@ -23,7 +24,7 @@ const before = residentBytes()
 const store = contestants[name](count)
 
 const orders: Record<Order, () => number> = {
-  /** Bytes an entry. */
+  /** Fills the store and returns the resident bytes per entry. */
   fill: () => {
     for (let key = 0; key < count; key++) {
       request.ask(key)
@@ -31,14 +32,14 @@ const orders: Record<Order, () => number> = {
     }
     return (residentBytes() - before) / count
   },
-  /** Nanoseconds that asking alone takes. */
+  /** Returns the nanoseconds needed just to build a request, which are subtracted from the other results. */
   idle: () => round((key) => request.ask(key)),
   get: () =>
     round((key) => {
       request.ask(key)
-      if (!store.get(request, response)) throw new Error(`${name} has no ${key}`)
+      if (!store.get(request, response)) throw new Error(`${name} is missing key ${key}`)
     }),
-  /** The same for requests that come together. */
+  /** Returns the nanoseconds per get when requests are prefetched in batches. */
   batch: () => {
     let asked = 0
     return round((key) => {
@@ -46,7 +47,7 @@ const orders: Record<Order, () => number> = {
       if (asked < batchRequests) return
       asked = 0
       store.prepare?.(batch)
-      for (const each of batch) if (!store.get(each, response)) throw new Error(`${name} lacks one`)
+      for (const each of batch) if (!store.get(each, response)) throw new Error(`${name} is missing a key of the batch`)
     })
   },
   set: () =>
@@ -54,7 +55,7 @@ const orders: Record<Order, () => number> = {
       request.ask(key)
       store.set(request, value)
     }),
-  /** Milliseconds of a full collection. */
+  /** Returns the duration of a full garbage collection in milliseconds. */
   collect: () => {
     const started = performance.now()
     collect()

@@ -1,4 +1,6 @@
-/** Flood: as many keys with one and the same token as a store can be sent, against keys of all tokens. */
+/**
+ * Hash-flooding test: compares lookups of keys that all share one ring token with lookups of evenly distributed keys.
+ */
 import { ByteStore } from '#node/store/byte-store.js'
 import { Request } from './requests.ts'
 

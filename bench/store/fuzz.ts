@@ -1,6 +1,6 @@
 /**
- * Fuzz: sizes of all kinds in a full store, with overwrites, deletes and expiry, for a given time. Every value carries
- * a checksum of its key and version; every read checks it, and at the end every entry is read.
+ * Fuzzes a full store for a given time with values of all sizes, overwrites, deletes and expiry. Each value's bytes are
+ * derived from its key and version. Every read verifies them, and all entries are read at the end.
  */
 import { ByteStore } from '#node/store/byte-store.js'
 import type { KeyLocation, ReadTarget } from '#node/store/store.js'
@@ -10,7 +10,7 @@ import { random } from './random.ts'
 const seconds = 1_000
 const bigValueBytes = 1_048_576
 const keysMax = 200_000
-/** The mix of sizes changes this often, in operations: what fitted before leaves holes for what comes. */
+/** Number of operations after which the size distribution changes. Each change fragments the store's memory. */
 const phaseOperations = 40_000
 const phases = [
   { name: 'tiny', sizes: (share: number) => Math.floor(share * 64) },
@@ -28,14 +28,14 @@ export interface FuzzResult {
   readonly fragmentation: number
 }
 
-/** fuzz throws at the first wrong byte. */
+/** Runs the fuzz test and returns its statistics. Throws at the first corrupt value. */
 export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: number; seed: number }): FuzzResult {
   const next = random(seed)
   const started = performance.now()
   const store = new ByteStore({ bytesMax, secret: [seed, 99], now: 0 })
   const versions = new Float64Array(keysMax)
   const value = new Uint8Array(bigValueBytes)
-  // One buffer for all reads, as a stream has: arrays that are thrown away would be counted with the store.
+  // Reuse one buffer for all reads, as a stream does. Discarded arrays would inflate the measured memory.
   const reading: ReadTarget = {
     target: new Uint8Array(bigValueBytes),
     at: 0,
@@ -57,7 +57,7 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
   while (performance.now() - started < forMs) {
     const now = performance.now() - started
     const phase = phases[Math.floor(operations / phaseOperations) % phases.length] as (typeof phases)[number]
-    // As many keys as fill the store about twice in every phase.
+    // Use enough keys to fill the store about twice in each phase.
     const keys = Math.ceil((2 * bytesMax) / (phase.sizes(0.5) + 100))
     for (let turn = 0; turn < 256; turn++, operations++) {
       const key = Math.floor(next() * Math.min(keys, keysMax))
@@ -70,14 +70,14 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
         keyVersion(bytes, key, version)
         const expiresAt = dice < 0.5 ? now + 1 + next() * 3 * seconds : undefined
         const written = store.write(placeOf(key), { value: bytes, contentType: 'a/b', version, expiresAt }, now)
-        if (written !== 'created' && written !== 'replaced') throw new Error(`a write was ${written}`)
+        if (written !== 'created' && written !== 'replaced') throw new Error(`unexpected write result: ${written}`)
         versions[key] = version
       }
     }
     store.sweep(now, 1_000)
     rssMax = Math.max(rssMax, process.memoryUsage.rss())
     const { bytes } = store.stats(now)
-    if (bytes > bytesMax * 1.01) throw new Error(`${bytes} bytes in a store of ${bytesMax}`)
+    if (bytes > bytesMax * 1.01) throw new Error(`the store uses ${bytes} bytes, above its limit of ${bytesMax}`)
   }
   const now = performance.now() - started
   for (let key = 0; key < keysMax; key++) check(key, now)
@@ -93,7 +93,10 @@ function seedOf(key: number, version: number, length: number): number {
   return (Math.imul(key, 0x9e3779b1) ^ Math.imul(version, 0x85ebca6b) ^ length) >>> 0
 }
 
-/** Fills in words that follow from key, version and place; long values only here and there and at their ends. */
+/**
+ * Fills a value with pseudo-random bytes derived from its key, version and length. Long values are marked only at about
+ * 512 evenly spaced offsets.
+ */
 function keyVersion(bytes: Uint8Array, key: number, version: number): void {
   let state = seedOf(key, version, bytes.length)
   const step = Math.max(1, Math.floor(bytes.length / 512))

@@ -1,4 +1,7 @@
-/** Hit ratios of the engine and of simulated policies on the same traces with the same room in bytes. */
+/**
+ * Compares the store's hit ratio with simulated eviction policies, on the same traces and with the same capacity in
+ * bytes.
+ */
 import { bytesMaxMin } from '#node/store/byte-store.js'
 import { Engine, engineOverheadBytes } from './policies/engine.ts'
 import { Lru } from './policies/lru.ts'
@@ -11,20 +14,23 @@ import type { Trace } from './traces.ts'
 const shares = [0.01, 0.05, 0.1, 0.2]
 const valueBytesMin = 100
 const valueBytesMax = 1_048_576
-/** At 1 % of the objects three points of difference are allowed, else one. */
+/** Returns how many percentage points the store may trail the best policy: three at a capacity of 1%, otherwise one. */
 const toleranceOf = (share: number): number => (share < 0.05 ? 3 : 1)
 
 export interface HitRatioRow {
   readonly trace: string
   readonly share: number
-  /** Per cent of the accesses. */
+  /** Hit ratio in percent, by policy. */
   readonly ratios: { readonly [policy: string]: number }
-  /** Engine minus the best of the simulated ones, in points. */
+  /** The store's hit ratio minus that of the best simulated policy, in percentage points. */
   readonly lead: number
   readonly isGood: boolean
 }
 
-/** hitRatios runs a trace with room for four shares of its objects. Values are sized so that the smallest budget fits. */
+/**
+ * Replays a trace at capacities of 1%, 5%, 10% and 20% of its data. Values are scaled so that the smallest capacity
+ * reaches the store's minimum size.
+ */
 export function hitRatios(trace: Trace): HitRatioRow[] {
   const meanBytes = Math.max(valueBytesMin, Math.ceil(bytesMaxMin / (trace.objects * (shares[0] as number))))
   const sizes = Uint32Array.from({ length: trace.objects }, (_, object) => {

@@ -1,10 +1,10 @@
 /**
- * The store's benchmark: every figure that it is judged by, as ratios from one run.
+ * Benchmarks the store and compares each result with its target.
  *
- *      npm run bench:store                    all of it: about ten minutes, 12 GiB of memory
- *      npm run bench:store -- --quick         a million entries, short runs: about two minutes
- *      npm run bench:store -- --only=memory,hits,pauses,roles,fuzz,flood     some of it
- *      npm run bench:store -- --traces=<folder>     with the traces there: gzipped 32-bit big-endian object numbers
+ *       npm run bench:store                    everything: about ten minutes and 12 GiB of memory
+ *       npm run bench:store -- --quick         one million entries and short runs: about two minutes
+ *       npm run bench:store -- --only=memory,hits,pauses,roles,fuzz,flood     selected parts
+ *       npm run bench:store -- --traces=<folder>     also replays traces of gzipped 32-bit big-endian object IDs
  */
 import { readdirSync } from 'node:fs'
 import { giveUp, optionsOf } from '#chaos/options.js'
@@ -31,7 +31,7 @@ const parts: Record<string, () => void | Promise<void>> = {
 }
 for (const name of options.only.split(',')) {
   const part = parts[name]
-  await (part ?? giveUp(usage, `there is no part ${name}`))()
+  await (part ?? giveUp(usage, `Unknown part ${name} in --only.`))()
 }
 
 async function memory(): Promise<void> {
@@ -45,23 +45,23 @@ async function memory(): Promise<void> {
         sides.map(({ name, bytesPerEntry, getNs, batchNs, setNs, collectionMs }) => [
           name,
           {
-            'bytes an entry': Math.round(bytesPerEntry),
+            'bytes per entry': Math.round(bytesPerEntry),
             'get, ns': Math.round(getNs),
             'get ÷ map': round(getNs / map.getNs),
             'batched get, ns': Math.round(batchNs),
             'batched ÷ map': round(batchNs / map.batchNs),
             'set, ns': Math.round(setNs),
             'set ÷ map': round(setNs / map.setNs),
-            'full collection, ms': round(collectionMs),
+            'full GC, ms': round(collectionMs),
           },
         ]),
       ),
     )
-    bar('bytes an entry', ours.bytesPerEntry, 165)
-    bar('full collection, ms', ours.collectionMs, 20)
+    bar('bytes per entry', ours.bytesPerEntry, 165)
+    bar('full GC, ms', ours.collectionMs, 20)
     if (entries < 1e7) continue
-    bar('get ÷ map, alone', ours.getNs / map.getNs, 1 / 3)
-    bar('get ÷ map, of a batch of 32', ours.batchNs / map.batchNs, 1 / 3)
+    bar('get ÷ map, single', ours.getNs / map.getNs, 1 / 3)
+    bar('get ÷ map, in batches of 32', ours.batchNs / map.batchNs, 1 / 3)
     bar('set ÷ map', ours.setNs / map.setNs, 1 / 2)
   }
 }
@@ -69,13 +69,13 @@ async function memory(): Promise<void> {
 function floods(): void {
   heading('100,000 keys that collide under the ring hash')
   const { randomProbes, floodProbes, randomNs, floodNs } = flood(100_000)
-  console.log(`most slots a look-up reads: ${floodProbes}, random keys ${randomProbes}`)
+  console.log(`longest probe sequence: ${floodProbes} slots, random keys ${randomProbes}`)
   console.log(`read: ${Math.round(floodNs)} ns, random keys ${Math.round(randomNs)} ns`)
   bar('longest chain ÷ random', floodProbes / randomProbes, 1.25)
 }
 
 function hits(): void {
-  heading('hit ratio in per cent, with room for a share of the objects')
+  heading('hit ratio in percent, by capacity as a share of the data')
   const accessesMax = isQuick ? 500_000 : Number.POSITIVE_INFINITY
   const names = options.traces === undefined ? [] : readdirSync(options.traces)
   const files = names.filter((name) => name.endsWith('.u32be.gz')).map((name) => name.slice(0, -'.u32be.gz'.length))
@@ -84,9 +84,9 @@ function hits(): void {
   console.table(
     rows.map(({ trace, share, ratios, lead, isGood }) => ({
       trace,
-      'room, %': share * 100,
+      'capacity, %': share * 100,
       ...Object.fromEntries(Object.entries(ratios).map(([name, ratio]) => [name, round(ratio)])),
-      'lead on the best': round(lead),
+      'vs. best policy': round(lead),
       good: isGood,
     })),
   )
@@ -103,22 +103,22 @@ async function fuzzing(): Promise<void> {
 
 async function delays(): Promise<void> {
   const entries = isQuick ? 1e6 : 1e7
-  heading(`event loop with ${entries / 1e6} M entries, 80 % reads, eviction all the time`)
+  heading(`event loop with ${entries / 1e6} M entries, 80% reads, continuous eviction`)
   const result = await alone('pauses', { entries, forMs: isQuick ? 10_000 : 60_000 })
   console.log(result)
   bar('event-loop delay p99.9, ms', result.p999Ms, 10)
   bar('event-loop delay max, ms', result.maxMs, 30)
-  bar('longest turn of the store, ms of CPU', result.longestCpuMs, 30)
-  bar('full collection, ms', result.collectionMs, 20)
+  bar('longest store work per event-loop iteration, CPU ms', result.longestCpuMs, 30)
+  bar('full GC, ms', result.collectionMs, 20)
 }
 
 async function roles(): Promise<void> {
   const bytesMax = (isQuick ? 64 : 256) * 1_048_576
-  heading(`a fifth of the tokens of a full store of ${bytesMax / 1_048_576} MiB change hands`)
+  heading(`a fifth of the tokens in a full ${bytesMax / 1_048_576} MiB store change their coordinator`)
   const result = await alone('roleChange', { bytesMax })
   console.log(result)
-  bar('99 % of the slices, ms of CPU', result.p99CpuMs, 5)
-  bar('longest slice, ms of CPU', result.longestCpuMs, 30)
+  bar('time slice p99, CPU ms', result.p99CpuMs, 5)
+  bar('longest time slice, CPU ms', result.longestCpuMs, 30)
 }
 
 function heading(text: string): void {
@@ -126,7 +126,7 @@ function heading(text: string): void {
 }
 
 function bar(what: string, figure: number, wanted: number): void {
-  console.log(`${figure <= wanted ? 'ok    ' : 'MISSED'} ${what}: ${round(figure)} (wanted: at most ${round(wanted)})`)
+  console.log(`${figure <= wanted ? 'ok    ' : 'MISSED'} ${what}: ${round(figure)} (target: at most ${round(wanted)})`)
 }
 
 function round(figure: number): number {

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 
-/** nextMessage waits for what a process sends next; it throws when the process ends instead. */
+/** Resolves with a child process's next IPC message. Rejects if the process exits first. */
 export async function nextMessage(child: ChildProcess): Promise<unknown> {
   const over = new AbortController()
   const exit = once(child, 'exit', { signal: over.signal }).then(([code]) => {

@@ -1,4 +1,4 @@
-/** The process that alone.ts starts: it runs one part and sends what came of it. */
+/** The child process that alone.ts starts. It runs one benchmark part and sends the result to the parent. */
 import '#node/runtime/tuning/small-heap.js'
 import { fuzz } from './fuzz.ts'
 import { pauses } from './pauses.ts'

@@ -1,6 +1,6 @@
 /**
- * Pauses: a full store under a mixed load, 80 % reads and 20 % writes of new and old keys, so that eviction never
- * rests. Measured is the delay of the event loop, and the longest turn that the store was asked to work in.
+ * Measures event-loop delay and the longest store work per iteration in a full store. The load is 80% reads and 20%
+ * writes of new and existing keys, so eviction runs continuously.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { ByteStore } from '#node/store/byte-store.js'
@@ -8,7 +8,7 @@ import { random } from './random.ts'
 import { keyBytes, Request, valueBytes } from './requests.ts'
 
 const readShare = 0.8
-/** Operations in a turn of the event loop: what a busy stream brings at once. */
+/** Operations per event-loop iteration, which is about what a busy stream delivers at once. */
 const turnOperations = 200
 const entryBytes = keyBytes + valueBytes + 21 + 13
 const sweepIntervalMs = 100
@@ -20,13 +20,13 @@ export interface PauseResult {
   readonly evictions: number
   readonly p999Ms: number
   readonly maxMs: number
-  /** Turns that took over 15 ms, and how many of these the operating system interrupted to run something else. */
+  /** Number of iterations that took over 15 ms, and how many of them the operating system preempted. */
   readonly slowTurns: number
   readonly slowTurnsInterrupted: number
-  /** CPU time of the longest turn: what of the delay is the store's own, whatever else the machine does. */
+  /** CPU time of the longest iteration. Unlike the event-loop delay, it does not depend on other processes. */
   readonly longestCpuMs: number
   readonly collectionMs: number
-  /** The same loop without a store: what the machine adds. */
+  /** Event-loop delay of the same loop without a store, which shows the machine's background noise. */
   readonly idleP999Ms: number
   readonly idleMaxMs: number
 }
@@ -40,7 +40,7 @@ export async function pauses({ entries, forMs }: { entries: number; forMs: numbe
   const write = (key: number, now: number): void => {
     request.ask(key)
     const place = { token: request.token, cache: 'default', key: request.key }
-    // A tenth expires, so that the wheel has work too.
+    // A tenth of the keys get a TTL, to exercise the expiry timing wheel.
     const expiresAt = key % 10 === 0 ? now + 30_000 + (key % 60_000) : undefined
     store.write(place, { value, contentType: 'a/b', version: ++version, expiresAt }, now)
   }

@@ -1,4 +1,4 @@
-/** random returns a generator of numbers from 0 to below 1 that a seed determines (mulberry32, public domain). */
+/** Returns a seeded generator of numbers in [0, 1) (mulberry32, public domain). */
 export function random(seed: number): () => number {
   let state = seed >>> 0
   return () => {

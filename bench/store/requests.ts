@@ -1,11 +1,11 @@
-/** Requests as bytes: a key of 19 bytes after two bytes of token. What both stores start from and answer to. */
+/** The binary request format that all benchmarked stores receive: a 2-byte token followed by a 19-byte key. */
 
 export const keyBytes = 19
 export const valueBytes = 100
 const headBytes = 2
 const zero = 0x30
 
-/** Request is one buffer that is filled anew for every request, as a stream's is. */
+/** A request buffer that is reused for every request, like a stream's read buffer. */
 export class Request {
   readonly bytes = Buffer.alloc(headBytes + keyBytes, 'key:000000000000000', 'latin1')
 
@@ -16,14 +16,14 @@ export class Request {
     this.bytes.write('key:000000000000000', headBytes, 'latin1')
   }
 
-  /** The same as a part of `bytes`. */
+  /** The key's start and end offsets in `bytes`. */
   readonly from = headBytes
   readonly to = headBytes + keyBytes
   readonly cache = 'default'
-  /** Of the store that looked ahead for it; -1: none did. */
+  /** The store's prefetch ticket for this request, or -1 if it was not prefetched. */
   ticket = -1
 
-  /** ask fills in the key of a number. */
+  /** Overwrites the buffer with the key and token for the given key number. */
   ask(number: number): void {
     this.ticket = -1
     let rest = number

@@ -1,20 +1,21 @@
 /**
- * Role change: a full store of which a fifth of the tokens change hands, as when a node joins or dies. Their entries move to
- * the log of their new role in slices, between which a node serves; compaction has to win the room for each of them.
+ * Measures a full store in which a fifth of the tokens change role between coordinator and replica, as when a node
+ * joins or crashes. Their entries move to the other role's log in short time slices, between which a node serves
+ * requests. Compaction must free the space for each moved entry.
  */
 import { ByteStore } from '#node/store/byte-store.js'
 import { random } from './random.ts'
 import { Request } from './requests.ts'
 
 const valueBytesMax = 200
-/** A value of mean size with key and header. */
+/** The average size of an entry, including its key and header. */
 const entryBytes = 140
 const isMovedEvery = 5
 
 export interface RoleChangeResult {
   readonly entries: number
   readonly slices: number
-  /** Processor time of slices, in milliseconds: what of the delay is the store's own. */
+  /** CPU time per time slice, in milliseconds. It excludes delays caused by other processes. */
   readonly p50CpuMs: number
   readonly p99CpuMs: number
   readonly longestCpuMs: number
@@ -28,7 +29,7 @@ export function roleChange({ bytesMax }: { bytesMax: number }): RoleChangeResult
   const value = new Uint8Array(valueBytesMax).fill(3)
   const next = random(9)
   const keys = Math.floor((bytesMax / entryBytes) * 1.6)
-  // Squared: some keys are written again and again, so that entries of all ages have holes between them.
+  // Squaring the random number makes some keys hot. Overwriting them leaves gaps between entries of all ages.
   for (let version = 1; version <= keys * 2.5; version++) {
     request.ask(Math.floor(next() ** 2 * keys))
     const place = { token: request.token, cache: request.cache, key: request.key }

@@ -1,4 +1,6 @@
-/** Side by side: contestants of one size, each in its process, take turns at the same operation. */
+/**
+ * Compares stores with the same number of entries. Each runs in its own process, and they alternate in each operation.
+ */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { ContestantName } from './contestants.ts'
@@ -12,20 +14,20 @@ export interface Side {
   readonly name: ContestantName
   readonly bytesPerEntry: number
   readonly getNs: number
-  /** A get among others that came in the same read. */
+  /** Nanoseconds per get when requests are prefetched in batches. */
   readonly batchNs: number
   readonly setNs: number
   readonly collectionMs: number
 }
 
-/** sideBySide fills the contestants with `entries` entries each and lets them take turns. Figures are medians. */
+/** Fills each store with `entries` entries, measures the stores in alternation and returns the medians. */
 export async function sideBySide(names: readonly ContestantName[], entries: number): Promise<Side[]> {
   const path = fileURLToPath(new URL('./fill.js', import.meta.url))
   const execArgv = ['--expose-gc', `--max-old-space-size=${heapMegabytes}`]
   const children = names.map((name) => fork(path, [name, String(entries)], { execArgv }))
   try {
     const bytes: number[] = []
-    // One at a time: filling is where memory is short.
+    // Fill one store at a time, because memory use peaks while filling.
     for (const child of children) bytes.push(await ask(child, 'fill'))
     const idle = await turns(children, 'idle')
     const get = await turns(children, 'get')

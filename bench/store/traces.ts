@@ -1,4 +1,7 @@
-/** Traces: sequences of object numbers, from files and made up, with a size for each object. */
+/**
+ * Access traces for the hit-ratio benchmark: sequences of object IDs with object sizes, either read from files or
+ * generated.
+ */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
@@ -6,7 +9,7 @@ import { random } from './random.ts'
 
 export interface Trace {
   readonly name: string
-  /** Objects numbered from 0 without gaps. */
+  /** The accessed object IDs in order. IDs are consecutive from 0. */
   readonly accesses: Int32Array
   readonly objects: number
   /** Size of an object as a multiple of the mean. */
@@ -15,7 +18,10 @@ export interface Trace {
 
 const evenly = (_object: number): number => 1
 
-/** fileTrace reads gzipped 32-bit big-endian numbers, the first `accessesMax` of them. */
+/**
+ * Reads up to `accessesMax` object IDs from a gzipped file of 32-bit big-endian integers. Returns undefined if the file
+ * is missing.
+ */
 export function fileTrace(folder: string, name: string, accessesMax: number): Trace | undefined {
   const path = join(folder, `${name}.u32be.gz`)
   if (!existsSync(path)) return undefined
@@ -25,7 +31,10 @@ export function fileTrace(folder: string, name: string, accessesMax: number): Tr
   return numbered(name, accesses, evenly)
 }
 
-/** syntheticTraces are patterns that policies tell apart by: what is popular, a scan, a loop, a drift, phases. */
+/**
+ * Generates access patterns on which eviction policies differ: scans, mixed sizes, a loop, drifting popularity and
+ * phases.
+ */
 export function syntheticTraces(accesses: number): Trace[] {
   const next = random(42)
   const zipf = zipfian(15_000, 0.9, next)
@@ -45,7 +54,7 @@ export function syntheticTraces(accesses: number): Trace[] {
       scanLeft--
       return scanned++
     }),
-    // Most objects small, a few up to sixty times as large as the median.
+    // Most objects are small, and the largest are about 60 times the size of the smallest.
     make('size-mixed', zipf, (object) => 0.25 * 2 ** (6 * ((Math.imul(object, 0x9e3779b1) >>> 8) / 2 ** 24) ** 2)),
     make('loop and zipf', (index) => (index % 2 === 0 ? narrow() : 1e6 + ((index >>> 1) % 4_000))),
     make('drift', (index) => 1e6 + Math.floor(index / 40) - narrow()),
@@ -53,7 +62,7 @@ export function syntheticTraces(accesses: number): Trace[] {
   ]
 }
 
-/** zipfian draws numbers from 0 to below `count` with the probability of rank to the power of −`skew`. */
+/** Returns a generator of Zipf-distributed integers in [0, `count`), with probability proportional to rank^−`skew`. */
 export function zipfian(count: number, skew: number, next: () => number): () => number {
   const sums = new Float64Array(count)
   let sum = 0

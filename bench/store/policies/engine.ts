@@ -1,7 +1,7 @@
 import { ByteStore, type ByteStoreStats } from '#node/store/byte-store.js'
 import type { Policy } from './policy.ts'
 
-/** Engine is the store itself behind the interface of the simulated policies: a read, and a write when it missed. */
+/** Adapts the real store to the `Policy` interface. An access is a read, followed by a write on a miss. */
 export class Engine implements Policy {
   readonly #store: ByteStore
   readonly #key = Buffer.alloc(8)
@@ -27,5 +27,5 @@ export class Engine implements Policy {
   }
 }
 
-/** What an entry takes beside its value here: header and key, which the simulated policies count in the size. */
+/** Bytes per entry for the header and key. The simulated policies include them in the object size. */
 export const engineOverheadBytes = 28

@@ -1,4 +1,4 @@
-/** Fifo is a queue of numbers. */
+/** A first-in, first-out queue of numbers. */
 export class Fifo {
   #items: number[] = []
   #taken = 0

@@ -1,6 +1,6 @@
 import type { Policy } from './policy.ts'
 
-/** Lru evicts what was used longest ago. */
+/** Simulates LRU, which evicts the least recently used object. */
 export class Lru implements Policy {
   readonly #sizes = new Map<number, number>()
   readonly #bytesMax: number

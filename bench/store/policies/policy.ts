@@ -1,8 +1,8 @@
-/** Policy is an eviction policy simulated on object numbers and sizes: what the engine's hit ratio is compared to. */
+/** An eviction policy that is simulated on object IDs and sizes, as a reference for the store's hit ratio. */
 export interface Policy {
-  /** access reads an object and, when it is not there, puts it in. Tells whether it was there. */
+  /** Reads an object and inserts it on a miss. Returns whether the read was a hit. */
   access(object: number, bytes: number): boolean
 }
 
-/** PolicyOf makes a policy for a cache of this many bytes, and objects numbered below `objects`. */
+/** Creates a policy for a cache of `bytesMax` bytes and object IDs below `objects`. */
 export type PolicyOf = (bytesMax: number, objects: number) => Policy

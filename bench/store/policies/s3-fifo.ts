@@ -5,7 +5,10 @@ const smallShare = 0.1
 const ghostShare = 0.9
 const [out, small, main] = [0, 1, 2]
 
-/** S3Fifo: Yang et al., FIFO queues are all you need for cache eviction, 2023, as published: a tenth in the small queue, two reads to pass. */
+/**
+ * Simulates S3-FIFO as published (Yang et al., "FIFO queues are all you need for cache eviction", 2023). The small
+ * queue gets 10% of the capacity, and two reads promote an object to the main queue.
+ */
 export class S3Fifo implements Policy {
   readonly #bytesMax: number
   readonly #small = new Fifo()
@@ -13,7 +16,7 @@ export class S3Fifo implements Policy {
   readonly #where: Uint8Array
   readonly #reads: Uint8Array
   readonly #sizes: Uint32Array
-  /** Number of the eviction that made an object a ghost, in evicted bytes. */
+  /** For each object, the total bytes evicted when it entered the ghost queue. */
   readonly #ghostAt: Float64Array
   #smallBytes = 0
   #mainBytes = 0

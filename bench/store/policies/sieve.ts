@@ -2,7 +2,10 @@ import type { Policy } from './policy.ts'
 
 const none = -1
 
-/** Sieve: Zhang et al., SIEVE is simpler than LRU, 2024. A hand goes from the oldest to the newest and spares what was read. */
+/**
+ * Simulates SIEVE (Zhang et al., "SIEVE is simpler than LRU", 2024). A hand moves from the oldest object to the newest
+ * and evicts the first one that has not been read since the hand last passed it.
+ */
 export class Sieve implements Policy {
   readonly #bytesMax: number
   readonly #newer: Int32Array

@@ -5,7 +5,10 @@ const protectedShare = 0.8
 const rows = 4
 const countMax = 15
 
-/** Sketch: counts of up to 15 in a count-min sketch, halved after ten times as many additions as it is wide. */
+/**
+ * A count-min sketch whose counters saturate at 15. All counters are halved when the number of additions reaches ten
+ * times its width.
+ */
 class Sketch {
   readonly #rows: Uint8Array[]
   readonly #mask: number
@@ -40,7 +43,7 @@ class Sketch {
   }
 }
 
-/** Queue is a map in order of use with the sum of its bytes. */
+/** An LRU-ordered set of objects that tracks their total size. */
 class Queue {
   readonly sizes = new Map<number, number>()
   bytes = 0
@@ -63,7 +66,10 @@ class Queue {
   }
 }
 
-/** WTinyLfu: Einziger et al., TinyLFU: A highly efficient cache admission policy, 2017: a window of one hundredth, then admission by frequency into a segmented LRU. */
+/**
+ * Simulates W-TinyLFU (Einziger et al., "TinyLFU: A highly efficient cache admission policy", 2017). Objects enter a
+ * window of 1% of the capacity, and are then admitted by frequency to a segmented LRU.
+ */
 export class WTinyLfu implements Policy {
   readonly #windowBytes: number
   readonly #mainBytes: number
@@ -90,9 +96,9 @@ export class WTinyLfu implements Policy {
       return true
     }
     this.#window.add(object, bytes)
-    // The newest always stays in the window: with few objects a hundredth is less than one.
+    // Always keep the newest object in the window, because 1% of a small cache can be less than one object.
     while (this.#window.bytes > this.#windowBytes && this.#window.sizes.size > 1) this.#admit()
-    // It takes its room from main then: all together must not exceed the budget.
+    // If the window is over its share, shrink the main cache so that the total stays within the capacity.
     const room = this.#windowBytes + this.#mainBytes - this.#window.bytes
     while (this.#probation.bytes + this.#protected.bytes > room) this.#evict()
     return false
@@ -112,7 +118,10 @@ export class WTinyLfu implements Policy {
     }
   }
 
-  /** The oldest of the window replaces victims of main as long as each is less frequent than it. */
+  /**
+   * Moves the window's oldest object to the main cache, provided that it is more frequent than every object it would
+   * evict.
+   */
   #admit(): void {
     const candidate = this.#window.oldest() as number
     const bytes = this.#window.sizes.get(candidate) as number
