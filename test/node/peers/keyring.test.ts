@@ -116,10 +116,10 @@ test('secrets are read from lines and lists; what is wrong with one is said with
   t.strictSame(readSecrets('X', `${newer}\r\n\n ${older} \n`), [newer, older])
   t.strictSame(readSecrets('X', `${newer},${older}`), [newer, older])
   const rows: [text: string, detail: RegExp][] = [
-    [' \n', /^X: there is no secret in it/],
-    ['too-short', /^X: a secret has 16 to 1024 characters/],
-    ['x'.repeat(1_025), /^X: a secret has 16 to 1024 characters/],
-    [Array.from({ length: secretsMax + 1 }, (_, at) => `${older}${at}`).join(), /^X: a node has at most 4 secrets/],
+    [' \n', /^X: no secret found/],
+    ['too-short', /^X: each secret must have 16 to 1024 characters/],
+    ['x'.repeat(1_025), /^X: each secret must have 16 to 1024 characters/],
+    [Array.from({ length: secretsMax + 1 }, (_, at) => `${older}${at}`).join(), /^X: at most 4 secrets are allowed/],
   ]
   for (const [text, detail] of rows) {
     t.throws(() => readSecrets('X', text), { code: 'RINGHOLD_BAD_CONFIG', message: detail })

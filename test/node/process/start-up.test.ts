@@ -78,7 +78,7 @@ test('a file of secrets that cannot be used is one line that names it, and exit 
     /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_SECRET_FILE=\/nowhere\/secret cannot be read/,
   )
   const empty = startProcess(t, { env: { RINGHOLD_SECRET_FILE: '/dev/null' } })
-  await failsWith(t, empty, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_SECRET_FILE: there is no secret in it/)
+  await failsWith(t, empty, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_SECRET_FILE: no secret found/)
 })
 
 test('a port in use is one line that names it, and exit code 1', async (t) => {

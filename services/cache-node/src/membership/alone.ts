@@ -17,14 +17,14 @@ export class Alone {
   tick(seeds: readonly string[]): void {
     const { liveCount, awake } = this.#core
     if (liveCount > 1 || seeds.length === 0) {
-      if (this.#isAlone) this.#core.log('info', 'this node is no longer alone')
+      if (this.#isAlone) this.#core.log('info', 'this node has found other members and is no longer alone')
       this.#isAlone = false
       return
     }
     if (this.#isAlone && awake < this.#sayAt) return
     this.#isAlone = true
     this.#sayAt = awake + repeatMs
-    const text = 'this node is alone: its seeds lead to nobody else. It serves, and goes on looking for them'
+    const text = 'no other node is reachable through the seeds; this node serves requests alone and keeps retrying them'
     this.#core.log('warn', text, { seeds, code: 'RINGHOLD_SEEDS_UNREACHABLE' })
   }
 }

@@ -138,7 +138,7 @@ export class Detector {
         // The suspect's heartbeat is still advancing, so it is running but has not yet learned that it is suspected.
         suspicion.since = awake
         this.#tellNowAndThen(name)
-      } else this.#bury(member, 'not refuted in time')
+      } else this.#bury(member, 'it did not refute the suspicion in time')
     }
   }
 
@@ -193,7 +193,7 @@ export class Detector {
         break
       case 'dead':
         this.#end(investigation)
-        this.#bury(member, 'nothing listens at its address')
+        this.#bury(member, 'its address refuses connections')
     }
   }
 
@@ -245,7 +245,10 @@ export class Detector {
     const { outcome: found } = outcome.message
     if (found === 'reply') {
       const { target } = outcome.message
-      this.#core.log('debug', 'a member answers others but not us', { member: name, relay: outcome.message.from.name })
+      this.#core.log('debug', 'a member replied to an indirect probe but not to a direct one', {
+        member: name,
+        relay: outcome.message.from.name,
+      })
       if (target?.member.name === name) this.alive(name, target.member.incarnation)
     }
     return found === 'refused' || found === 'silent' ? found : undefined
@@ -266,7 +269,7 @@ export class Detector {
   }
 
   #accuse(member: Member): void {
-    const why = 'no probe was answered'
+    const why = 'it did not reply to any probe'
     if (member.status !== 'alive' && member.status !== 'suspect') this.#bury(member, why)
     else {
       if (member.status === 'alive') this.#pronounce(member, 'suspect', why)

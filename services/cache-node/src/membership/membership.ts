@@ -107,7 +107,9 @@ export class Membership {
     const core = new Core({ self: record, fleet, settings: settingsOf(settings), random })
     const builder = new MessageBuilder(core)
     if (!parsePeerMessage(builder.gossip(name))) {
-      throw new TypeError(`no peer would read messages of ${JSON.stringify({ fleet, self })}`)
+      throw new TypeError(
+        `Peers would reject this node's name, URLs or fleet as invalid: ${JSON.stringify({ fleet, self })}`,
+      )
     }
     this.#core = core
     this.#builder = builder
@@ -149,7 +151,8 @@ export class Membership {
     })
     this.#alone = new Alone(core)
     this.#contest = new Contest(core, builder, {
-      lost: (rival) => this.#stop('RINGHOLD_NAME_TAKEN', `${name} runs at ${rival.urls.peer} already`),
+      lost: (rival) =>
+        this.#stop('RINGHOLD_NAME_TAKEN', `a node named ${name} is already running at ${rival.urls.peer}`),
       won: (rival) => {
         this.#ownRecord.become({ incarnation: Math.max(core.self.incarnation, rival.incarnation + 1) })
         if (this.#met) this.#joined()
@@ -222,7 +225,7 @@ export class Membership {
   receive(requestId: number, message: PeerMessage, now: number): Effect[] {
     if (this.#stopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
     if (message.type !== 'gossip' && message.type !== 'probe') {
-      return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'Only gossip and probes are requests')]
+      return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'A membership request must be of type gossip or probe')]
     }
     const strange = this.#strangeness(message)
     if (strange) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', strange)]
@@ -346,7 +349,7 @@ export class Membership {
 
   #wake(stoodStillMs: number): void {
     this.#core.effects.push({ type: 'woke', stoodStillMs })
-    const text = 'this node stood still, or one of its clocks was set: it serves nothing until a peer has replied'
+    const text = 'this node was paused or its clock was changed; it serves no commands until a peer replies'
     this.#core.log('warn', text, { stoodStillMs: Math.round(stoodStillMs) })
     this.#spread.wake()
   }
@@ -393,7 +396,7 @@ export class Membership {
 
   #refusedBySeed(url: string, code: ErrorCode, detail: string): void {
     if (this.self.status === 'joining' && code === 'RINGHOLD_WRONG_FLEET') this.#stop(code, `${url}: ${detail}`)
-    else this.#core.log('warn', `refused by the seed ${url}: ${detail}`, { seed: url, code })
+    else this.#core.log('warn', `seed ${url} rejected this node: ${detail}`, { seed: url, code })
   }
 
   #stop(code: ErrorCode, detail: string): void {
@@ -407,8 +410,8 @@ export class Membership {
    */
   #strangeness({ fleet, copies }: Pick<Gossip, 'fleet' | 'copies'>): string | undefined {
     const ours = this.#core.fleet
-    if (fleet !== ours.name) return `This is fleet ${ours.name}, not ${fleet}`
-    if (copies !== ours.copies) return `Fleet ${ours.name} keeps ${ours.copies} copies, not ${copies}`
+    if (fleet !== ours.name) return `The receiving node belongs to fleet ${ours.name}, not ${fleet}`
+    if (copies !== ours.copies) return `Fleet ${ours.name} has a replication factor of ${ours.copies}, not ${copies}`
     return undefined
   }
 }

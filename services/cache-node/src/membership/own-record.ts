@@ -54,7 +54,10 @@ export class OwnRecord {
         if (declaredDead) this.#hearOfDeath(heard)
         if (heard.instance === self.instance) health.trouble()
         this.#core.sightings.refutations++
-        this.#core.log('info', `refuting that this node is ${heard.status}`, { heard: heard.status, incarnation })
+        this.#core.log('info', `refuting gossip that this node is ${heard.status}`, {
+          heard: heard.status,
+          incarnation,
+        })
         this.become({ incarnation })
       }
     }
@@ -70,7 +73,10 @@ export class OwnRecord {
     const apart = separation.apart
     if (!apart?.isOutdated || self.status === 'joining') return
     separation.forget()
-    effects.push({ type: 'drop-entries', why: `this node was apart from the others for ${Math.round(apart.ms)} ms` })
+    effects.push({
+      type: 'drop-entries',
+      why: `this node was paused or partitioned from the fleet for ${Math.round(apart.ms)} ms`,
+    })
   }
 
   /** Emits 'declared-dead', once for each incarnation of this node that peers marked dead or left. */
@@ -79,7 +85,7 @@ export class OwnRecord {
     if (incarnation <= this.#goneUpTo || self.status === 'joining') return
     this.#goneUpTo = incarnation
     separation.declaredDead()
-    const why = `others held this node ${status} in incarnation ${incarnation}`
+    const why = `other nodes marked this node as ${status} in incarnation ${incarnation}`
     effects.push({ type: 'declared-dead', why, apartMs: separation.apart?.ms ?? 0 })
     this.judgeAgain()
   }

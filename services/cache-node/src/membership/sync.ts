@@ -58,7 +58,7 @@ export class Sync {
     if (digest === roster.digest) return
     const quietMs = spreadMs(settings, liveCount)
     if (awake - this.#changedAt < quietMs || awake - this.#startedAt < quietMs) return
-    this.#core.log('debug', 'views differ: exchanging them in full', { peer: peer.name })
+    this.#core.log('debug', 'member lists differ; starting a push/pull', { peer: peer.name })
     this.#start(peer.urls.peer)
   }
 

@@ -77,8 +77,12 @@ export function headersTo({ fleet, name }: Addressee): Record<string, string> {
 export function misaddressed(headers: IncomingHttpHeaders, { fleet, name }: Addressee): RingholdError | undefined {
   const { 'ringhold-fleet': otherFleet, 'ringhold-to': other } = headers
   if (otherFleet !== fleet) {
-    return new RingholdError('RINGHOLD_WRONG_FLEET', { detail: `this is fleet ${fleet}, not ${otherFleet}` })
+    return new RingholdError('RINGHOLD_WRONG_FLEET', {
+      detail: `the receiving node belongs to fleet ${fleet}, not ${otherFleet}`,
+    })
   }
   if (other === name) return undefined
-  return new RingholdError('RINGHOLD_BAD_REQUEST', { detail: `this is ${name}, not ${other}` })
+  return new RingholdError('RINGHOLD_BAD_REQUEST', {
+    detail: `the connection is intended for node ${other}, but reached node ${name}`,
+  })
 }

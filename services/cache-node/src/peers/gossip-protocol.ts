@@ -57,11 +57,11 @@ class GossipReader extends FrameReader implements MessageReader<PeerMessage, Pee
   }
 
   request(): PeerMessage {
-    if (this.type !== messageType) throw this.bad('it is no message')
+    if (this.type !== messageType) throw this.bad('the frame type is not a gossip message')
     const json = this.rest()
-    if (json.length > messageBytesMax) throw this.bad(`a message has at most ${messageBytesMax} bytes`)
+    if (json.length > messageBytesMax) throw this.bad(`a gossip message must not exceed ${messageBytesMax} bytes`)
     const message = parsePeerMessage(this.#parsed(json))
-    if (message === undefined) throw this.bad('this is no gossip')
+    if (message === undefined) throw this.bad('the gossip message has missing or invalid fields')
     this.#traffic.bytesReceived += json.length
     return message
   }
@@ -76,7 +76,7 @@ class GossipReader extends FrameReader implements MessageReader<PeerMessage, Pee
     try {
       return JSON.parse(Buffer.from(json.buffer, json.byteOffset, json.length).toString())
     } catch {
-      throw this.bad('it is no JSON')
+      throw this.bad('the gossip message is not valid JSON')
     }
   }
 }

@@ -82,7 +82,7 @@ export class Gossiper {
       connectTimeoutMs,
       onSettled: (id, settlement) => this.#settled(id, settlement),
       onLost: (peerUrl) => this.#perform(membership.disconnected(peerUrl, this.#now())),
-      onProblem: (to, problem) => logger.trace({ to, err: problem }, 'an exchange failed'),
+      onProblem: (to, problem) => logger.trace({ to, err: problem }, 'a gossip request failed'),
     })
   }
 

@@ -146,7 +146,9 @@ export class Keyring {
       this.#toldAt = now
       this.#strangers = 0
     }
-    return new RingholdError('RINGHOLD_UNAUTHORIZED', { detail: 'only nodes with a secret of this fleet are peers' })
+    return new RingholdError('RINGHOLD_UNAUTHORIZED', {
+      detail: 'peer authentication failed; both nodes must share a fleet secret',
+    })
   }
 
   /**

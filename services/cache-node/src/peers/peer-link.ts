@@ -328,7 +328,7 @@ export class PeerLink<Request, Reply> {
     const message = reader.reply()
     const asked = this.#asked.take(number)
     if (asked === undefined) {
-      if (number === 0) throw reader.bad('nothing was asked')
+      if (number === 0) throw reader.bad('received a reply while no request was in flight')
       return
     }
     this.#options.onSettled(asked.id, { type: 'reply', message })

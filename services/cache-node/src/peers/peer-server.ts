@@ -155,7 +155,9 @@ export class PeerServer<Request, Reply> {
     const { protocol, onProblem } = this.#options
     if (connection.isClosed) return
     if (!writer.reply(number, reply)) {
-      const error = new RingholdError('RINGHOLD_INTERNAL', { detail: 'the reply is too long' })
+      const error = new RingholdError('RINGHOLD_INTERNAL', {
+        detail: 'the reply to a peer exceeds the maximum frame size',
+      })
       protocol.refuse(writer, number, error)
       onProblem(error)
     }

@@ -84,7 +84,7 @@ export class Replicator {
       refusal: ({ headers }) => misaddressed(headers, { fleet, name: self }),
       receive: (requestId, { envelope, request }) =>
         this.#perform(copies.receive(requestId, envelope, request, this.#moment())),
-      onProblem: ({ code, message }) => logger.warn({ code }, `what a peer sent cannot be read: ${message}`),
+      onProblem: ({ code, message }) => logger.warn({ code }, `could not process a request from a peer: ${message}`),
     })
   }
 

@@ -196,7 +196,7 @@ export class Unsealer {
   }
 
   #wrong(): RingholdError {
-    return new RingholdError(this.#fault, { detail: 'what came does not have the code of the node that proved itself' })
+    return new RingholdError(this.#fault, { detail: 'MAC verification failed on a peer connection' })
   }
 }
 

@@ -21,9 +21,9 @@ export function readSecrets(variable: string, text: string): string[] {
 }
 
 function problemOf(secrets: readonly string[]): string | undefined {
-  if (secrets.length === 0) return 'there is no secret in it'
-  if (secrets.length > secretsMax) return `a node has at most ${secretsMax} secrets at a time, not ${secrets.length}`
+  if (secrets.length === 0) return 'no secret found; generate one with `openssl rand -hex 32`'
+  if (secrets.length > secretsMax) return `at most ${secretsMax} secrets are allowed, got ${secrets.length}`
   const isFit = ({ length }: string) => length >= secretCharsMin && length <= secretCharsMax
   if (secrets.every(isFit)) return undefined
-  return `a secret has ${secretCharsMin} to ${secretCharsMax} characters: \`openssl rand -hex 32\` makes one`
+  return `each secret must have ${secretCharsMin} to ${secretCharsMax} characters; generate one with \`openssl rand -hex 32\``
 }
