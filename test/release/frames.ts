@@ -175,7 +175,7 @@ export const replies: Readonly<Record<string, PeerReply>> = {
     type: 'released',
     held: tokens,
     digests: [digest],
-    dedupEntries: [{ ...identity, token: 8, version, type: 'replaced' }],
+    outcomes: [{ ...identity, token: 8, version, type: 'replaced' }],
     cuts,
   },
   'peer: scanned': { type: 'scanned', keys: [place.key], to: 527 },

@@ -63,7 +63,7 @@ test('failed and unfinished writes are not exported, and importing an entry twic
   first.add({ client: 1, sequence: 3 }, 7, 30, 'deleted')
   first.add({ client: 1, sequence: 4 }, 8, 40, 'created')
   const known = first.exportFor(TokenSet.of([7]))
-  t.strictSame(known, [{ client: 1, sequence: 3, token: 7, version: 30, type: 'deleted', answer: undefined }])
+  t.strictSame(known, [{ client: 1, sequence: 3, token: 7, version: 30, type: 'deleted', savedReply: undefined }])
   for (const _ of [1, 2]) second.importEntries(known)
   t.strictSame(second.exportFor(TokenSet.of([7])), known)
 })

@@ -22,10 +22,10 @@ const list = <T>(arbitrary: fc.Arbitrary<T>) => fc.array(arbitrary, { maxLength:
 const type = <T extends string>(name: T) => fc.constant(name)
 
 const named = { client: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), sequence: u32 }
-const anyIdentity = fc.oneof(fc.record(named), fc.record({ ...named, answer: anyOutcome }))
+const anyIdentity = fc.oneof(fc.record(named), fc.record({ ...named, savedReply: anyOutcome }))
 const anyNoted: fc.Arbitrary<DedupEntry> = fc.record({
   ...named,
-  ...{ token, version: whole, type: fc.constantFrom(...outcomeTypes), answer: maybe(anyOutcome) },
+  ...{ token, version: whole, type: fc.constantFrom(...outcomeTypes), savedReply: maybe(anyOutcome) },
 })
 
 const anyCopy: fc.Arbitrary<ReplicatedRecord> = fc.oneof(

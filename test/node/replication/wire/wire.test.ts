@@ -365,15 +365,15 @@ test('a TTL is rounded up on the wire, so that nothing expires early', async (t)
 
 test('a claim reply keeps the newest deduplication entries when not all of them fit', async (t) => {
   const answer = { type: 'counted', value: 1n, created: false, version: 1, copies: 1 } as const
-  const noted = { client: 1, token: 7, version: 1, type: 'replaced', answer } as const
+  const noted = { client: 1, token: 7, version: 1, type: 'replaced', savedReply: answer } as const
   const outcomes = Array.from({ length: 40_000 }, (_, at) => ({ ...noted, sequence: at + 1 }))
   const writer = newWriter()
-  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], dedupEntries: outcomes } })
+  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], outcomes } })
   const reader = newReader()
   reader.feed(writer.take())
   reader.next()
   const { reply } = reader.reply()
-  const last = reply.type === 'released' && reply.dedupEntries?.slice(-2)
+  const last = reply.type === 'released' && reply.outcomes?.slice(-2)
   t.match(
     last,
     [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }],

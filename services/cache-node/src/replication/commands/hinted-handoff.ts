@@ -93,7 +93,8 @@ export class HintedHandoff {
     // Copy the key, because it is a view that would keep the whole receive buffer alive.
     const place = { token, cache, key: new Uint8Array(key) }
     // A taken value would use the memory that hints save, so only the idempotency key of a take is kept.
-    const known = idempotencyKey?.savedReply?.type === 'hit' ? { ...idempotencyKey, answer: undefined } : idempotencyKey
+    const known =
+      idempotencyKey?.savedReply?.type === 'hit' ? { ...idempotencyKey, savedReply: undefined } : idempotencyKey
     backlog.hints.push({ place, version, idempotencyKey: known, at: this.#context.now })
     backlog.bytes += bytes
     this.#size++

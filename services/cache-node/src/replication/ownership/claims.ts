@@ -263,7 +263,7 @@ export class Claims {
         type: 'released',
         held,
         digests: this.#digests(claim.tokens),
-        dedupEntries: outcomes,
+        outcomes,
         ...this.#cuts.forClaim(claim),
       })
     })
@@ -358,7 +358,7 @@ export class Claims {
       if (!isOpen()) return
       const reply = outcome.type === 'reply' ? outcome.reply : undefined
       if (reply?.type === 'released') {
-        this.#core.dedup.importEntries(reply.dedupEntries ?? [])
+        this.#core.dedup.importEntries(reply.outcomes ?? [])
         // The peer's invalidations must apply here before any of the tokens is coordinated.
         this.#cuts.fromClaim(name, reply, () => released(reply))
       } else if (this.#open.has(claim) && request === asked.requests) this.#refused(asked, name, outcome)

@@ -249,7 +249,9 @@ export class FieldReader {
     const ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : this.number()
     const bareKey = (flags & recordFlags.idempotencyKey) === 0 ? undefined : this.#idempotencyKey()
     const idempotencyKey =
-      (flags & recordFlags.savedReply) === 0 ? bareKey : { ...(bareKey as IdempotencyKey), answer: this.#savedReply() }
+      (flags & recordFlags.savedReply) === 0
+        ? bareKey
+        : { ...(bareKey as IdempotencyKey), savedReply: this.#savedReply() }
     const tags = (flags & recordFlags.tags) === 0 ? undefined : reader.view(reader.u16())
     const cache = this.cache(cacheChars)
     const key = this.key(keyBytes)

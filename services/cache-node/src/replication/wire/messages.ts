@@ -169,7 +169,7 @@ export type PeerReply =
       readonly held: TokenSet
       readonly digests: readonly TokenDigest[]
       /** Writes on these tokens that were executed a moment ago, and may come again. */
-      readonly dedupEntries?: readonly DedupEntry[]
+      readonly outcomes?: readonly DedupEntry[]
       readonly cuts?: readonly ReplicatedInvalidation[]
       /** The position up to which the claimant must read the log of missed tag invalidations. */
       readonly missedCutsEnd?: number

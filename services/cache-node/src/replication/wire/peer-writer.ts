@@ -214,7 +214,7 @@ export class PeerWriter extends FrameWriter {
 
   /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
-    const { held, digests, dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
+    const { held, digests, outcomes: dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
     const entries = this.#supportsIdempotencyKeys ? readableBy(this.knows, dedupEntries) : []
     const supported = (this.knows & capabilities.cuts) === 0 ? [] : invalidations
     const entriesBytes = entries.reduce(
@@ -228,7 +228,7 @@ export class PeerWriter extends FrameWriter {
     const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedInvalidations
     if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
       const newer = halved(entries)
-      return entries.length > 0 && this.#released({ ...reply, dedupEntries: newer })
+      return entries.length > 0 && this.#released({ ...reply, outcomes: newer })
     }
     if (missedCutsEnd !== undefined) this.u53(missedCutsEnd)
     if (supported.length > 0) {
