@@ -140,7 +140,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a request for an indirect probe beyond the limit is answered at once, without a verdict': [
       'membership/settings#relaysMax',
     ],
-    'a seed name with too many addresses stands for a random sample of them': ['membership/seed-name#addressesMax'],
+    'a seed name with too many addresses stands for a random sample of them': ['membership/seeds#addressesMax'],
   },
   'node/membership/message': {
     'no message is longer than 16 KiB, however much there is to say and in whatever script': [
@@ -184,8 +184,8 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/peers/keyring': {
     'secrets are read from lines and lists; what is wrong with one is said without it': [
-      'peers/secrets#secretsMax',
-      'peers/secrets#secretCharsMax',
+      'peers/keyring#secretsMax',
+      'peers/keyring#secretCharsMax',
     ],
   },
   'node/peers/limits': {
@@ -310,7 +310,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'http/keys/value-sink': ['ownBytesMax'],
   'membership/contest': ['attemptsMax'],
   'membership/messages/parse-message': ['ageMsMax', 'deadlineMsMax', 'detailCharsMax', 'incarnationMax'],
-  'membership/relays': ['deadlineMsMax'],
+  'membership/investigation': ['deadlineMsMax'],
   'membership/ring-of-view': ['ringsMax'],
   'membership/seeds': ['parallelMax', 'strangersMax'],
   'membership/settings': ['healthMax', 'investigationsMax'],

@@ -1,10 +1,9 @@
 import { AwakeClock } from '@ringhold/sdk/membership'
 import { test } from 'tap'
+import { Health, Suspicion, suspicionMs } from '#node/membership/detector.js'
 import { Fence } from '#node/membership/fence.js'
-import { Health } from '#node/membership/health.js'
 import { Investigation, type Missed, type Step } from '#node/membership/investigation.js'
 import { defaultSettings, rumourBudget, settingsOf, spreadMs, syncPauseMs } from '#node/membership/settings.js'
-import { Suspicion, suspicionMs } from '#node/membership/suspicion.js'
 
 test('a suspicion lasts the shorter the more confirm it, and the longer the larger the fleet', async (t) => {
   const rows: [accusers: number, members: number, ms: number][] = [

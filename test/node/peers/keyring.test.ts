@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { headersTo } from '#node/peers/copy-protocol.js'
 import type { Bond, Keyring } from '#node/peers/keyring.js'
-import { readSecrets, secretsMax } from '#node/peers/secrets.js'
+import { readSecrets, secretsMax } from '#node/peers/keyring.js'
 import { holds } from '../../property.ts'
 import { keyringOf } from './peer-listener.ts'
 

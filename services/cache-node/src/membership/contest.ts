@@ -7,7 +7,7 @@ import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
 import type { Outcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import { sample } from './peers-order.ts'
+import { sample } from './spread.ts'
 
 /** How many rounds of probes must go unanswered before this node takes over a conflicting name. */
 const attemptsMax = 2

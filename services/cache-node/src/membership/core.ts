@@ -4,18 +4,17 @@
  * `awake`, and append to `effects`.
  */
 import type { AwakeClock, Member } from '@ringhold/sdk/membership'
+import type { Suspicion } from './detector.ts'
+import { Health } from './detector.ts'
 import type { Effect } from './effect.ts'
 import { Exchanges, type Outcome } from './exchanges.ts'
 import { FalseDeaths } from './false-deaths.ts'
-import { Health } from './health.ts'
 import { Heartbeats } from './heartbeats.ts'
 import type { PeerMessage } from './messages/message.ts'
-import { PeersOrder } from './peers-order.ts'
 import { Roster } from './roster.ts'
-import { Rumours } from './rumours.ts'
 import { Separation } from './separation.ts'
 import type { MembershipSettings } from './settings.ts'
-import type { Suspicion } from './suspicion.ts'
+import { PeersOrder, Rumours } from './spread.ts'
 
 /** Counters of failure detector events. They only increase, and they stay constant in a healthy fleet. */
 export interface Sightings {

@@ -6,8 +6,17 @@
  */
 import { isGone } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
-import { jsonBytes, memberBytes, pulseBytes, rumourBytes } from './messages/json-bytes.ts'
-import { type Envelope, type Gossip, messageBytesMax, type Pulse, type Rumour } from './messages/message.ts'
+import {
+  type Envelope,
+  type Gossip,
+  jsonBytes,
+  memberBytes,
+  messageBytesMax,
+  type Pulse,
+  pulseBytes,
+  type Rumour,
+  rumourBytes,
+} from './messages/message.ts'
 import { rumourBudget } from './settings.ts'
 
 /** The bytes of each gossip message that are reserved for heartbeats, however many broadcasts are queued. */

@@ -10,8 +10,8 @@
 import type { Member } from '@ringhold/sdk/membership'
 import type { Core } from './core.ts'
 import type { Refusal } from './messages/message.ts'
-import { SeedName } from './seed-name.ts'
 import { syncPauseMs } from './settings.ts'
+import { shuffle } from './spread.ts'
 import type { Sync, Walked } from './sync.ts'
 
 /** The maximum number of seed addresses that are contacted concurrently. */
@@ -186,5 +186,82 @@ export class Seeds {
     const { roster } = this.#core
     for (const peer of roster.live) if (roster.livePeer(peer)?.urls.peer === url) return true
     return false
+  }
+}
+
+/** If a seed name has more addresses than this, each DNS lookup picks a random subset. */
+const addressesMax = 64
+
+/** Matches an IPv4 address or a bracketed IPv6 address, neither of which needs a DNS lookup. */
+const isAddress = /^(\d+\.\d+\.\d+\.\d+|\[.*\])$/
+
+/**
+ * One configured seed, whose host name is resolved periodically for the life of the node. The name may have many
+ * changing addresses, as with a headless Kubernetes Service, `docker compose --scale` or Docker Swarm's `tasks.NAME`.
+ */
+export class SeedName {
+  readonly url: string
+  readonly host: string
+  /** The seed's current addresses as URLs, or undefined before the first successful DNS lookup. */
+  urls: readonly string[] | undefined
+  isBusy = false
+  dueAt: number
+  pauseMs: number
+
+  constructor(url: string, first: { readonly dueAt: number; readonly pauseMs: number }) {
+    this.url = url
+    this.host = new URL(url).hostname
+    this.dueAt = first.dueAt
+    this.pauseMs = first.pauseMs
+    if (isAddress.test(this.host)) {
+      this.urls = [url]
+      this.dueAt = Number.POSITIVE_INFINITY
+    }
+  }
+
+  /**
+   * Stores the result of a DNS lookup. If the lookup failed (`addresses` is undefined), the previous addresses are
+   * kept.
+   */
+  found(addresses: readonly string[] | undefined, random: () => number): void {
+    if (addresses === undefined) return
+    const drawn = shuffle([...new Set(addresses)], random).slice(0, addressesMax)
+    this.urls = drawn.map((address) => urlAt(this.url, address))
+  }
+}
+
+/** Returns the URL with its host name replaced by the given IP address. */
+function urlAt(url: string, address: string): string {
+  const { protocol, port } = new URL(url)
+  const host = address.includes(':') ? `[${address}]` : address
+  return `${protocol}//${host}${port === '' ? '' : `:${port}`}`
+}
+
+/** How often the warning that this node has no peers is repeated. */
+const repeatMs = 60_000
+
+/** Logs a periodic warning while a node that has seeds knows no other live member, and logs again when it finds one. */
+export class Alone {
+  readonly #core: Core
+  #isAlone = false
+  #sayAt = 0
+
+  constructor(core: Core) {
+    this.#core = core
+  }
+
+  /** `seeds` lists the configured seed URLs, without this node's own. */
+  tick(seeds: readonly string[]): void {
+    const { liveCount, awake } = this.#core
+    if (liveCount > 1 || seeds.length === 0) {
+      if (this.#isAlone) this.#core.log('info', 'this node has found other members and is no longer alone')
+      this.#isAlone = false
+      return
+    }
+    if (this.#isAlone && awake < this.#sayAt) return
+    this.#isAlone = true
+    this.#sayAt = awake + repeatMs
+    const text = 'no other node is reachable through the seeds; this node serves requests alone and keeps retrying them'
+    this.#core.log('warn', text, { seeds, code: 'RINGHOLD_SEEDS_UNREACHABLE' })
   }
 }

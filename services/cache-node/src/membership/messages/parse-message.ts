@@ -5,11 +5,12 @@
 import { type Member, type Status, statuses } from '@ringhold/sdk/membership'
 import { isErrorCode } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
-import { jsonBytes, memberBytes } from './json-bytes.ts'
 import {
   accusersMax,
   type Envelope,
   fleetBytesMax,
+  jsonBytes,
+  memberBytes,
   type PeerMessage,
   type ProbeOutcome,
   type Pulse,
