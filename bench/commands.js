@@ -8,7 +8,7 @@
 import { defaultLimits, FrameWriter, writeCommand, writeHello } from '@ringhold/sdk/protocol'
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { TurnClock } from '#node/net/slice.js'
+import { LoopCounter } from '#node/net/time-slice.js'
 import { newCounters } from '#node/replication/commands/counters.js'
 import { Executor } from '#node/replication/commands/executor.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
@@ -93,7 +93,7 @@ function nodeSide(valueBytes) {
     end: () => fail(new Error('ended')),
     destroy() {},
   }
-  const session = new Session({ handler, port, turns: new TurnClock(), now })
+  const session = new Session({ handler, port, loop: new LoopCounter(), now })
   const writer = new FrameWriter()
   const value = new Uint8Array(valueBytes).fill(0x78)
   const written = () => {

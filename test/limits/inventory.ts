@@ -157,7 +157,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/net/buffer-pool': {
-    'who holds room without progress is evicted when others wait, and not before': ['net/buffer-pools#looksMax'],
+    'who holds room without progress is evicted when others wait, and not before': ['net/buffer-pools#idleTicksMax'],
   },
   'node/net/buffer-pools': {
     'a large command waits for room that others hold; small ones do not': ['net/buffer-pools#bytesMax'],
@@ -274,7 +274,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/session/streams': {
     'silent connections are closed: without a greeting, and when nothing was heard for long': [
-      'session/streams#greetingMs',
+      'session/streams#handshakeMs',
       'session/streams#silenceMs',
     ],
     'a reader that does not read is paused, then cut off, and its commands do not pile up': ['session/streams#stuckMs'],
@@ -304,10 +304,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
 
 /** Constants named `...Max` that divide work into batches, pace it, or describe an internal format. */
 export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
-  'auth/gate': ['knownHostsMax'],
-  'net/load-shedding': ['takingMsMax'],
-  'http/keys/batch': ['abreastMax'],
-  'http/keys/value-sink': ['ownBytesMax'],
+  'auth/authorizer': ['knownHostsMax'],
+  'net/load-shedding': ['acceptingMsMax'],
+  'http/keys/batch': ['concurrencyMax'],
+  'http/keys/value-sink': ['unpooledBytesMax'],
   'membership/contest': ['attemptsMax'],
   'membership/messages/parse-message': ['ageMsMax', 'deadlineMsMax', 'detailCharsMax', 'incarnationMax'],
   'membership/investigation': ['deadlineMsMax'],

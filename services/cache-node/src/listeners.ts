@@ -19,7 +19,7 @@ import { KeyReads } from './http/keys/read.ts'
 import { keyRoutes } from './http/keys/routes.ts'
 import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
-import { endSeen } from './net/connection-end.ts'
+import { detectHangUp } from './net/connection-end.ts'
 import { newListener } from './net/listener.ts'
 import { AcceptBacklog } from './net/load-shedding.ts'
 import { commandLog, traceOf } from './net/traces.ts'
@@ -67,7 +67,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   const shortcut = new KeyReads({
     ...keys,
     backlog,
-    pool: pools.answers,
+    pool: pools.replies,
     ownCopy: (request, cache, key) => {
       gate.enter(request, { type: 'get', cache })
       return ownCopyOf(node, cache, key)
@@ -84,7 +84,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   }
   const app = newListener({ self, logger, shortcut, refusal, tls, ...(addressLimit && { addressLimit }) })
   app.addHook('preClose', (done) => {
-    streams.sayGoodbye()
+    streams.sendGoodbye()
     done()
   })
   app.server.on('connection', () => backlog.accepted())
@@ -92,7 +92,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   // first check whether the client has closed the connection.
   app.addHook('preHandler', (request, _reply, done) => {
     if (request.method === 'GET' || !(node.isBehind || backlog.isLong)) done()
-    else void endSeen(request.raw.socket).then(() => done())
+    else void detectHangUp(request.raw.socket).then(() => done())
   })
   upgradeTo(app.server, offers, self)
   new UnsentReplies().guard(app, (route) => largeReplyRoute.test(route))

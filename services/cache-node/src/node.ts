@@ -13,7 +13,7 @@ import type { Member, View } from '@ringhold/sdk/membership'
 import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
-import { Authorizer } from './auth/gate.ts'
+import { Authorizer } from './auth/authorizer.ts'
 import { advertisedUrl, isLocal } from './config/addresses.ts'
 import { AdvertisedNames } from './config/advertised-names.ts'
 import { Certificates } from './config/certificates.ts'
@@ -26,7 +26,7 @@ import { type ClientListener, clientListener, type Listener, peerListener } from
 import { Membership, type PeerMessage, type Sightings } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
-import { BufferPools, lookEveryMs as roomsEveryMs } from './net/buffer-pools.ts'
+import { BufferPools, tickEveryMs as roomsEveryMs } from './net/buffer-pools.ts'
 import { PeerBufferPool } from './net/peer-buffer-pool.ts'
 import { CommandSamples } from './observability/command-samples.ts'
 import { EventLog } from './observability/event-log.ts'
@@ -335,7 +335,7 @@ export class CacheNode {
       },
     })
     this.#upkeep.start()
-    this.#stopRoomLooks = this.#timer.every(roomsEveryMs, () => this.pools.look())
+    this.#stopRoomLooks = this.#timer.every(roomsEveryMs, () => this.pools.tick())
     this.#stopNameLooks = this.#names.watch(this.#timer)
     this.#stopLooks = this.#timer.every(lookEveryMs, () => this.#look())
     this.#stopWatching.push(this.gate.watch(this.#timer))
@@ -417,7 +417,7 @@ export class CacheNode {
     const { ring } = this
     this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })
     if (isOtherRing) {
-      this.#clients.streams.tellRing(ring.checksum)
+      this.#clients.streams.notifyRingChange(ring.checksum)
       const members = ring.members.map((member) => member.name)
       const tokens = ring.tokensOf().get(this.config.name) ?? 0
       this.#options.logger.info({ ring: ring.checksum, members, tokens }, 'ring changed')

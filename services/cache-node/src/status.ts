@@ -6,7 +6,7 @@ import { hash32, tokenCount } from '@ringhold/sdk/ring'
 import type { Caches } from './config/caches.ts'
 import type { Explanation } from './http/admin/explain-route.ts'
 import type { Unreadiness } from './http/admin/health-routes.ts'
-import type { ProcessFigures } from './http/admin/metrics-route.ts'
+import type { ProcessMetrics } from './http/admin/metrics-route.ts'
 import { listedMax, type NodeStats } from './http/admin/stats-route.ts'
 import type { OwnCopy } from './http/keys/read.ts'
 import type { CacheNode } from './node.ts'
@@ -95,7 +95,7 @@ export function membersOf({ view }: CacheNode): ReadonlyMap<string, number> {
 }
 
 /** Returns the CPU time, memory use and start time of the process. */
-export function processFigures(): ProcessFigures {
+export function processFigures(): ProcessMetrics {
   const { user, system } = process.cpuUsage()
   const { rss, heapUsed } = process.memoryUsage()
   return {

@@ -1,46 +1,46 @@
 import { test } from 'tap'
-import { beatEveryMs, lateMsMax, Overload, requestsMin, takingMsMax } from '#node/net/load-shedding.js'
+import { acceptingMsMax, lateMsMax, Overload, overloadTickMs, requestsMin } from '#node/net/load-shedding.js'
 
 /** Node is an event loop in virtual time. */
 class Node {
   now = 5
-  readonly turns = { turn: 0 }
-  readonly overload = new Overload({ turns: this.turns, now: () => this.now })
-  #nextBeatAt = this.now + beatEveryMs
+  readonly turns = { iteration: 0 }
+  readonly overload = new Overload({ loop: this.turns, now: () => this.now })
+  #nextBeatAt = this.now + overloadTickMs
 
   /** take has so many requests come at once, each of which takes so long unless it is sent away, and returns how many were taken. */
   take(requests: number, workMs: number, refusalMs = 0): number {
     let taken = 0
-    this.turns.turn++
+    this.turns.iteration++
     for (let at = 0; at < requests; at++) {
       const isShed = this.overload.sheds()
       this.now += isShed ? refusalMs : workMs
       if (!isShed) taken++
     }
     if (this.now >= this.#nextBeatAt) {
-      this.overload.beat()
-      this.#nextBeatAt = this.now + beatEveryMs
+      this.overload.tick()
+      this.#nextBeatAt = this.now + overloadTickMs
     }
     return taken
   }
 }
 
 test('requests are shed once the event loop stays behind, not for one pause', async (t) => {
-  const late = beatEveryMs + lateMsMax + 1
+  const late = overloadTickMs + lateMsMax + 1
   const rows: [turnsMs: number[], sheds: boolean, requests?: number][] = [
     [[], false],
-    [[beatEveryMs, beatEveryMs + lateMsMax, beatEveryMs + lateMsMax], false],
+    [[overloadTickMs, overloadTickMs + lateMsMax, overloadTickMs + lateMsMax], false],
     [[60_000], false],
-    [[late, beatEveryMs, late], false],
+    [[late, overloadTickMs, late], false],
     [[late, late], true],
     [[late, late, late], false, requestsMin - 1],
-    [[late, late, ...Array.from({ length: 10 }, () => beatEveryMs)], false],
+    [[late, late, ...Array.from({ length: 10 }, () => overloadTickMs)], false],
   ]
   for (const [turnsMs, sheds, requests = requestsMin] of rows) {
     const node = new Node()
     for (const ms of turnsMs) node.take(requests, ms / requests)
     const taken = node.take(1_000, 1)
-    t.equal(taken, sheds ? takingMsMax : 1_000, `${requests} requests in each of ${turnsMs}`)
+    t.equal(taken, sheds ? acceptingMsMax : 1_000, `${requests} requests in each of ${turnsMs}`)
   }
 })
 

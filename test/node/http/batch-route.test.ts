@@ -125,7 +125,7 @@ test('a batch has bounds: commands, bytes that come, and values that go', async 
   await batch(rest, [{ type: 'set', key: 'k', value: 'x'.repeat(1_000_000) }])
   const { outcomes } = await batch(rest, Array(6).fill(get))
   t.strictSame(statusesOf(outcomes), [200, 200, 200, 200, 413, 413])
-  t.equal(rest.pools.commands.lentBytes, 0)
+  t.equal(rest.pools.commands.borrowedBytes, 0)
 })
 
 test('what is no batch is refused as a whole, and nothing is done', async (t) => {

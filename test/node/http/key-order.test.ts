@@ -53,8 +53,8 @@ test('a write waits for a read of the same key that is under way, and requests f
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { clientUrl: url, pools } = node
   await send(url, { method: 'PUT', path: pathOf('large'), body: Buffer.alloc(20_000, 'x') })
-  const { answers } = pools
-  const all = answers.take(answers.bytes, { onRoom: () => {}, evicted: () => {} }) as Uint8Array
+  const { replies: answers } = pools
+  const all = answers.take(answers.bytes, { onAvailable: () => {}, evicted: () => {} }) as Uint8Array
   const replies = sendBytes(url, [ask('GET', 'large'), put('large', 'new'), put('other', 'v'), last].join(''))
   await until(async () => (await send(url, { path: pathOf('other') })).status === 200, 'the other key to be written')
   t.equal((await send(url, { method: 'HEAD', path: pathOf('large') })).headers['content-length'], '20000')

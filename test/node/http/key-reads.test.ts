@@ -74,11 +74,11 @@ test('the request line may name the host, and the cache may be percent-encoded',
 test('a large value waits until there is room for it, a small one does not', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { clientUrl: url, pools } = node
-  const { answers: room } = pools
+  const { replies: room } = pools
   const values = [1, 2].map((byte) => Buffer.alloc(500_000, byte))
   for (const [at, body] of values.entries()) await send(url, { method: 'PUT', path: keyUrl(`large-${at}`), body })
   await send(url, { method: 'PUT', path: keyUrl('small'), body: 'v' })
-  const all = room.take(room.bytes, { onRoom: () => {}, evicted: () => {} }) as Uint8Array
+  const all = room.take(room.bytes, { onAvailable: () => {}, evicted: () => {} }) as Uint8Array
   const large = values.map((_, at) => send(url, { path: keyUrl(`large-${at}`) }))
   await until(() => room.waiting === 2, 'both to wait')
   t.match(await send(url, { path: keyUrl('small') }), { status: 200 })
@@ -88,5 +88,5 @@ test('a large value waits until there is room for it, a small one does not', asy
     t.equal(status, 200)
     t.ok(body.equals(values[at] as Buffer), 'each gets its own')
   }
-  await until(() => room.lentBytes === 0, 'all of the room to be given back')
+  await until(() => room.borrowedBytes === 0, 'all of the room to be given back')
 })

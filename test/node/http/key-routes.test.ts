@@ -294,7 +294,7 @@ test('a body gives back the room that it was lent, also where it is refused', as
   const take = pools.commands.take.bind(pools.commands)
   pools.commands.take = (bytes, user) => {
     const piece = take(bytes, user)
-    most = Math.max(most, pools.commands.lentBytes)
+    most = Math.max(most, pools.commands.borrowedBytes)
     return piece
   }
   for (const [query, statusCode] of [
@@ -304,10 +304,10 @@ test('a body gives back the room that it was lent, also where it is refused', as
   ] as const) {
     t.match(await app.inject({ method: 'PUT', url: url + query, payload }), { statusCode })
     t.ok(most >= 100_000, 'it was lent some')
-    t.equal(pools.commands.lentBytes, 0)
+    t.equal(pools.commands.borrowedBytes, 0)
     most = 0
   }
   t.match(await app.inject({ method: 'DELETE', url, payload }), { statusCode: 204 })
   t.match(await app.inject({ method: 'PUT', url, payload: Buffer.alloc(1_048_577) }), { statusCode: 413 })
-  t.strictSame([pools.commands.lentBytes, pools.commands.waiting], [0, 0])
+  t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [0, 0])
 })

@@ -35,7 +35,7 @@ for (const [name, requests] of rows) {
 
   test(`what answers hold comes back when the connection breaks, also of those that were queued: ${name}`, async (t) => {
     const [node] = (await startFleet(t, 1)) as [CacheNode]
-    const { answers } = node.pools
+    const { replies: answers } = node.pools
     await send(node.clientUrl, { method: 'PUT', path, body: value })
     const socket = connect(Number(new URL(node.clientUrl).port), '127.0.0.1')
     socket.on('error', () => {})
@@ -46,9 +46,9 @@ for (const [name, requests] of rows) {
       socket.pause()
     })
     socket.write(Buffer.from(requests, 'latin1'))
-    await until(() => heard > 0 && answers.lentBytes > 0, 'answers that are not sent yet')
+    await until(() => heard > 0 && answers.borrowedBytes > 0, 'answers that are not sent yet')
     socket.destroy()
-    await until(() => answers.lentBytes === 0 && answers.waiting === 0, 'room that came back')
+    await until(() => answers.borrowedBytes === 0 && answers.waiting === 0, 'room that came back')
     const { status, body } = await send(node.clientUrl, { path })
     t.equal(status, 200)
     t.equal(body.length, valueBytes)

@@ -77,7 +77,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   }
   const shortcut = new KeyReads({
     ...keys,
-    pool: pools.answers,
+    pool: pools.replies,
     ownCopy: () => ({ role: 'coordinator', hit: undefined }),
     onFault: (error) => t.fail(String(error)),
   })

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { test } from 'tap'
-import { AcceptBacklog, turnsToRead, waitedMsMin } from '#node/net/load-shedding.js'
+import { AcceptBacklog, iterationsToRead, waitedMsMin } from '#node/net/load-shedding.js'
 
 /** Plays turns of a tenth of the time that counts as long: `+` is one with a connection. */
 async function isLongAfter(turns: string): Promise<boolean> {
@@ -23,5 +23,5 @@ test('connections may have waited as long as each turn brings one, however short
 
 test('that holds until the last of them has been read', async (t) => {
   t.ok(await isLongAfter(`${'+'.repeat(20)}..`))
-  t.notOk(await isLongAfter('+'.repeat(20) + '.'.repeat(turnsToRead)))
+  t.notOk(await isLongAfter('+'.repeat(20) + '.'.repeat(iterationsToRead)))
 })

@@ -12,7 +12,7 @@ class Guest implements PoolUser {
   piece: Uint8Array | undefined
   isTold = false
   isEvicted = false
-  readonly onRoom = () => {
+  readonly onAvailable = () => {
     this.isTold = true
   }
   readonly evicted = () => {
@@ -23,7 +23,7 @@ class Guest implements PoolUser {
 test('what is lent stays within the room, never overlaps, and of those who wait the newest gets it first', async (t) => {
   const step = fc.tuple(fc.constantFrom('ask', 'give', 'leave'), fc.nat(7), fc.integer({ min: 1, max: 100 * kib }))
   const property = fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-    const room = new BufferPool({ bytes: 100 * kib, spareBytes: 10 * kib, looksMax: 8 })
+    const room = new BufferPool({ bytes: 100 * kib, spareBytes: 10 * kib, idleTicksMax: 8 })
     const guests = Array.from({ length: 8 }, () => new Guest())
     const queue: Guest[] = []
     for (const [what, number, bytes] of steps) {
@@ -49,7 +49,7 @@ test('what is lent stays within the room, never overlaps, and of those who wait 
       if (room.waiting !== queue.length || !isSound(room, guests)) return false
     }
     // All that is given back lets all go on: there is no deadlock.
-    for (let rounds = 0; rounds < 100 && room.lentBytes + queue.length > 0; rounds++) {
+    for (let rounds = 0; rounds < 100 && room.borrowedBytes + queue.length > 0; rounds++) {
       for (const guest of guests) if (guest.piece !== undefined) giveBack(room, guest)
       while (queue.at(-1)?.isTold) {
         const newest = queue.pop() as Guest
@@ -57,13 +57,13 @@ test('what is lent stays within the room, never overlaps, and of those who wait 
         if (!ask(room, newest)) return false
       }
     }
-    return room.lentBytes === 0 && room.waiting === 0
+    return room.borrowedBytes === 0 && room.waiting === 0
   })
   holds(t, 'a room under any interleaving', property)
 })
 
 test('who comes new finds room that is spared from those who wait, and of these the newest goes first', async (t) => {
-  const room = new BufferPool({ bytes: 100 * kib, spareBytes: 20 * kib, looksMax: 8 })
+  const room = new BufferPool({ bytes: 100 * kib, spareBytes: 20 * kib, idleTicksMax: 8 })
   const [first, second, oldest, newest, fresh] = [new Guest(), new Guest(), new Guest(), new Guest(), new Guest()]
   const pieces = [first, second].map((guest) => room.take(48 * kib, guest) as Uint8Array)
   for (const guest of [oldest, newest]) t.equal(room.take(48 * kib, guest), undefined)
@@ -78,14 +78,14 @@ test('who comes new finds room that is spared from those who wait, and of these 
 })
 
 test('who holds room without progress is evicted when others wait, and not before', async (t) => {
-  const room = new BufferPool({ bytes: 100 * kib, looksMax: 8 })
+  const room = new BufferPool({ bytes: 100 * kib, idleTicksMax: 8 })
   const [idle, busy, other] = [new Guest(), new Guest(), new Guest()]
   const piece = room.take(48 * kib, idle) as Uint8Array
   const used = room.take(52 * kib, busy) as Uint8Array
   const look = (times: number): void => {
     for (let at = 0; at < times; at++) {
       room.progress(used)
-      room.look()
+      room.tick()
     }
   }
   look(100)
@@ -103,19 +103,19 @@ test('who holds room without progress is evicted when others wait, and not befor
 
 test('the more wait, the sooner it is taken from who makes no progress', async (t) => {
   const looksWith = (waiting: number): number => {
-    const room = new BufferPool({ bytes: 100 * kib, looksMax: 8 })
+    const room = new BufferPool({ bytes: 100 * kib, idleTicksMax: 8 })
     const holder = new Guest()
     room.take(100 * kib, holder)
     for (let at = 0; at < waiting; at++) room.take(1, new Guest())
     let looks = 0
-    for (; !holder.isEvicted; looks++) room.look()
+    for (; !holder.isEvicted; looks++) room.tick()
     return looks
   }
   t.strictSame([1, 3, 1_000].map(looksWith), [5, 3, 3])
 })
 
 test('what cannot be lent is a mistake of the caller: more than there is, nothing, what was not lent', async (t) => {
-  const room = new BufferPool({ bytes: 100 * kib, looksMax: 8 })
+  const room = new BufferPool({ bytes: 100 * kib, idleTicksMax: 8 })
   const guest = new Guest()
   for (const bytes of [0, -1, Number.NaN, 100 * kib + 1]) t.throws(() => room.take(bytes, guest), TypeError)
   const piece = room.take(10, guest) as Uint8Array
@@ -140,5 +140,5 @@ function isSound(room: BufferPool, guests: readonly Guest[]): boolean {
     const before = pieces[index - 1]
     return before === undefined || before.byteOffset + before.length <= byteOffset
   })
-  return areApart && room.lentBytes <= room.bytes
+  return areApart && room.borrowedBytes <= room.bytes
 }

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import type { BufferPool } from '#node/net/buffer-pool.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { TurnClock } from '#node/net/slice.js'
+import { LoopCounter } from '#node/net/time-slice.js'
 import type { CommandResult } from '#node/replication/commands/executor.js'
 import type { HitSink } from '#node/replication/hit-sink.js'
 import type { SessionHandler } from '#node/session/handler.js'
@@ -56,8 +56,8 @@ class Talk {
   #unsent: { readonly bytes: Uint8Array; readonly done: (() => void) | undefined }[] = []
 
   constructor(handler: SessionHandler) {
-    this.session = new Session({ handler, port: this, turns: new TurnClock(), now: () => 0 })
-    this.session.greet()
+    this.session = new Session({ handler, port: this, loop: new LoopCounter(), now: () => 0 })
+    this.session.sendHello()
     this.session.receive(helloBytes())
   }
 
@@ -97,7 +97,7 @@ class Talk {
   destroy(): void {
     this.isDestroyed = true
     for (const { done } of this.#unsent.splice(0)) done?.()
-    this.session.cut()
+    this.session.abort()
   }
 }
 
@@ -121,7 +121,7 @@ test('a large command waits for room that others hold; small ones do not', async
   second.session.receive(b.slice(500_000))
   t.equal(second.listener.answers.length, 1)
   t.strictSame([sums.get('a'), sums.get('b')], [7 * large, 7 * large])
-  t.strictSame([pools.commands.lentBytes, pools.commands.waiting], [held, 0])
+  t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
 })
 
 test('a sender that stops within a large command is cut off when others wait for room, and these go on', async (t) => {
@@ -141,24 +141,24 @@ test('a sender that stops within a large command is cut off when others wait for
   t.ok(slow.isDestroyed)
   await nextTurn()
   t.equal(other.listener.answers.length, 1)
-  t.equal(pools.commands.lentBytes, held)
+  t.equal(pools.commands.borrowedBytes, held)
 })
 
 test('a length that is only announced holds no room', async (t) => {
   const pools = new BufferPools(0)
   const { session } = new Talk(newFace(pools).handler)
   session.receive(bytesOf([commands.set('a', new Uint8Array(large))]).slice(0, 4_096))
-  t.equal(pools.commands.lentBytes, 0)
+  t.equal(pools.commands.borrowedBytes, 0)
 })
 
 test('a large value waits for room that readers hold who do not read; small ones do not, and the order stays', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const [slow, other, third] = [new Talk(handler), new Talk(handler), new Talk(handler)]
-  const held = hold(pools.answers)
+  const held = hold(pools.replies)
   slow.isReading = false
   slow.session.receive(bytesOf([commands.get(String(large))]))
-  t.ok(pools.answers.lentBytes >= held + large)
+  t.ok(pools.replies.borrowedBytes >= held + large)
   other.session.receive(bytesOf([commands.get('1'), commands.get(String(large)), commands.get('2')]))
   t.strictSame(said(other), ['hit 1'])
   t.ok(other.isPaused)
@@ -168,14 +168,14 @@ test('a large value waits for room that readers hold who do not read; small ones
   await nextTurn()
   t.strictSame(said(other), ['hit 1', `hit ${large}`, 'hit 2'])
   t.notOk(other.isPaused)
-  t.strictSame([pools.answers.lentBytes, pools.answers.waiting, pools.ownBytes], [held, 0, 0])
+  t.strictSame([pools.replies.borrowedBytes, pools.replies.waiting, pools.unpooledBytes], [held, 0, 0])
 })
 
 test('a reader that does not read is cut off when others wait for its room', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const [slow, other] = [new Talk(handler), new Talk(handler)]
-  hold(pools.answers)
+  hold(pools.replies)
   slow.isReading = false
   slow.session.receive(bytesOf([commands.get(String(large))]))
   other.session.receive(bytesOf([commands.get(String(large))]))
@@ -200,7 +200,7 @@ test('who waits for room and is closed waits no more, and gives back what it has
   holder.destroy()
   await nextTurn()
   t.equal(last.listener.answers.length, 1)
-  t.strictSame([pools.commands.lentBytes, pools.commands.waiting], [held, 0])
+  t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
 })
 
 test('however many readers do not read, what lies ready for them is bounded for all together', async (t) => {
@@ -220,7 +220,7 @@ test('however many readers do not read, what lies ready for them is bounded for 
     await nextTurn()
   }
   t.ok(talks.every(({ listener }) => listener.answers.length === 400))
-  t.strictSame([pools.answers.lentBytes, pools.ownBytes], [0, 0])
+  t.strictSame([pools.replies.borrowedBytes, pools.unpooledBytes], [0, 0])
 })
 
 test('whatever is sent in whatever pieces, and read or not: all is answered, and the bounds are kept', async (t) => {
@@ -247,7 +247,7 @@ test('whatever is sent in whatever pieces, and read or not: all is answered, and
       return left.subarray(bytes)
     }
     const areKept = () =>
-      pools.commands.lentBytes <= pools.commands.bytes && pools.answers.lentBytes <= pools.answers.bytes
+      pools.commands.borrowedBytes <= pools.commands.bytes && pools.replies.borrowedBytes <= pools.replies.bytes
     for (const { who, isReading } of turns) {
       const side = sides[who % sides.length] as (typeof sides)[number]
       if (isReading) side.talk.read()
@@ -265,7 +265,7 @@ test('whatever is sent in whatever pieces, and read or not: all is answered, and
       await nextTurn()
       if (!areKept()) return false
     }
-    return isDone() && pools.commands.lentBytes + pools.answers.lentBytes + pools.ownBytes === 0
+    return isDone() && pools.commands.borrowedBytes + pools.replies.borrowedBytes + pools.unpooledBytes === 0
   })
   const details = await fc.check(property, { numRuns: 60 })
   t.ok(!details.failed, fc.defaultReportMessage(details) ?? '60 runs')
@@ -305,13 +305,13 @@ test('a reader with room lends what a frame takes, when more came of it than is 
 })
 
 function look(pools: BufferPools, times: number): void {
-  for (let at = 0; at < times; at++) pools.look()
+  for (let at = 0; at < times; at++) pools.tick()
 }
 
 /** Takes so much for good that one large thing fits at a time. */
 function hold(room: BufferPool): number {
-  room.take(room.bytes - 2 * large + 500_000, { onRoom: () => {}, evicted: () => {} })
-  return room.lentBytes
+  room.take(room.bytes - 2 * large + 500_000, { onAvailable: () => {}, evicted: () => {} })
+  return room.borrowedBytes
 }
 
 function said({ listener }: Talk): string[] {

@@ -3,20 +3,20 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
-import { connectionsMax, newListener, type Patience } from '#node/net/listener.js'
+import { connectionsMax, type ListenerTimeouts, newListener } from '#node/net/listener.js'
 import { sendBytes } from '../http/wire.ts'
 
 /** More than the system takes of what nobody reads. */
 const large = Buffer.alloc(32 * 1_048_576)
 
-const patience: Patience = { headMs: 150, requestMs: 300, silenceMs: 60_000, checkMs: 20 }
+const patience: ListenerTimeouts = { headMs: 150, requestMs: 300, silenceMs: 60_000, checkMs: 20 }
 
-async function impatient(t: Test, more: Partial<Patience> = {}): Promise<string> {
+async function impatient(t: Test, more: Partial<ListenerTimeouts> = {}): Promise<string> {
   return urlOf(await impatientListener(t, more))
 }
 
-async function impatientListener(t: Test, more: Partial<Patience>): Promise<FastifyInstance> {
-  const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), patience: { ...patience, ...more } })
+async function impatientListener(t: Test, more: Partial<ListenerTimeouts>): Promise<FastifyInstance> {
+  const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), timeouts: { ...patience, ...more } })
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, parsed) => parsed(null, body))
   app.put('/', async () => 'done')

@@ -33,7 +33,7 @@ async function listen(
   const certificates =
     options.certificates ?? new Certificates({ cert: file('n1.pem'), key: file('n1-key.pem'), ca: file('ca.pem') })
   const tls = { certificates, isMutual: false, isOptional: false, ...options }
-  const app = newListener({ self: 'n1', logger: silent, patience, tls })
+  const app = newListener({ self: 'n1', logger: silent, timeouts: patience, tls })
   upgradeTo(app.server, [], 'n1')
   app.get('/', async () => 'here')
   await app.listen({ host: '127.0.0.1', port: 0 })

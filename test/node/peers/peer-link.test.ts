@@ -230,7 +230,7 @@ test('large values arrive as they were, and no memory stays lent', async (t) => 
     outcomes,
     sizes.map((bytes) => ({ message: { reply: { ring: `${bytes} true` } } })),
   )
-  while (pool.lentBytes > 0) await new Promise((resolve) => setImmediate(resolve))
+  while (pool.borrowedBytes > 0) await new Promise((resolve) => setImmediate(resolve))
 })
 
 test('where a connection breaks in the middle, the memory that its two ends borrowed goes back', async (t) => {
@@ -242,7 +242,7 @@ test('where a connection breaks in the middle, the memory that its two ends borr
   t.match(await asked[0], { type: 'failed' })
   link.destroy()
   await Promise.all(asked)
-  while (pool.lentBytes > 0) await new Promise((resolve) => setImmediate(resolve))
+  while (pool.borrowedBytes > 0) await new Promise((resolve) => setImmediate(resolve))
 })
 
 test('a peer that does not know a request is never sent it; one that does is', async (t) => {

@@ -1,7 +1,7 @@
 import { Duplex } from 'node:stream'
 import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { TurnClock } from '#node/net/slice.js'
+import { LoopCounter } from '#node/net/time-slice.js'
 import { CommandStream, outputBytesMax } from '#node/session/command-stream.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { loneHandler } from './lone-handler.ts'
@@ -26,7 +26,10 @@ function slowStream() {
       throw error
     },
   }
-  const stream = new CommandStream({ socket, handler, turns: new TurnClock(), now: () => clock.now }, new Uint8Array(0))
+  const stream = new CommandStream(
+    { socket, handler, loop: new LoopCounter(), now: () => clock.now },
+    new Uint8Array(0),
+  )
   return { stream, socket, clock, read: () => written.shift()?.() }
 }
 

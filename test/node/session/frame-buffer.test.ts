@@ -44,7 +44,7 @@ test('frames come out as they came in, however chunks are cut, lent or given, an
           readSome(frames)
           continue
         }
-        frameBuffer.lend(chunk)
+        frameBuffer.receiveBorrowed(chunk)
         readSome(frames)
         frameBuffer.keep()
         chunk.fill(0xff)

@@ -35,7 +35,7 @@ test('a hit through the sink is the frame of its outcome', (t) => {
       writer.skip(before)
     }
     const sink = new HitFrame(straight)
-    sink.asked.id = id
+    sink.command.id = id
     sink.valueBytesMax = 1_048_576
     sink.now = 10
     if (hit(store, sink) !== 'hit') return false

@@ -1,10 +1,10 @@
 import { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { sliceMs, TurnClock } from '#node/net/slice.js'
+import { LoopCounter, sliceMs } from '#node/net/time-slice.js'
 import type { CommandResult } from '#node/replication/commands/executor.js'
 import { DeferredResult } from '#node/replication/commands/later.js'
 import type { SessionHandler } from '#node/session/handler.js'
-import { portionLooks, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
+import { checksBetweenFlushes, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import { defaultLimits, FrameWriter, RingholdError, writeRing, writeSignal } from '#sdk/protocol/index.js'
 import { bytesOf, commands, helloBytes, Listener } from './frames.ts'
 import { loneHandler } from './lone-handler.ts'
@@ -55,7 +55,7 @@ function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
     ...loneHandler,
     onFault: (error) => faults.push(error),
   }
-  const session = new Session({ handler, port, turns: new TurnClock(), now: () => 0, ...options })
+  const session = new Session({ handler, port, loop: new LoopCounter(), now: () => 0, ...options })
   return { session, listener, log, port, faults, pools }
 }
 
@@ -78,7 +78,7 @@ test('of many commands that one read brings, a portion is answered while the oth
   const { session, log, listener } = talked
   session.receive(helloBytes())
   session.receive(bytesOf(Array.from({ length: 300 }, () => commands.get('k'))))
-  const portion = portionLooks * 32
+  const portion = checksBetweenFlushes * 32
   t.strictSame(log, ['send', 'send', 'send'])
   t.equal(executed.indexOf(1), portion)
   t.equal(executed.indexOf(2), 2 * portion)
@@ -157,7 +157,7 @@ test('what is left of a lent chunk when the slice is used up is executed as it c
   const sent = Array.from({ length: 300 }, (_, at) => `key-${at}`)
   for (const part of [sent.slice(0, 200), sent.slice(200)]) {
     const chunk = new Uint8Array(bytesOf(part.map((key) => commands.get(key))))
-    session.receiveLent(chunk)
+    session.receiveBorrowed(chunk)
     chunk.fill(0xff)
   }
   t.ok(keys.length < 200, 'not all in one turn')
@@ -319,12 +319,12 @@ test('a session that is finished ends when all is answered, and with an error wi
 
 test('pings are answered, and news leave with the next write', async (t) => {
   const { session, listener } = talk(() => miss)
-  session.greet()
+  session.sendHello()
   const ping = new FrameWriter()
   writeSignal(ping, 'ping')
   session.receive(Buffer.concat([helloBytes(), ping.take()]))
-  session.tellRing('r2')
-  session.sayGoodbye()
+  session.notifyRingChange('r2')
+  session.sendGoodbye()
   await nextTurn()
   t.strictSame(
     listener.heard.map(({ said }) => said),

@@ -9,7 +9,7 @@ import { BufferPools } from '#node/net/buffer-pools.js'
 import { newListener } from '#node/net/listener.js'
 import { commandsRoute } from '#node/session/commands-route.js'
 import type { SessionHandler } from '#node/session/handler.js'
-import { type StreamPatience, Streams } from '#node/session/streams.js'
+import { Streams, type StreamTimeouts } from '#node/session/streams.js'
 import { commandsOffer, upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
@@ -19,7 +19,7 @@ import { loneHandler } from './lone-handler.ts'
 
 export async function streamNode(
   t: Test,
-  { patience, members }: { patience?: StreamPatience; members?: string[] } = {},
+  { timeouts, members }: { timeouts?: StreamTimeouts; members?: string[] } = {},
 ) {
   const rest = restApp(t, members)
   const pools = new BufferPools(0)
@@ -32,7 +32,7 @@ export async function streamNode(
     ...loneHandler,
     onFault: (error) => t.fail(String(error)),
   }
-  const streams = new Streams({ ...(patience && { patience }) })
+  const streams = new Streams({ ...(timeouts && { timeouts }) })
   const handlerOf = () => handler
   const offers = [commandsOffer({ streams, refusal: () => undefined, handlerOf })]
   const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }) })

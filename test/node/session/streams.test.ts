@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { test } from 'tap'
 import { outputBytes } from '#node/session/session.js'
-import { defaultStreamPatience } from '#node/session/streams.js'
+import { defaultStreamTimeouts } from '#node/session/streams.js'
 import { frameOverheadBytesMax } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { send, sendBytes } from '../http/wire.ts'
@@ -73,8 +73,8 @@ test('a request that would like another protocol is answered as if it had not as
 })
 
 test('silent connections are closed: without a greeting, and when nothing was heard for long', async (t) => {
-  const patience = { ...defaultStreamPatience, greetingMs: 50, silenceMs: 300, lookMs: 10 }
-  const { port, streams } = await streamNode(t, { patience })
+  const patience = { ...defaultStreamTimeouts, handshakeMs: 50, silenceMs: 300, checkMs: 10 }
+  const { port, streams } = await streamNode(t, { timeouts: patience })
   const mute = await openStream(t, port, { greet: false })
   const greeted = await openStream(t, port)
   await until(mute.isClosed, 'the end of the mute one')
@@ -84,8 +84,8 @@ test('silent connections are closed: without a greeting, and when nothing was he
 })
 
 test('a reader that does not read is paused, then cut off, and its commands do not pile up', async (t) => {
-  const patience = { ...defaultStreamPatience, stuckMs: 300, lookMs: 10 }
-  const { port, streams, pools } = await streamNode(t, { patience })
+  const patience = { ...defaultStreamTimeouts, stuckMs: 300, checkMs: 10 }
+  const { port, streams, pools } = await streamNode(t, { timeouts: patience })
   const other = await openStream(t, port)
   const slow = await openStream(t, port)
   slow.socket.write(bytesOf([commands.set('large', new Uint8Array(1_000_000))]))
@@ -102,7 +102,7 @@ test('a reader that does not read is paused, then cut off, and its commands do n
   // One answer on top of what may lie ready; without a pause it would be 2,000 MB.
   t.ok(most > 0 && most <= outputBytes + 1_000_000 + frameOverheadBytesMax, `${most} bytes`)
   t.equal(streams.unsentBytes, 0)
-  t.equal(pools.answers.lentBytes, 0, 'what it did not read has given its room back')
+  t.equal(pools.replies.borrowedBytes, 0, 'what it did not read has given its room back')
   slow.socket.resume()
   await until(slow.isClosed, 'the client sees it')
   t.ok(slow.listener.answers.length < 2_000)
@@ -111,7 +111,7 @@ test('a reader that does not read is paused, then cut off, and its commands do n
 test('leaving: goodbye, what is under way is answered, and then the client closes', async (t) => {
   const { port, streams } = await streamNode(t)
   const { socket, listener, isClosed } = await openStream(t, port)
-  streams.sayGoodbye()
+  streams.sendGoodbye()
   await until(() => listener.heard.at(-1)?.said === 'goodbye', 'goodbye')
   socket.write(bytesOf([commands.get('late')]))
   await until(() => listener.answers.length === 1, 'the answer to what crossed the goodbye')
@@ -122,7 +122,7 @@ test('leaving: goodbye, what is under way is answered, and then the client close
 test('the news of another ring reaches every stream', async (t) => {
   const { port, streams } = await streamNode(t)
   const all = await Promise.all(Array.from({ length: 10 }, () => openStream(t, port)))
-  streams.tellRing('0123456789abcdef')
+  streams.notifyRingChange('0123456789abcdef')
   await until(() => all.every(({ listener }) => listener.heard.at(-1)?.said === 'ring 0123456789abcdef'), 'the news')
 })
 

@@ -47,11 +47,11 @@ const needed: Readonly<Record<AccessRequest['type'], Scope>> = {
 }
 
 /** Returns whether a principal has the scope that a command needs. */
-export function allowed(pass: Principal, asked: AccessRequest): boolean {
-  if (pass === unrestricted) return true
+export function allowed(principal: Principal, access: AccessRequest): boolean {
+  if (principal === unrestricted) return true
   // A stream command decodes its cache name lazily, so the name is read only if there are per-cache scopes.
-  const scope = pass.caches.size === 0 ? undefined : pass.caches.get(asked.cache)
-  return scopes.indexOf(scope ?? pass.scope) >= scopes.indexOf(needed[asked.type])
+  const scope = principal.caches.size === 0 ? undefined : principal.caches.get(access.cache)
+  return scopes.indexOf(scope ?? principal.scope) >= scopes.indexOf(needed[access.type])
 }
 
 /** Returns the error for a principal that lacks the scope for a command. */

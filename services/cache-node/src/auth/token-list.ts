@@ -22,13 +22,13 @@ const quotaPattern = /^([1-9]\d{0,8})\/s$/
 
 interface HashedToken {
   readonly hash: Buffer
-  readonly pass: Principal
+  readonly principal: Principal
 }
 
 export class TokenList {
   readonly #holders: readonly HashedToken[]
   /** The principals, by the text of their line in the file. */
-  readonly #passes = new Map<string, Principal>()
+  readonly #principals = new Map<string, Principal>()
   /** The principal for clients without an access token. If undefined, they are refused. */
   readonly anonymous: Principal | undefined
 
@@ -55,18 +55,18 @@ export class TokenList {
       if (hash === undefined && name !== anonymous)
         throw bad(`"${name}" must be followed by "sha256:" and 64 lower-case hexadecimal digits`)
       const whole = words.join(' ')
-      const known = before === undefined ? undefined : before.#passes.get(whole)
-      const pass = known ?? passOf(name, rest, bad)
-      this.#passes.set(whole, pass)
-      if (hash === undefined) this.anonymous = pass
-      else holders.push({ hash: Buffer.from(hash, 'hex'), pass })
+      const known = before === undefined ? undefined : before.#principals.get(whole)
+      const principal = known ?? passOf(name, rest, bad)
+      this.#principals.set(whole, principal)
+      if (hash === undefined) this.anonymous = principal
+      else holders.push({ hash: Buffer.from(hash, 'hex'), principal })
     }
     this.#holders = holders
   }
 
   /** Returns whether a principal is still valid, meaning that its line is unchanged. */
-  has(pass: Principal): boolean {
-    return [...this.#passes.values()].includes(pass)
+  has(principal: Principal): boolean {
+    return [...this.#principals.values()].includes(principal)
   }
 
   /**
@@ -74,9 +74,9 @@ export class TokenList {
    */
   passOf(token: string): Principal | undefined {
     const hash = hashOf(token)
-    let pass: Principal | undefined
-    for (const holder of this.#holders) if (timingSafeEqual(holder.hash, hash)) pass = holder.pass
-    return pass
+    let principal: Principal | undefined
+    for (const holder of this.#holders) if (timingSafeEqual(holder.hash, hash)) principal = holder.principal
+    return principal
   }
 }
 

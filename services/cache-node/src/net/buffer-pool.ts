@@ -12,7 +12,7 @@
 /** A borrower of buffers, such as a session or an HTTP request. */
 export interface PoolUser {
   /** Called when a waiting user should retry. It must do so promptly, because other users wait behind it. */
-  readonly onRoom: () => void
+  readonly onAvailable: () => void
   /** Called when the user has held a buffer without progress while others wait. It must return the buffer. */
   readonly evicted: () => void
 }
@@ -22,7 +22,7 @@ export interface BufferPoolOptions {
   /** Capacity reserved for new arrivals, which waiting users do not get. Default: 0. */
   readonly spareBytes?: number
   /** How many ticks a borrower may go without progress before it is evicted, when few users are waiting. */
-  readonly looksMax: number
+  readonly idleTicksMax: number
 }
 
 interface Range {
@@ -30,10 +30,10 @@ interface Range {
   bytes: number
 }
 
-interface Lent extends Range {
+interface Loan extends Range {
   readonly user: PoolUser
   /** Ticks since the borrower last made progress. */
-  idleLooks: number
+  idleTicks: number
 }
 
 interface PoolWaiter {
@@ -42,25 +42,25 @@ interface PoolWaiter {
 }
 
 /** A borrower always gets at least this many ticks to show progress. */
-const looksMin = 2
+const idleTicksMin = 2
 
 /** Buffers are aligned to this many bytes. */
 const granuleBytes = 4_096
 
 export class BufferPool {
-  readonly #looksMax: number
+  readonly #idleTicksMax: number
   readonly #spareBytes: number
   readonly #memory: ArrayBuffer
   /** The free ranges, sorted by offset. Adjacent ranges are merged. */
   readonly #free: Range[]
   /** The borrowed buffers, by offset. */
-  readonly #lent = new Map<number, Lent>()
-  #lentBytes = 0
+  readonly #loans = new Map<number, Loan>()
+  #borrowedBytes = 0
   /** The wait queue, with the newest user last. */
   readonly #waiting: PoolWaiter[] = []
 
-  constructor({ bytes, spareBytes = 0, looksMax }: BufferPoolOptions) {
-    this.#looksMax = looksMax
+  constructor({ bytes, spareBytes = 0, idleTicksMax: looksMax }: BufferPoolOptions) {
+    this.#idleTicksMax = looksMax
     this.#spareBytes = spareBytes
     this.#memory = new ArrayBuffer(roundedUp(bytes))
     this.#free = [{ at: 0, bytes: this.bytes }]
@@ -72,8 +72,8 @@ export class BufferPool {
   }
 
   /** The number of bytes currently borrowed. */
-  get lentBytes(): number {
-    return this.#lentBytes
+  get borrowedBytes(): number {
+    return this.#borrowedBytes
   }
 
   /** The number of users waiting for a buffer. */
@@ -94,7 +94,7 @@ export class BufferPool {
       else waiting.bytes = bytes
       return undefined
     }
-    const piece = this.#lend(range, bytes, user)
+    const piece = this.#allocate(range, bytes, user)
     this.leave(user)
     return piece
   }
@@ -102,7 +102,7 @@ export class BufferPool {
   /** Borrows a buffer without queueing. Returns undefined if none is free or other users are waiting. */
   takeNow(bytes: number, user: PoolUser): Uint8Array | undefined {
     const range = this.#waiting.length === 0 ? this.#rangeOf(bytes) : undefined
-    return range && this.#lend(range, bytes, user)
+    return range && this.#allocate(range, bytes, user)
   }
 
   /** Returns whether a buffer belongs to this pool. */
@@ -112,18 +112,18 @@ export class BufferPool {
 
   /** Returns a borrowed buffer to the pool. */
   give(bytes: Uint8Array): void {
-    const lent = this.owns(bytes) ? this.#lent.get(bytes.byteOffset) : undefined
-    if (lent === undefined) throw new TypeError('the buffer is not currently borrowed from this pool')
-    this.#lent.delete(lent.at)
-    this.#lentBytes -= lent.bytes
-    this.#insert(lent)
-    this.#tellNewest()
+    const loan = this.owns(bytes) ? this.#loans.get(bytes.byteOffset) : undefined
+    if (loan === undefined) throw new TypeError('the buffer is not currently borrowed from this pool')
+    this.#loans.delete(loan.at)
+    this.#borrowedBytes -= loan.bytes
+    this.#insert(loan)
+    this.#notifyNewest()
   }
 
   /** Records that the borrower of a buffer has made progress, which postpones its eviction. */
   progress(bytes: Uint8Array): void {
-    const lent = this.owns(bytes) ? this.#lent.get(bytes.byteOffset) : undefined
-    if (lent !== undefined) lent.idleLooks = 0
+    const loan = this.owns(bytes) ? this.#loans.get(bytes.byteOffset) : undefined
+    if (loan !== undefined) loan.idleTicks = 0
   }
 
   /** Removes a user from the wait queue. */
@@ -131,15 +131,15 @@ export class BufferPool {
     const at = this.#waiting.findLastIndex((each) => each.user === user)
     if (at < 0) return
     this.#waiting.splice(at, 1)
-    this.#tellNewest()
+    this.#notifyNewest()
   }
 
   /** Runs one periodic tick, which evicts stalled borrowers. The more users wait per borrower, the sooner it evicts. */
-  look(): void {
-    const lent = [...this.#lent.values()]
-    const looksMax = Math.max(looksMin, (this.#looksMax * lent.length) / (lent.length + this.waiting))
-    for (const each of lent) {
-      if (++each.idleLooks > looksMax && this.waiting > 0) each.user.evicted()
+  tick(): void {
+    const loan = [...this.#loans.values()]
+    const idleTicksMax = Math.max(idleTicksMin, (this.#idleTicksMax * loan.length) / (loan.length + this.waiting))
+    for (const each of loan) {
+      if (++each.idleTicks > idleTicksMax && this.waiting > 0) each.user.evicted()
     }
   }
 
@@ -152,14 +152,14 @@ export class BufferPool {
     return this.#free.find((range) => range.bytes >= bytes)
   }
 
-  #lend(range: Range, bytes: number, user: PoolUser): Uint8Array {
+  #allocate(range: Range, bytes: number, user: PoolUser): Uint8Array {
     const { at } = range
     const taken = roundedUp(bytes)
     range.at += taken
     range.bytes -= taken
     if (range.bytes === 0) this.#free.splice(this.#free.indexOf(range), 1)
-    this.#lent.set(at, { at, bytes: taken, user, idleLooks: 0 })
-    this.#lentBytes += taken
+    this.#loans.set(at, { at, bytes: taken, user, idleTicks: 0 })
+    this.#borrowedBytes += taken
     return new Uint8Array(this.#memory, at, bytes)
   }
 
@@ -176,11 +176,11 @@ export class BufferPool {
     free.splice(first, (begin < at ? 1 : 0) + (end > at + bytes ? 1 : 0), { at: begin, bytes: end - begin })
   }
 
-  #tellNewest(): void {
+  #notifyNewest(): void {
     const newest = this.#waiting.at(-1)
     if (newest === undefined || this.#rangeOf(newest.bytes) === undefined) return
-    const isSpared = this.#lentBytes + newest.bytes <= this.bytes - this.#spareBytes
-    if (isSpared || this.#lentBytes === 0) newest.user.onRoom()
+    const leavesReserve = this.#borrowedBytes + newest.bytes <= this.bytes - this.#spareBytes
+    if (leavesReserve || this.#borrowedBytes === 0) newest.user.onAvailable()
   }
 }
 

@@ -11,16 +11,16 @@ import { setImmediate } from 'node:timers/promises'
 const lastReplies = new WeakMap<Socket, ServerResponse>()
 
 /** The callbacks to run when each connection closes. All responses on a connection share one `close` listener. */
-const endings = new WeakMap<Socket, Set<() => void>>()
+const closeCallbacks = new WeakMap<Socket, Set<() => void>>()
 
 /** Calls `run` once, when either the response or its connection closes. */
-export function whenOver(response: ServerResponse, run: () => void): void {
+export function whenClosed(response: ServerResponse, run: () => void): void {
   const { socket } = response.req
-  const ending = endingOf(socket)
+  const callbacks = closeCallbacksOf(socket)
   const once = () => {
-    if (ending.delete(once)) run()
+    if (callbacks.delete(once)) run()
   }
-  ending.add(once)
+  callbacks.add(once)
   response.once('close', once)
   if (socket.destroyed) process.nextTick(once)
 }
@@ -47,12 +47,12 @@ export function repliesSent(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     const last = lastReplyOf(socket)
     if (last === undefined) resolve()
-    else whenOver(last, resolve)
+    else whenClosed(last, resolve)
   })
 }
 
 /** Returns whether the response can no longer be delivered, because it or its socket was destroyed. */
-export function isCut({ destroyed, req }: ServerResponse): boolean {
+export function isAborted({ destroyed, req }: ServerResponse): boolean {
   return destroyed || req.socket.destroyed
 }
 
@@ -60,26 +60,26 @@ export function isCut({ destroyed, req }: ServerResponse): boolean {
  * Destroys the socket if the client has already hung up, which is likely if its request waited long in the kernel. This
  * takes two event-loop iterations, because Node.js reads the end of a stream later than the data before it.
  */
-export async function endSeen(socket: Socket): Promise<void> {
+export async function detectHangUp(socket: Socket): Promise<void> {
   await setImmediate()
   await setImmediate()
   if (socket.readableEnded) socket.destroy()
 }
 
 /** Destroys a response and its connection. */
-export function cut(response: ServerResponse): void {
+export function abortResponse(response: ServerResponse): void {
   // Destroying only the socket would not end a response that a test has injected.
   response.destroy()
   response.req.socket.destroy()
 }
 
-function endingOf(socket: Socket): Set<() => void> {
-  const known = endings.get(socket)
+function closeCallbacksOf(socket: Socket): Set<() => void> {
+  const known = closeCallbacks.get(socket)
   if (known !== undefined) return known
-  const ending = new Set<() => void>()
-  endings.set(socket, ending)
+  const callbacks = new Set<() => void>()
+  closeCallbacks.set(socket, callbacks)
   socket.once('close', () => {
-    for (const run of ending) run()
+    for (const run of callbacks) run()
   })
-  return ending
+  return callbacks
 }

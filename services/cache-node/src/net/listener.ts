@@ -12,19 +12,19 @@ import {
   answerProblems,
   answerUnknownRoutes,
   codedError,
+  parserError,
   problemReply,
   rawProblem,
-  type Served,
+  type ServedPath,
   sendProblem,
-  unreadable,
 } from './problems.ts'
-import { sliceMs } from './slice.ts'
 import { checkHead } from './strictness.ts'
+import { sliceMs } from './time-slice.ts'
 import { newTlsServer, servingEvent, type TlsOptions } from './tls-server.ts'
 import { requestLog } from './traces.ts'
 
 /** A fast path that serves some requests before they reach Fastify's router. */
-export interface Shortcut extends Served {
+export interface FastPath extends ServedPath {
   /** Handles a request and returns true, or returns false without side effects to leave it to the router. */
   take(request: IncomingMessage, response: ServerResponse): boolean
 }
@@ -33,8 +33,8 @@ export interface ListenerOptions {
   /** The name of this node. */
   readonly self: string
   readonly logger: FastifyBaseLogger
-  readonly patience?: Patience
-  readonly shortcut?: Shortcut
+  readonly timeouts?: ListenerTimeouts
+  readonly shortcut?: FastPath
   /**
    * Returns the error with which to reject a request before routing, or undefined to accept it. Default: accept all.
    */
@@ -46,7 +46,7 @@ export interface ListenerOptions {
 }
 
 /** A listener's timeouts in milliseconds. Node.js checks them every `checkMs`, so they can fire that much later. */
-export interface Patience {
+export interface ListenerTimeouts {
   /** The time allowed for the request headers to arrive, counted from when the connection is established. */
   readonly headMs: number
   /** The time allowed for the whole request to arrive. The default suits a megabyte over a slow link. */
@@ -59,7 +59,7 @@ export interface Patience {
   readonly checkMs: number
 }
 
-export const defaultPatience: Patience = {
+export const defaultListenerTimeouts: ListenerTimeouts = {
   headMs: 8_000,
   requestMs: 30_000,
   silenceMs: 72_000,
@@ -75,7 +75,7 @@ const paramCharsMax = 16_384
 /** Creates a Fastify instance with Ringhold's parsing rules, timeouts and error handling, but no routes. */
 export function newListener(options: ListenerOptions): FastifyInstance {
   const { self, logger, shortcut } = options
-  const late = new LateRequests(self)
+  const timedOut = new TimedOutRequests(self)
   const app = Fastify({
     loggerInstance: logger,
     // Requests are counted in metrics rather than logged, so they need no child logger.
@@ -95,12 +95,12 @@ export function newListener(options: ListenerOptions): FastifyInstance {
     },
     clientErrorHandler: async (error, socket) => {
       const pending = lastReplyOf(socket)
-      if (pending === undefined && error.code === 'ERR_HTTP_REQUEST_TIMEOUT') return late.add(socket)
+      if (pending === undefined && error.code === 'ERR_HTTP_REQUEST_TIMEOUT') return timedOut.add(socket)
       if (!socket.writable || error.code === 'ECONNRESET' || pending?.headersSent) return socket.destroy()
       // Answer earlier pipelined requests before reporting the malformed one. An incomplete request is never answered,
       // so do not wait for it.
       if (pending?.req.complete) await repliesSent(socket)
-      socket.end(rawProblem(unreadable(error), self))
+      socket.end(rawProblem(parserError(error), self))
     },
   })
   app.addHook('onRequest', ({ raw }, _reply, done) => {
@@ -115,13 +115,13 @@ export function newListener(options: ListenerOptions): FastifyInstance {
   })
   answerProblems(app, self)
   answerUnknownRoutes(app, self, shortcut === undefined ? [] : [shortcut])
-  hearOutTooLargeBodies(app)
-  sayGoodbye(app)
+  drainOversizedBodies(app)
+  closeConnectionsOnShutdown(app)
   return app
 }
 
 function newServer(routes: RequestListener, options: ListenerOptions): Server {
-  const { patience = defaultPatience, shortcut, tls, self, refusal, addressLimit, logger } = options
+  const { timeouts: patience = defaultListenerTimeouts, shortcut, tls, self, refusal, addressLimit, logger } = options
   const log = requestLog(logger)
   const settings = {
     headersTimeout: patience.headMs,
@@ -159,7 +159,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
  * After a 413, discards the rest of the body until the request timeout. Fastify would close the connection instead, and
  * a client that is still sending could get a TCP reset before it reads the reply.
  */
-function hearOutTooLargeBodies(app: FastifyInstance): void {
+function drainOversizedBodies(app: FastifyInstance): void {
   app.addHook('onSend', (request, reply, _payload, done) => {
     if (reply.statusCode === 413) {
       reply.removeHeader('connection')
@@ -170,7 +170,7 @@ function hearOutTooLargeBodies(app: FastifyInstance): void {
 }
 
 /** During shutdown, adds `Connection: close` to the last reply on each connection, including requests in flight. */
-function sayGoodbye(app: FastifyInstance): void {
+function closeConnectionsOnShutdown(app: FastifyInstance): void {
   const connections = new Set<Socket>()
   app.server.on(servingEvent(app.server), (socket: Socket) => {
     // The event fires again for the same socket after each declined upgrade.
@@ -189,10 +189,10 @@ function sayGoodbye(app: FastifyInstance): void {
 }
 
 /** A connection whose request timed out. */
-interface Late {
+interface TimedOutConnection {
   readonly socket: Socket
   /** Returns whether a request has arrived since the timeout. */
-  readonly hasCome: () => boolean
+  readonly hasRequest: () => boolean
 }
 
 /**
@@ -200,10 +200,10 @@ interface Late {
  * time slices. If this process was paused, a request may have arrived unread; it is read before the first slice and
  * served.
  */
-export class LateRequests {
+export class TimedOutRequests {
   /** The name of this node. */
   readonly #self: string
-  #waiting: Late[] = []
+  #waiting: TimedOutConnection[] = []
 
   constructor(self: string) {
     this.#self = self
@@ -211,7 +211,7 @@ export class LateRequests {
 
   /** Queues a connection to be answered with 408 and closed. */
   add(socket: Socket): void {
-    if (this.#waiting.push({ socket, hasCome: hasNewReply(socket) }) === 1) setImmediate(() => this.#endSome())
+    if (this.#waiting.push({ socket, hasRequest: hasNewReply(socket) }) === 1) setImmediate(() => this.#endSome())
   }
 
   #endSome(): void {
@@ -219,7 +219,7 @@ export class LateRequests {
     const until = performance.now() + sliceMs
     let ended = 0
     do {
-      const { socket, hasCome } = this.#waiting[ended++] as Late
+      const { socket, hasRequest: hasCome } = this.#waiting[ended++] as TimedOutConnection
       // Destroy the socket after the reply, because a silent client may never close its side.
       if (socket.writable && !hasCome()) socket.end(reply, () => socket.destroy())
     } while (ended < this.#waiting.length && performance.now() < until)

@@ -7,66 +7,66 @@
  * keeps working and answers those quickly. One late tick may be a pause of the whole machine. Late ticks with few
  * requests are caused by other processes, and shedding would not help.
  */
-import type { TurnClock } from './slice.ts'
+import type { LoopCounter } from './time-slice.ts'
 
 /** The interval between calls of `Overload.tick()`. */
-export const beatEveryMs = 100
+export const overloadTickMs = 100
 /** A tick counts as late if it is delayed by more than this. */
 export const lateMsMax = 500
 /** The node is overloaded after this many consecutive late ticks, each with at least `requestsMin` new requests. */
-const lateBeatsMin = 2
+const lateTicksMin = 2
 export const requestsMin = 100
 /** An overloaded node accepts requests only for this long in each event-loop iteration. */
-export const takingMsMax = 100
+export const acceptingMsMax = 100
 /** The overload ends after this many ticks in which no request was shed. */
-const calmBeats = 10
+const recoveryTicks = 10
 
 export interface OverloadOptions {
-  readonly turns: Pick<TurnClock, 'turn'>
+  readonly loop: Pick<LoopCounter, 'iteration'>
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
 }
 
 export class Overload {
-  readonly #turns: Pick<TurnClock, 'turn'>
+  readonly #loop: Pick<LoopCounter, 'iteration'>
   readonly #now: () => number
-  #beatAt: number
-  #lateBeats = 0
+  #tickAt: number
+  #lateTicks = 0
   #requests = 0
   /** Ticks left until the overload ends, or 0 if the node is not overloaded. */
-  #fullBeats = 0
-  #turn = -1
-  #turnBegunAt = 0
+  #overloadedTicks = 0
+  #iteration = -1
+  #iterationStartedAt = 0
 
-  constructor({ turns, now }: OverloadOptions) {
-    this.#turns = turns
+  constructor({ loop: turns, now }: OverloadOptions) {
+    this.#loop = turns
     this.#now = now
-    this.#beatAt = now()
+    this.#tickAt = now()
   }
 
   /** Measures the event-loop delay and updates the overload state. Call it every `overloadTickMs`. */
-  beat(): void {
+  tick(): void {
     const now = this.#now()
-    const isLate = now - this.#beatAt - beatEveryMs > lateMsMax && this.#requests >= requestsMin
+    const isLate = now - this.#tickAt - overloadTickMs > lateMsMax && this.#requests >= requestsMin
     this.#requests = 0
-    this.#lateBeats = isLate ? this.#lateBeats + 1 : 0
-    this.#beatAt = now
-    if (this.#lateBeats >= lateBeatsMin) this.#fullBeats = calmBeats
-    else if (this.#fullBeats > 0) this.#fullBeats--
+    this.#lateTicks = isLate ? this.#lateTicks + 1 : 0
+    this.#tickAt = now
+    if (this.#lateTicks >= lateTicksMin) this.#overloadedTicks = recoveryTicks
+    else if (this.#overloadedTicks > 0) this.#overloadedTicks--
   }
 
   /** Counts a request and returns whether it should be shed. */
   sheds(): boolean {
     this.#requests++
-    if (this.#fullBeats === 0) return false
+    if (this.#overloadedTicks === 0) return false
     const now = this.#now()
-    const { turn } = this.#turns
-    if (turn !== this.#turn) {
-      this.#turn = turn
-      this.#turnBegunAt = now
+    const { iteration } = this.#loop
+    if (iteration !== this.#iteration) {
+      this.#iteration = iteration
+      this.#iterationStartedAt = now
     }
-    if (now - this.#turnBegunAt < takingMsMax) return false
-    this.#fullBeats = calmBeats
+    if (now - this.#iterationStartedAt < acceptingMsMax) return false
+    this.#overloadedTicks = recoveryTicks
     return true
   }
 }
@@ -80,13 +80,13 @@ export class Overload {
 /** The accept backlog counts as long once every event-loop iteration for this long has accepted a connection. */
 export const waitedMsMin = 100
 /** A connection's first request is read within this many event-loop iterations after it was accepted. */
-export const turnsToRead = 4
+export const iterationsToRead = 4
 
 export class AcceptBacklog {
   readonly #now: () => number
   #emptyAt = 0
   /** Event-loop iterations since the last accepted connection. Counting stops at `iterationsToRead`. */
-  #turns = turnsToRead
+  #iterations = iterationsToRead
   /** Whether a request that is read now may have waited a long time in the accept backlog. */
   isLong = false
 
@@ -97,14 +97,14 @@ export class AcceptBacklog {
 
   /** Records a newly accepted connection. */
   accepted(): void {
-    if (this.#turns === turnsToRead) setImmediate(this.#countTurn)
-    if (this.#turns > 1) this.#emptyAt = this.#now()
+    if (this.#iterations === iterationsToRead) setImmediate(this.#countIteration)
+    if (this.#iterations > 1) this.#emptyAt = this.#now()
     else this.isLong ||= this.#now() - this.#emptyAt >= waitedMsMin
-    this.#turns = 0
+    this.#iterations = 0
   }
 
-  readonly #countTurn = (): void => {
-    if (++this.#turns < turnsToRead) setImmediate(this.#countTurn)
+  readonly #countIteration = (): void => {
+    if (++this.#iterations < iterationsToRead) setImmediate(this.#countIteration)
     else this.isLong = false
   }
 }

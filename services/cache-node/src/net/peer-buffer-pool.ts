@@ -14,7 +14,7 @@ import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
 /** Smaller values are not pooled, because garbage collection is cheaper for them. */
-const roomyBytesMin = 32_768
+const pooledBytesMin = 32_768
 /**
  * Very small values share garbage-collected slabs of this size, because a separate allocation would take longer than
  * storing the value.
@@ -27,7 +27,7 @@ const bytesMin = 8 * 2 ** 20
 const bytesMax = 64 * 2 ** 20
 
 /** The pool's only user. Its callbacks never run, because nothing waits for this pool. */
-const user: PoolUser = { onRoom: () => {}, evicted: () => {} }
+const user: PoolUser = { onAvailable: () => {}, evicted: () => {} }
 
 export class PeerBufferPool implements FrameRoom, ValueMemory {
   /** The same pool, with sizes rounded up for the growing buffers of frame writers. */
@@ -36,58 +36,58 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
     takeOrWait: (bytes) => this.take(stepped(bytes)),
     give: (bytes) => this.give(bytes),
   }
-  readonly #room: BufferPool
+  readonly #pool: BufferPool
   /** Borrowed buffers that were allocated outside the pool because it was full. */
-  readonly #own = new Set<ArrayBufferLike>()
-  #ownBytes = 0
+  readonly #unpooled = new Set<ArrayBufferLike>()
+  #unpooledBytes = 0
   #slab = new ArrayBuffer(slabBytes)
   #slabUsed = 0
 
   /** Sizes the pool in proportion to `memoryBytes`, the node's memory for entries. */
   constructor(memoryBytes: number) {
     const bytes = Math.min(bytesMax, Math.max(bytesMin, memoryBytes * share))
-    this.#room = new BufferPool({ bytes, looksMax: Number.POSITIVE_INFINITY })
+    this.#pool = new BufferPool({ bytes, idleTicksMax: Number.POSITIVE_INFINITY })
   }
 
   /** The capacity of the pool in bytes. */
   get bytes(): number {
-    return this.#room.bytes
+    return this.#pool.bytes
   }
 
   /** The number of bytes currently borrowed, including buffers allocated outside the pool. */
-  get lentBytes(): number {
-    return this.#room.lentBytes + this.#ownBytes
+  get borrowedBytes(): number {
+    return this.#pool.borrowedBytes + this.#unpooledBytes
   }
 
   /** Borrows a buffer of `bytes`. It is not zeroed and may hold old data. */
   take(bytes: number): Uint8Array {
-    const piece = this.#room.takeNow(bytes, user)
+    const piece = this.#pool.takeNow(bytes, user)
     if (piece !== undefined) return piece
-    const own = new Uint8Array(bytes)
-    this.#own.add(own.buffer)
-    this.#ownBytes += bytes
-    return own
+    const unpooled = new Uint8Array(bytes)
+    this.#unpooled.add(unpooled.buffer)
+    this.#unpooledBytes += bytes
+    return unpooled
   }
 
   /** Returns a borrowed buffer to the pool, or frees it if it was allocated separately. */
   give(bytes: Uint8Array): void {
-    if (this.#room.owns(bytes)) this.#room.give(bytes)
-    else if (this.#own.delete(bytes.buffer)) {
-      this.#ownBytes -= bytes.buffer.byteLength
+    if (this.#pool.owns(bytes)) this.#pool.give(bytes)
+    else if (this.#unpooled.delete(bytes.buffer)) {
+      this.#unpooledBytes -= bytes.buffer.byteLength
       free(bytes)
     } else throw new TypeError('the buffer is not currently borrowed from this pool')
   }
 
   /** Returns a copy of a value. Pass the copy to `release` when it is no longer needed. */
   copy(value: Uint8Array): Uint8Array {
-    const copy = value.length < roomyBytesMin ? this.#small(value.length) : this.take(value.length)
+    const copy = value.length < pooledBytesMin ? this.#small(value.length) : this.take(value.length)
     copy.set(value)
     return copy
   }
 
   /** Frees a buffer that `copy` returned. It must not be read afterwards. */
   release(copy: Uint8Array): void {
-    if (copy.length >= roomyBytesMin) this.give(copy)
+    if (copy.length >= pooledBytesMin) this.give(copy)
   }
 
   #small(bytes: number): Uint8Array {
@@ -106,6 +106,6 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
  * to `stepBytes` and then grow in steps of that size.
  */
 function stepped(bytes: number): number {
-  const usual = Math.max(roomyBytesMin, 2 ** Math.ceil(Math.log2(bytes)))
-  return usual <= stepBytes ? usual : Math.ceil(bytes / stepBytes) * stepBytes
+  const doubled = Math.max(pooledBytesMin, 2 ** Math.ceil(Math.log2(bytes)))
+  return doubled <= stepBytes ? doubled : Math.ceil(bytes / stepBytes) * stepBytes
 }

@@ -86,7 +86,7 @@ export function codedError(raised: Error, url: string): RingholdError {
 }
 
 /** Converts an error from Node's HTTP parser to a RingholdError with the status that Node.js would have sent. */
-export function unreadable({ code }: NodeJS.ErrnoException): RingholdError {
+export function parserError({ code }: NodeJS.ErrnoException): RingholdError {
   const detail = `the request is not valid HTTP (${code})`
   switch (code) {
     case 'ERR_HTTP_REQUEST_TIMEOUT':
@@ -105,7 +105,7 @@ function hasKey(url: string): boolean {
 }
 
 /** A route pattern, such as `/v1/caches/:cache`, and the HTTP methods that it supports. */
-export interface Served {
+export interface ServedPath {
   readonly url: string
   readonly methods: readonly string[]
 }
@@ -114,7 +114,7 @@ export interface Served {
  * Answers a request that matches no route: 405 with an Allow header if its path supports other methods, and 404
  * otherwise. Call it before adding routes. `beside` lists the paths that are served outside the router.
  */
-export function answerUnknownRoutes(app: FastifyInstance, self: string, beside: readonly Served[]): void {
+export function answerUnknownRoutes(app: FastifyInstance, self: string, beside: readonly ServedPath[]): void {
   const methodsOf = new Map(beside.map(({ url, methods }) => [url, new Set(methods)]))
   app.addHook('onRoute', ({ url, method }) => {
     const known = methodsOf.get(url) ?? new Set()

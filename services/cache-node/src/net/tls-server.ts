@@ -40,22 +40,22 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
   certificates.onChange(() => server.setSecureContext(certificates.options))
   // By default, a failed handshake would get an HTTP error reply, which the client could not read.
   server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket: TLSSocket) => socket.destroy())
-  const shakeHands = server.listeners('connection') as ((socket: Socket) => void)[]
+  const handshakeListeners = server.listeners('connection') as ((socket: Socket) => void)[]
   /**
    * Connections that have not finished the handshake, by remote address and port. On shutdown, Node.js closes only
    * those that have reached its HTTP layer.
    */
-  const early = new Map<string, Socket>()
+  const handshaking = new Map<string, Socket>()
   const closeIdle = server.closeIdleConnections.bind(server)
   server.closeIdleConnections = () => {
     closeIdle()
-    for (const socket of early.values()) socket.destroy()
+    for (const socket of handshaking.values()) socket.destroy()
   }
-  server.on('secureConnection', (socket) => early.delete(originOf(socket)))
+  server.on('secureConnection', (socket) => handshaking.delete(originOf(socket)))
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {
     const origin = originOf(socket)
-    early.set(origin, socket)
-    socket.once('close', () => early.delete(origin))
+    handshaking.set(origin, socket)
+    socket.once('close', () => handshaking.delete(origin))
     const giveUp = () => socket.destroy()
     socket.on('error', giveUp)
     socket.setTimeout(handshakeMs, giveUp)
@@ -66,7 +66,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
       socket.setTimeout(0, giveUp).off('timeout', giveUp).off('error', giveUp)
       socket.unshift(first)
       if (first[0] !== handshakeByte) serve(server, socket)
-      else for (const shake of shakeHands) shake.call(server, socket)
+      else for (const startHandshake of handshakeListeners) startHandshake.call(server, socket)
     })
   })
   return server

@@ -20,7 +20,7 @@ export function traceOf({ headers }: IncomingMessage): { readonly traceparent?: 
 export function requestLog(
   logger: FastifyBaseLogger,
 ): ((request: IncomingMessage, response: ServerResponse) => void) | undefined {
-  if (!isTalkative(logger)) return undefined
+  if (!isDebugEnabled(logger)) return undefined
   return (request, response) => {
     const trace = traceOf(request)
     if (trace.traceparent === undefined) return
@@ -36,7 +36,7 @@ export function requestLog(
 
 /** Returns a function that logs each traced command when it completes, or undefined if debug logging is off. */
 export function commandLog(logger: FastifyBaseLogger): SessionHandler['trace'] {
-  if (!isTalkative(logger)) return undefined
+  if (!isDebugEnabled(logger)) return undefined
   return (traceparent, { type: command, cache }) => {
     const begunAt = performance.now()
     return () => {
@@ -46,6 +46,6 @@ export function commandLog(logger: FastifyBaseLogger): SessionHandler['trace'] {
   }
 }
 
-function isTalkative({ level }: FastifyBaseLogger): boolean {
+function isDebugEnabled({ level }: FastifyBaseLogger): boolean {
   return level === 'debug' || level === 'trace'
 }

@@ -11,7 +11,7 @@
 import type { Duplex } from 'node:stream'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
-import { sliceMs } from '../net/slice.ts'
+import { sliceMs } from '../net/time-slice.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
 import { lendReads } from '../runtime/tuning/lent-reads.ts'
 import type { Bond } from './keyring.ts'

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
-import type { Offer, Welcome } from '../session/upgrade.ts'
+import type { AcceptedUpgrade, UpgradeOffer } from '../session/upgrade.ts'
 import { Connection } from './connection.ts'
 import type { Bond, Keyring } from './keyring.ts'
 import type { MessageWriter, Protocol } from './protocol.ts'
@@ -68,7 +68,7 @@ export class PeerServer<Request, Reply> {
   }
 
   /** The protocol upgrade to register with the peer listener. */
-  get offer(): Offer {
+  get offer(): UpgradeOffer {
     const { name, path } = this.#options.protocol
     return { protocol: name, path, welcome: (request) => this.#welcome(request) }
   }
@@ -90,7 +90,7 @@ export class PeerServer<Request, Reply> {
     }
   }
 
-  #welcome(request: IncomingMessage): Welcome | RingholdError {
+  #welcome(request: IncomingMessage): AcceptedUpgrade | RingholdError {
     const { protocol, keyring, refusal } = this.#options
     const knows = protocol.additions?.known ?? 0
     const welcomed = keyring.welcome(protocol.name, request.headers, knows)

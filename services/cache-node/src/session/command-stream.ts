@@ -1,9 +1,9 @@
 /** Runs a binary protocol session over an upgraded socket. */
 import type { Duplex } from 'node:stream'
-import type { TurnClock } from '../net/slice.ts'
+import type { LoopCounter } from '../net/time-slice.ts'
 import { lendReads } from '../runtime/tuning/lent-reads.ts'
 import type { SessionHandler } from './handler.ts'
-import type { Port } from './session.ts'
+import type { SessionTransport } from './session.ts'
 import { Session } from './session.ts'
 
 /**
@@ -18,51 +18,51 @@ const copiedBytesMax = 4_096
 export interface CommandStreamOptions {
   readonly socket: Duplex
   readonly handler: SessionHandler
-  readonly turns: TurnClock
+  readonly loop: LoopCounter
   readonly now: () => number
 }
 
-export class CommandStream implements Port {
+export class CommandStream implements SessionTransport {
   readonly session: Session
   readonly handler: SessionHandler
   readonly openedMs: number
   readonly #socket: Duplex
   readonly #now: () => number
-  #heardMs: number
+  #receivedMs: number
   #isPaused = false
   #sentBytes = 0
   /** When the client stopped reading its pending output. `#drainedBytes` is the total it had read at the last check. */
   #stuckSinceMs: number | undefined
-  #takenBytes = 0
+  #drainedBytes = 0
 
   /** `head` holds any bytes that arrived after the upgrade request. */
-  constructor({ socket, handler, turns, now }: CommandStreamOptions, head: Uint8Array) {
+  constructor({ socket, handler, loop: turns, now }: CommandStreamOptions, head: Uint8Array) {
     this.#socket = socket
     this.handler = handler
     this.#now = now
     this.openedMs = now()
-    this.#heardMs = this.openedMs
-    this.session = new Session({ handler, port: this, turns, now })
+    this.#receivedMs = this.openedMs
+    this.session = new Session({ handler, port: this, loop: turns, now })
     socket.on('data', (chunk: Uint8Array) => {
-      this.#heardMs = this.#now()
+      this.#receivedMs = this.#now()
       this.session.receive(chunk)
     })
     lendReads(socket, (chunk) => {
-      this.#heardMs = this.#now()
-      this.session.receiveLent(chunk)
+      this.#receivedMs = this.#now()
+      this.session.receiveBorrowed(chunk)
     })
     socket.on('drain', () => this.session.drained())
     socket.on('end', () => this.session.finish())
     // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.session.cut())
-    this.session.greet()
+    socket.on('close', () => this.session.abort())
+    this.session.sendHello()
     if (head.length > 0) this.session.receive(head)
   }
 
   /** Returns how long the client has sent nothing. Time during which the node has paused reading does not count. */
   silentMs(now: number): number {
-    return this.#isPaused ? 0 : now - this.#heardMs
+    return this.#isPaused ? 0 : now - this.#receivedMs
   }
 
   /** Bytes waiting in the socket's output buffer, which the kernel has not accepted yet. */
@@ -74,9 +74,9 @@ export class CommandStream implements Port {
   stuckMs(now: number): number {
     const { unsentBytes } = this
     // Measure progress by the bytes drained. The unsent count can stay constant while replies of equal size flow.
-    const takenBytes = this.#sentBytes - unsentBytes
-    if (unsentBytes === 0 || takenBytes > this.#takenBytes) this.#stuckSinceMs = undefined
-    this.#takenBytes = takenBytes
+    const drainedBytes = this.#sentBytes - unsentBytes
+    if (unsentBytes === 0 || drainedBytes > this.#drainedBytes) this.#stuckSinceMs = undefined
+    this.#drainedBytes = drainedBytes
     if (unsentBytes > 0) this.#stuckSinceMs ??= now
     return this.#stuckSinceMs === undefined ? 0 : now - this.#stuckSinceMs
   }
@@ -107,7 +107,7 @@ export class CommandStream implements Port {
 
   resume(): void {
     this.#isPaused = false
-    this.#heardMs = this.#now()
+    this.#receivedMs = this.#now()
     this.#socket.resume()
   }
 

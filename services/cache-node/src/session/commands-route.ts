@@ -14,11 +14,11 @@ import {
   RingholdError,
 } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
-import { cut, whenOver } from '../net/connection-end.ts'
-import { TurnClock } from '../net/slice.ts'
+import { abortResponse, whenClosed } from '../net/connection-end.ts'
+import { LoopCounter } from '../net/time-slice.ts'
 import { isFromWire } from '../runtime/tuning/free.ts'
 import type { SessionHandler } from './handler.ts'
-import type { Port } from './session.ts'
+import type { SessionTransport } from './session.ts'
 import { outputBytes, Session } from './session.ts'
 
 export interface CommandsRouteOptions {
@@ -33,7 +33,7 @@ const schema = {
 }
 
 export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, { handlerOf }, done) => {
-  const turns = new TurnClock()
+  const loop = new LoopCounter()
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(framesContentType, (_request, _body, parsed) => parsed(null))
   app.addContentTypeParser('*', (_request, _body, parsed) => {
@@ -51,14 +51,14 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
     if (Number(headers['content-length'] ?? 0) > bodyBytesMax) throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE')
     const { raw } = reply
     reply.hijack()
-    const port = new ReplyPort({ request, raw, ring: handler.ringChecksum(), onSent: () => session.drained() })
+    const port = new ReplyTransport({ request, raw, ring: handler.ringChecksum(), onSent: () => session.drained() })
     const now = () => performance.now()
-    const session = new Session({ handler, port, turns, now, commandsMax: batchCommandsMax })
-    whenOver(raw, () => {
-      session.cut()
+    const session = new Session({ handler, port, loop, now, commandsMax: batchCommandsMax })
+    whenClosed(raw, () => {
+      session.abort()
       port.closed()
     })
-    session.greet()
+    session.sendHello()
     let bytes = 0
     request.on('data', (chunk: Buffer) => {
       bytes += chunk.length
@@ -70,7 +70,7 @@ export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, 
   done()
 }
 
-interface ReplyPortOptions {
+interface ReplyTransportOptions {
   readonly request: IncomingMessage
   readonly raw: ServerResponse
   readonly ring: string
@@ -79,11 +79,11 @@ interface ReplyPortOptions {
 }
 
 /** A session transport that writes to an HTTP response. It buffers the reply until it is complete or too large. */
-class ReplyPort implements Port {
+class ReplyTransport implements SessionTransport {
   readonly #request: IncomingMessage
   readonly #raw: ServerResponse
   /** The completion callbacks of writes that have not been sent yet. */
-  readonly #dones = new Set<() => void>()
+  readonly #writeCallbacks = new Set<() => void>()
   readonly #onSent: () => void
   /**
    * The unsent bytes are counted here because Node's count is unreliable for a pipelined response: `drain` is emitted
@@ -93,7 +93,7 @@ class ReplyPort implements Port {
   #held: Uint8Array[] = []
   #heldBytes = 0
 
-  constructor({ request, raw, ring, onSent }: ReplyPortOptions) {
+  constructor({ request, raw, ring, onSent }: ReplyTransportOptions) {
     this.#request = request
     this.#raw = raw
     this.#onSent = onSent
@@ -136,7 +136,7 @@ class ReplyPort implements Port {
   }
 
   destroy(): void {
-    cut(this.#raw)
+    abortResponse(this.#raw)
   }
 
   /**
@@ -145,16 +145,16 @@ class ReplyPort implements Port {
    */
   closed(): void {
     this.#held = []
-    for (const done of this.#dones) done()
-    this.#dones.clear()
+    for (const done of this.#writeCallbacks) done()
+    this.#writeCallbacks.clear()
   }
 
   #write(bytes: Uint8Array, done?: () => void): void {
     this.#unsentBytes += bytes.length
-    if (done !== undefined) this.#dones.add(done)
+    if (done !== undefined) this.#writeCallbacks.add(done)
     this.#raw.write(bytes, () => {
       this.#unsentBytes -= bytes.length
-      if (done !== undefined && this.#dones.delete(done)) done()
+      if (done !== undefined && this.#writeCallbacks.delete(done)) done()
       this.#onSent()
     })
   }

@@ -15,7 +15,7 @@ export class FrameBuffer {
   /** The value of `commands` when the current chunk was started. */
   #commandsBefore = 0
   /** The borrowed chunk, if any. It is always the most recent one. */
-  #lent: Uint8Array | undefined
+  #borrowed: Uint8Array | undefined
 
   constructor(reader: FrameReader) {
     this.#reader = reader
@@ -28,17 +28,17 @@ export class FrameBuffer {
   }
 
   /** Adds a borrowed chunk, which must stay valid until `keep()` is called. It must not be a Buffer. */
-  lend(chunk: Uint8Array): void {
-    this.#lent = chunk
+  receiveBorrowed(chunk: Uint8Array): void {
+    this.#borrowed = chunk
     this.#add(chunk)
   }
 
   /** Copies the unread remainder of the borrowed chunk, so that its owner can reuse it. */
   keep(): void {
-    const lent = this.#lent
-    this.#lent = undefined
+    const borrowed = this.#borrowed
+    this.#borrowed = undefined
     if (this.#chunks.length > 0) this.#chunks.push(new Uint8Array(this.#chunks.pop() as Uint8Array))
-    else if (this.#reader.chunk === lent) this.#reader.keepChunk()
+    else if (this.#reader.chunk === borrowed) this.#reader.keepChunk()
   }
 
   /**
@@ -73,7 +73,7 @@ export class FrameBuffer {
   }
 
   #usedUp(chunk: Uint8Array): void {
-    if (chunk !== this.#lent) freeRead(chunk, this.commands - this.#commandsBefore)
+    if (chunk !== this.#borrowed) freeRead(chunk, this.commands - this.#commandsBefore)
     this.#commandsBefore = this.commands
   }
 }

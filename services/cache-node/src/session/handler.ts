@@ -20,7 +20,7 @@ export interface SessionHandler {
     command: ByteCommand,
     origin: Origin,
     sink: HitSink,
-    heardAt: number,
+    receivedAt: number,
   ) => CommandResult | DeferredResult | undefined
   /** Prefetches the store's memory for the keys of consecutive commands before they are executed. */
   readonly ahead: Prefetcher

@@ -27,7 +27,7 @@ export class HitFrame implements HitSink {
   tags: Uint8Array | undefined = undefined
   ttlMs: number | undefined = undefined
   /** The command that the next hit answers. */
-  asked = new CommandView()
+  command = new CommandView()
   /** The session's subscription to invalidations, if it has one. */
   watch: Watch | undefined = undefined
   flags = 0
@@ -42,7 +42,7 @@ export class HitFrame implements HitSink {
   }
 
   onFound(): void {
-    const { id, token, version, isWatching } = this.asked
+    const { id, token, version, isWatching } = this.command
     this.isPutOff = false
     this.ttlMs = ttlMsLeft(this.expiresAt, this.now)
     this.flags = 0

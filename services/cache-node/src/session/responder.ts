@@ -44,12 +44,12 @@ export interface ResponderOptions {
  * The last ID given to an anonymous client. Each such connection gets its own negative ID, so that its commands stay in
  * order.
  */
-let lastNameless = 0
+let lastAnonymousId = 0
 
 export class Responder {
   /** The number of unanswered commands. `inFlight` excludes lease requests, which cost nothing while they wait. */
   waiting = 0
-  underWay = 0
+  inFlight = 0
   #handler: SessionHandler
   readonly #reader: FrameReader
   readonly #names: Names
@@ -61,8 +61,8 @@ export class Responder {
   readonly #clock = new ClientClock()
   #client = 0
   /** A `get` command that is waiting for a buffer for its large value. */
-  putOff: CommandView | undefined
-  #isOver = false
+  blocked: CommandView | undefined
+  #isClosed = false
 
   constructor({ handler, reader, names, writer, onAnswer, hasRoom, mayWait }: ResponderOptions) {
     this.#handler = handler
@@ -76,8 +76,8 @@ export class Responder {
   }
 
   /** Records the client's ID and the largest value that it accepts, from its hello frame. */
-  greeted({ client, limits }: Hello): void {
-    this.#client = client === 0 ? --lastNameless : client
+  onHello({ client, limits }: Hello): void {
+    this.#client = client === 0 ? --lastAnonymousId : client
     this.#hit.valueBytesMax = limits.valueBytesMax
   }
 
@@ -85,13 +85,13 @@ export class Responder {
    * Decodes the reader's current frame into `view` and executes the command. `receivedAt` is the time by which it had
    * arrived. Throws if the frame is malformed.
    */
-  respond(view: CommandView, heardAt: number): void {
+  respond(view: CommandView, receivedAt: number): void {
     const command = view.read(this.#reader, this.#names)
     if (!this.#mayWait) command.waitMs = 0
     command.client = this.#client
     command.valueBytesMax = this.#hit.valueBytesMax
-    if (command.sequence !== 0) command.dueAt = this.#clock.dueAt(command, heardAt)
-    this.#execute(command, heardAt)
+    if (command.sequence !== 0) command.dueAt = this.#clock.dueAt(command, receivedAt)
+    this.#execute(command, receivedAt)
   }
 
   /** Logs the next command as part of the trace that `traceparent` identifies. */
@@ -115,12 +115,12 @@ export class Responder {
   }
 
   /** Retries the command that is waiting for a buffer, if any. Returns false if it must keep waiting. */
-  resume(heardAt: number): boolean {
-    const putOff = this.putOff
-    if (putOff === undefined) return true
-    this.putOff = undefined
-    this.#execute(putOff, heardAt)
-    return this.putOff === undefined
+  resume(receivedAt: number): boolean {
+    const blocked = this.blocked
+    if (blocked === undefined) return true
+    this.blocked = undefined
+    this.#execute(blocked, receivedAt)
+    return this.blocked === undefined
   }
 
   /**
@@ -133,23 +133,23 @@ export class Responder {
 
   /** Discards all further replies and closes the session's invalidation stream. */
   close(): void {
-    this.#isOver = true
+    this.#isClosed = true
     if (this.#hit.watch !== undefined) this.#handler.watches.close(this.#hit.watch)
   }
 
   #openWatch(): Watch {
-    const hasRoom = () => !this.#isOver && this.#hasRoom()
+    const hasRoom = () => !this.#isClosed && this.#hasRoom()
     return this.#handler.watches.open({ writer: this.#writer, hasRoom, onWritten: this.#onAnswer })
   }
 
-  #execute(command: CommandView, heardAt: number): void {
+  #execute(command: CommandView, receivedAt: number): void {
     const { id, isDirect } = command
-    this.#hit.asked = command
+    this.#hit.command = command
     if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
     try {
-      const executed = this.#handler.execute(command, isDirect ? 'direct' : 'plain', this.#hit, heardAt)
+      const executed = this.#handler.execute(command, isDirect ? 'direct' : 'plain', this.#hit, receivedAt)
       if (executed === undefined) {
-        if (this.#hit.isPutOff) this.putOff = command.kept()
+        if (this.#hit.isPutOff) this.blocked = command.kept()
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
       else this.#answer(id, executed.outcome, command.type)
     } catch (error) {
@@ -160,7 +160,7 @@ export class Responder {
   #wait(id: number, later: DeferredResult, type: CommandView['type']): void {
     const counts = type === 'lease' ? 0 : 1
     this.waiting++
-    this.underWay += counts
+    this.inFlight += counts
     later.deliverTo({
       succeed: ({ outcome }) => {
         this.#answer(id, outcome, type)
@@ -175,12 +175,12 @@ export class Responder {
 
   #waited(counts: number): void {
     this.waiting--
-    this.underWay -= counts
+    this.inFlight -= counts
     this.#onAnswer()
   }
 
   #answer(id: number, outcome: Outcome, type: CommandView['type']): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     const { valueBytesMax } = this.#hit
     if (outcome.type === 'hit' && outcome.value.length > valueBytesMax) {
       // A coordinator running an older version ignores the client's size limit, so it may already have changed the
@@ -191,7 +191,7 @@ export class Responder {
   }
 
   #refuse(id: number, error: unknown): void {
-    if (!this.#isOver) writeError(this.#writer, id, codedError(error, this.#handler))
+    if (!this.#isClosed) writeError(this.#writer, id, codedError(error, this.#handler))
   }
 }
 
@@ -221,19 +221,19 @@ export class ClientClock {
   /**
    * The node's clock minus the client's, in milliseconds modulo 2^32 as on the wire. Undefined before the first frame.
    */
-  #apart: number | undefined
+  #offset: number | undefined
   #seenAt = 0
 
   /** Returns the time on this node's clock after which the write must not be started. */
-  dueAt({ sentMs, leftMs }: Pick<CommandView, 'sentMs' | 'leftMs'>, heardAt: number): number {
-    const apart = (Math.trunc(heardAt) - sentMs) | 0
-    let lateMs = (apart - (this.#apart ?? apart)) | 0
-    const driftMs = Math.trunc((heardAt - this.#seenAt) / driftOf)
-    if (lateMs <= driftMs || this.#apart === undefined) {
-      this.#apart = apart
+  dueAt({ sentMs, leftMs }: Pick<CommandView, 'sentMs' | 'leftMs'>, receivedAt: number): number {
+    const offset = (Math.trunc(receivedAt) - sentMs) | 0
+    let lateMs = (offset - (this.#offset ?? offset)) | 0
+    const driftMs = Math.trunc((receivedAt - this.#seenAt) / driftOf)
+    if (lateMs <= driftMs || this.#offset === undefined) {
+      this.#offset = offset
       lateMs = 0
     }
-    if (lateMs === 0) this.#seenAt = heardAt
-    return heardAt - lateMs + leftMs
+    if (lateMs === 0) this.#seenAt = receivedAt
+    return receivedAt - lateMs + leftMs
   }
 }

@@ -27,16 +27,16 @@ import {
   writeRing,
   writeSignal,
 } from '@ringhold/sdk/protocol'
-import { AnswerBuffers, CommandBuffers } from '../net/buffer-pools.ts'
-import { TimeSlice, type TurnClock } from '../net/slice.ts'
+import { CommandBuffers, ReplyBuffers } from '../net/buffer-pools.ts'
+import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import { codedError, Responder } from './responder.ts'
 
 export interface SessionOptions {
   readonly handler: SessionHandler
-  readonly port: Port
-  readonly turns: TurnClock
+  readonly port: SessionTransport
+  readonly loop: LoopCounter
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
   /** The most commands that the session accepts in total. Default: unlimited. */
@@ -53,13 +53,13 @@ export const outputBytes = 262_144
 /** The lower high-water mark that applies while unsent replies use too much memory in the whole process. */
 const outputBytesTight = 65_536
 /** The session checks its time slice after this many commands or bytes of commands, whichever comes first. */
-const commandsBetweenLooks = 32
-const bytesBetweenLooks = 65_536
+const commandsBetweenChecks = 32
+const bytesBetweenChecks = 65_536
 /**
  * During a large read, replies are flushed after this many time checks, so that the client can process them while the
  * remaining commands execute.
  */
-export const portionLooks = 4
+export const checksBetweenFlushes = 4
 
 export class Session {
   readonly #options: SessionOptions
@@ -67,33 +67,33 @@ export class Session {
   readonly #names: Names
   readonly #frameBuffer: FrameBuffer
   readonly #slice: TimeSlice
-  readonly #room: CommandBuffers
-  readonly #answers: AnswerBuffers
+  readonly #commandBuffers: CommandBuffers
+  readonly #replyBuffers: ReplyBuffers
   readonly #writer: FrameWriter
   readonly #responder: Responder
   #client: Hello | undefined
   #isPaused = false
   #isScheduled = false
   /** The time of the last clock check. It serves as the arrival time of the commands executed until the next check. */
-  #lookedAt = 0
+  #checkedAt = 0
   /** Whether the session has used up its time slice for this event-loop iteration. */
-  #isLate = false
+  #isSliceExhausted = false
   #isWorking = false
   #isFinished = false
-  #isOver = false
+  #isClosed = false
 
   constructor(options: SessionOptions) {
     this.#options = options
     const { handler, port } = options
     const { pools } = handler
-    const user = { onRoom: () => this.#workSoon(), evicted: () => port.destroy() }
-    this.#room = new CommandBuffers(pools, user)
-    this.#answers = new AnswerBuffers(pools, user)
-    const writer = new FrameWriter(undefined, this.#answers)
+    const user = { onAvailable: () => this.#workSoon(), evicted: () => port.destroy() }
+    this.#commandBuffers = new CommandBuffers(pools, user)
+    this.#replyBuffers = new ReplyBuffers(pools, user)
+    const writer = new FrameWriter(undefined, this.#replyBuffers)
     const reader = new FrameReader({
       frameBytesMax: handler.limits.valueBytesMax + frameOverheadBytesMax,
       fault: 'RINGHOLD_BAD_REQUEST',
-      room: this.#room,
+      room: this.#commandBuffers,
     })
     const names = new Names()
     this.#writer = writer
@@ -113,7 +113,7 @@ export class Session {
   }
 
   /** Sends the node's hello frame, which starts the handshake. */
-  greet(): void {
+  sendHello(): void {
     const { self, limits, ringChecksum } = this.#options.handler
     writeHello(this.#writer, { limits, name: self, ring: ringChecksum() })
     this.#flush()
@@ -121,17 +121,17 @@ export class Session {
 
   /** Processes a chunk of input and takes ownership of it. Its memory is freed once it has been consumed. */
   receive(chunk: Uint8Array): void {
-    if (this.#isOver) return
-    if (this.#room.lent !== undefined) this.#room.progress()
+    if (this.#isClosed) return
+    if (this.#commandBuffers.borrowed !== undefined) this.#commandBuffers.progress()
     this.#frameBuffer.receive(chunk)
     this.#work()
   }
 
   /** Processes a chunk of input that is valid only during this call. Any unread remainder is copied. */
-  receiveLent(chunk: Uint8Array): void {
-    if (this.#isOver) return
-    if (this.#room.lent !== undefined) this.#room.progress()
-    this.#frameBuffer.lend(chunk)
+  receiveBorrowed(chunk: Uint8Array): void {
+    if (this.#isClosed) return
+    if (this.#commandBuffers.borrowed !== undefined) this.#commandBuffers.progress()
+    this.#frameBuffer.receiveBorrowed(chunk)
     this.#work()
     this.#frameBuffer.keep()
   }
@@ -149,41 +149,41 @@ export class Session {
 
   /** Ends the session with an error frame. */
   refuse(error: RingholdError): void {
-    if (!this.#isOver) this.#fail(error)
+    if (!this.#isClosed) this.#fail(error)
   }
 
   /** Notifies the client that the ring has changed, with the new checksum. */
-  tellRing(ring: string): void {
-    if (this.#isOver) return
+  notifyRingChange(ring: string): void {
+    if (this.#isClosed) return
     writeRing(this.#writer, ring)
     this.#workSoon()
   }
 
   /** Asks the client to stop sending commands and to close the connection once it has all its replies. */
-  sayGoodbye(): void {
-    if (this.#isOver) return
+  sendGoodbye(): void {
+    if (this.#isClosed) return
     writeSignal(this.#writer, 'goodbye')
     this.#workSoon()
   }
 
   /** Ends the session immediately and releases its buffers. Replies to pending commands are discarded. */
-  cut(): void {
-    if (this.#isOver) return
-    this.#isOver = true
+  abort(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
     this.#responder.close()
     this.#frameBuffer.clear()
     this.#writer.clear()
-    this.#room.leave()
-    this.#answers.leave()
+    this.#commandBuffers.leave()
+    this.#replyBuffers.leave()
   }
 
   #work(): void {
-    if (this.#isWorking || this.#isOver || this.#isLate) return
+    if (this.#isWorking || this.#isClosed || this.#isSliceExhausted) return
     this.#isWorking = true
     try {
-      this.#isLate = this.#takeCommands()
+      this.#isSliceExhausted = this.#takeCommands()
       this.#flush()
-      if (this.#isLate) this.#workSoon()
+      if (this.#isSliceExhausted) this.#workSoon()
       this.#finishIfDone()
     } catch (error) {
       this.#fail(error)
@@ -194,30 +194,30 @@ export class Session {
 
   /** Executes the buffered commands. Returns true if it stopped because the time slice ran out. */
   #takeCommands(): boolean {
-    let left = commandsBetweenLooks
-    let looks = 0
+    let left = commandsBetweenChecks
+    let checks = 0
     let bytes = 0
     const { keys } = this.#options.handler.ahead.keysAhead
     let frames = 0
     let taken = 0
-    this.#lookedAt = this.#options.now()
-    const mayGoOn = () => (left < commandsBetweenLooks && this.#hasRoom()) || this.#mayGoOn()
-    while (mayGoOn() && (this.#responder.putOff === undefined || this.#takePutOff()) && this.#frameBuffer.next()) {
+    this.#checkedAt = this.#options.now()
+    const mayGoOn = () => (left < commandsBetweenChecks && this.#hasCapacity()) || this.#mayGoOn()
+    while (mayGoOn() && (this.#responder.blocked === undefined || this.#retryBlocked()) && this.#frameBuffer.next()) {
       bytes += this.#reader.end - this.#reader.at
       if (taken === frames) {
-        frames = this.#lookAhead()
+        frames = this.#prefetch()
         taken = 0
       }
       this.#takeFrame(keys[taken++] as CommandView)
       this.#reader.release()
-      if (--left > 0 && bytes < bytesBetweenLooks) continue
-      if (this.#slice.isExhausted(this.#lookedAt)) return true
-      if (++looks >= portionLooks && this.#maySendPortion(bytes)) {
+      if (--left > 0 && bytes < bytesBetweenChecks) continue
+      if (this.#slice.isExhausted(this.#checkedAt)) return true
+      if (++checks >= checksBetweenFlushes && this.#shouldFlushEarly(bytes)) {
         this.#flush()
-        looks = 0
+        checks = 0
       }
-      this.#lookedAt = this.#options.now()
-      left = commandsBetweenLooks
+      this.#checkedAt = this.#options.now()
+      left = commandsBetweenChecks
       bytes = 0
     }
     return false
@@ -227,12 +227,12 @@ export class Session {
    * Returns whether an early flush pays off: enough input remains, and the replies would not just queue behind earlier
    * output.
    */
-  #maySendPortion(bytesSinceLook: number): boolean {
-    return this.#reader.unread >= bytesSinceLook && !this.#options.port.isFull(0)
+  #shouldFlushEarly(bytesSinceCheck: number): boolean {
+    return this.#reader.unread >= bytesSinceCheck && !this.#options.port.isFull(0)
   }
 
   /** Prefetches the store's memory for the keys of the next few frames, and returns the number of frames covered. */
-  #lookAhead(): number {
+  #prefetch(): number {
     const { ahead } = this.#options.handler
     const { keysAhead } = ahead
     keysAhead.visit(this.#reader, this.#names)
@@ -242,18 +242,18 @@ export class Session {
   }
 
   /** A cheap backpressure check. It is valid only if `#mayGoOn()` returned true and nothing has been sent since. */
-  #hasRoom(): boolean {
-    return this.#writer.length < outputBytesTight && this.#responder.underWay < waitingMax && !this.#isOver
+  #hasCapacity(): boolean {
+    return this.#writer.length < outputBytesTight && this.#responder.inFlight < waitingMax && !this.#isClosed
   }
 
   #mayGoOn(): boolean {
-    const { ownBytes, ownBytesMax } = this.#options.handler.pools
+    const { unpooledBytes: ownBytes, unpooledBytesMax: ownBytesMax } = this.#options.handler.pools
     const bytes = ownBytes > ownBytesMax ? outputBytesTight : outputBytes
     if (this.#writer.length >= bytes) this.#flush()
-    if (!this.#isOver && this.#responder.underWay < waitingMax && !this.#options.port.isFull(bytes)) return true
+    if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.port.isFull(bytes)) return true
     // A session under backpressure leaves the buffer pools' wait queues.
-    this.#room.leave()
-    this.#answers.leave()
+    this.#commandBuffers.leave()
+    this.#replyBuffers.leave()
     return false
   }
 
@@ -263,7 +263,7 @@ export class Session {
     if (this.#client === undefined) {
       if (type !== frameTypes.hello) throw reader.bad('the first frame must be a hello frame')
       this.#client = readHello(reader)
-      this.#responder.greeted(this.#client)
+      this.#responder.onHello(this.#client)
       if (this.#client.release < protocolRelease)
         throw reader.bad(
           `protocol version ${this.#client.release} is not supported; this node requires at least ${protocolRelease}`,
@@ -280,13 +280,13 @@ export class Session {
     const { commandsMax = Number.POSITIVE_INFINITY } = this.#options
     if (++this.#frameBuffer.commands > commandsMax)
       throw this.#reader.bad(`a request may contain at most ${commandsMax} commands`)
-    this.#responder.respond(view, this.#lookedAt)
+    this.#responder.respond(view, this.#checkedAt)
   }
 
   /** Retries the read that is waiting for a reply buffer. Returns false if it must keep waiting. */
-  #takePutOff(): boolean {
-    if (!this.#responder.resume(this.#lookedAt)) return false
-    this.#answers.leave()
+  #retryBlocked(): boolean {
+    if (!this.#responder.resume(this.#checkedAt)) return false
+    this.#replyBuffers.leave()
     return true
   }
 
@@ -296,15 +296,15 @@ export class Session {
     writeError(this.#writer, 0, codedError(error, this.#options.handler))
     this.#flush()
     this.#options.port.end()
-    this.cut()
+    this.abort()
   }
 
   #flush(): void {
-    if (this.#writer.length === 0 || this.#isOver) return
+    if (this.#writer.length === 0 || this.#isClosed) return
     const { port } = this.#options
     if (this.#writer.isLent) {
       const { bytes, buffer } = this.#writer.handOver()
-      const give = () => this.#answers.give(buffer)
+      const give = () => this.#replyBuffers.give(buffer)
       if (port.send(bytes, give)) give()
     } else if (port.send(this.#writer.bytes)) this.#writer.clear()
     else this.#writer.take()
@@ -319,25 +319,25 @@ export class Session {
     this.#isScheduled = true
     setImmediate(() => {
       this.#isScheduled = false
-      this.#isLate = false
+      this.#isSliceExhausted = false
       this.#work()
     })
   }
 
   #finishIfDone(): void {
-    if (!this.#isFinished || this.#isOver || this.#hasMore() || this.#responder.waiting > 0) return
+    if (!this.#isFinished || this.#isClosed || this.#hasMore() || this.#responder.waiting > 0) return
     this.#reader.finish()
     this.#options.port.end()
-    this.cut()
+    this.abort()
   }
 
   /** Returns whether received input is still unprocessed, because it waits for a buffer or the next time slice. */
   #hasMore(): boolean {
-    return this.#responder.putOff !== undefined || this.#frameBuffer.hasMore()
+    return this.#responder.blocked !== undefined || this.#frameBuffer.hasMore()
   }
 
   #setPause(): void {
-    const isBehind = !this.#isOver && (this.#hasMore() || !this.#mayGoOn())
+    const isBehind = !this.#isClosed && (this.#hasMore() || !this.#mayGoOn())
     if (isBehind === this.#isPaused) return
     this.#isPaused = isBehind
     if (isBehind) this.#options.port.pause()
@@ -346,7 +346,7 @@ export class Session {
 }
 
 /** A session's transport: a socket (command-stream.ts) or an HTTP request and its reply (commands-route.ts). */
-export interface Port {
+export interface SessionTransport {
   /**
    * Writes bytes to the client and returns whether the caller may reuse them at once. If not, they must stay unchanged
    * until `done` is called, which also happens when the connection closes.

@@ -3,48 +3,48 @@
  * pings), have not completed the handshake, or do not read their replies.
  */
 import type { Duplex } from 'node:stream'
-import { TurnClock } from '../net/slice.ts'
+import { LoopCounter } from '../net/time-slice.ts'
 import { CommandStream } from './command-stream.ts'
 import type { SessionHandler } from './handler.ts'
 
 /** The timeouts of a stream, in milliseconds. */
-export interface StreamPatience {
+export interface StreamTimeouts {
   /** The time allowed for the client's hello frame to arrive. */
-  readonly greetingMs: number
+  readonly handshakeMs: number
   /** How long the client may send nothing. An idle client pings four times in this period. */
   readonly silenceMs: number
   /** How long the client may go without reading any of its pending replies. */
   readonly stuckMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
-  readonly lookMs: number
+  readonly checkMs: number
 }
 
-export const defaultStreamPatience: StreamPatience = {
-  greetingMs: 10_000,
+export const defaultStreamTimeouts: StreamTimeouts = {
+  handshakeMs: 10_000,
   silenceMs: 60_000,
   stuckMs: 10_000,
-  lookMs: 1_000,
+  checkMs: 1_000,
 }
 
 /** The grace period between asking a stream to close and destroying it. */
-const endingMs = 1_000
+const closeGraceMs = 1_000
 
 export interface StreamsOptions {
-  readonly patience?: StreamPatience
+  readonly timeouts?: StreamTimeouts
   /** Returns the monotonic time in milliseconds. Default: performance.now. */
   readonly now?: () => number
 }
 
 export class Streams {
-  readonly #patience: StreamPatience
+  readonly #timeouts: StreamTimeouts
   readonly #now: () => number
-  readonly #turns = new TurnClock()
+  readonly #loop = new LoopCounter()
   readonly #open = new Set<CommandStream>()
-  #looks: NodeJS.Timeout | undefined
+  #checkTimer: NodeJS.Timeout | undefined
   #isClosing = false
 
-  constructor({ patience = defaultStreamPatience, now = () => performance.now() }: StreamsOptions = {}) {
-    this.#patience = patience
+  constructor({ timeouts: patience = defaultStreamTimeouts, now = () => performance.now() }: StreamsOptions = {}) {
+    this.#timeouts = patience
     this.#now = now
   }
 
@@ -62,37 +62,37 @@ export class Streams {
 
   /** Starts a stream on an upgraded socket. `head` holds any bytes that arrived after the upgrade request. */
   add(socket: Duplex, head: Uint8Array, handler: SessionHandler): void {
-    const stream = new CommandStream({ socket, handler, turns: this.#turns, now: this.#now }, head)
+    const stream = new CommandStream({ socket, handler, loop: this.#loop, now: this.#now }, head)
     this.#open.add(stream)
-    this.#looks ??= setInterval(() => this.#look(), this.#patience.lookMs).unref()
+    this.#checkTimer ??= setInterval(() => this.#checkTimeouts(), this.#timeouts.checkMs).unref()
     socket.on('close', () => {
       this.#open.delete(stream)
       if (this.#open.size > 0) return
-      clearInterval(this.#looks)
-      this.#looks = undefined
+      clearInterval(this.#checkTimer)
+      this.#checkTimer = undefined
     })
-    if (this.#isClosing) stream.session.sayGoodbye()
+    if (this.#isClosing) stream.session.sendGoodbye()
   }
 
   /** Notifies all connected clients that the ring has changed. */
-  tellRing(ring: string): void {
-    for (const { session } of this.#open) session.tellRing(ring)
+  notifyRingChange(ring: string): void {
+    for (const { session } of this.#open) session.notifyRingChange(ring)
   }
 
   /** Closes all streams that use `handler`, after a grace period for commands in flight, and then calls `ended`. */
   endOf(handler: SessionHandler, ended: () => void): void {
     const ending = [...this.#open].filter((stream) => stream.handler === handler)
-    for (const { session } of ending) session.sayGoodbye()
+    for (const { session } of ending) session.sendGoodbye()
     setTimeout(() => {
       for (const stream of ending) stream.destroy()
       ended()
-    }, endingMs).unref()
+    }, closeGraceMs).unref()
   }
 
   /** Asks all clients to stop sending commands and to disconnect once they have their replies. */
-  sayGoodbye(): void {
+  sendGoodbye(): void {
     this.#isClosing = true
-    for (const { session } of this.#open) session.sayGoodbye()
+    for (const { session } of this.#open) session.sendGoodbye()
   }
 
   /** Closes all open streams immediately. */
@@ -100,12 +100,12 @@ export class Streams {
     for (const stream of this.#open) stream.destroy()
   }
 
-  #look(): void {
+  #checkTimeouts(): void {
     const now = this.#now()
-    const { greetingMs, silenceMs, stuckMs } = this.#patience
+    const { handshakeMs: greetingMs, silenceMs, stuckMs } = this.#timeouts
     for (const stream of this.#open) {
-      const isMute = stream.session.client === undefined && now - stream.openedMs > greetingMs
-      if (isMute || stream.silentMs(now) > silenceMs || stream.stuckMs(now) > stuckMs) stream.destroy()
+      const isHandshakeOverdue = stream.session.client === undefined && now - stream.openedMs > greetingMs
+      if (isHandshakeOverdue || stream.silentMs(now) > silenceMs || stream.stuckMs(now) > stuckMs) stream.destroy()
     }
   }
 }

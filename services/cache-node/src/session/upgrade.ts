@@ -20,17 +20,17 @@ import type { SessionHandler } from './handler.ts'
 import type { Streams } from './streams.ts'
 
 /** A protocol that a listener can upgrade connections to. */
-export interface Offer {
+export interface UpgradeOffer {
   /** The protocol's name in the Upgrade header. */
   readonly protocol: string
   /** The only path at which the upgrade is available. */
   readonly path: string
   /** Accepts an upgrade request, or returns the error with which to reject it. */
-  readonly welcome: (request: IncomingMessage) => Welcome | RingholdError
+  readonly welcome: (request: IncomingMessage) => AcceptedUpgrade | RingholdError
 }
 
 /** Describes how to complete an accepted upgrade. */
-export interface Welcome {
+export interface AcceptedUpgrade {
   /** Extra headers for the 101 response. */
   readonly headers?: Readonly<Record<string, string>>
   /** Takes over the socket. `head` holds any bytes that arrived after the upgrade request. */
@@ -38,7 +38,7 @@ export interface Welcome {
 }
 
 /** The lowercase names of the headers that make up an upgrade request. */
-const ofUpgrade = new Set(['connection', 'upgrade', 'http2-settings'])
+const upgradeHeaders = new Set(['connection', 'upgrade', 'http2-settings'])
 
 /** From Node 26 on, the HTTP parser reads the body of an upgrade request. Earlier versions leave it in the socket. */
 const isBodyRead = Number.parseInt(process.versions.node, 10) >= 26
@@ -51,8 +51,8 @@ export interface CommandsOfferOptions {
 }
 
 /** Returns the upgrade offer for the client command protocol at /v1/stream. */
-export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOptions): Offer {
-  const welcome: Offer['welcome'] = (request) => {
+export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOptions): UpgradeOffer {
+  const welcome: UpgradeOffer['welcome'] = (request) => {
     const error = refusal(request)
     if (error !== undefined) return error
     const handler = handlerOf(request)
@@ -62,7 +62,7 @@ export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOpti
 }
 
 /** Makes a server handle upgrade requests for the offered protocols. `self` is the node's name, for error replies. */
-export function upgradeTo(server: Server, offers: readonly Offer[], self: string): void {
+export function upgradeTo(server: Server, offers: readonly UpgradeOffer[], self: string): void {
   server.on('upgrade', async (request: IncomingMessage, socket: Socket, head: Buffer) => {
     const onError = () => socket.destroy()
     socket.on('error', onError)
@@ -71,14 +71,14 @@ export function upgradeTo(server: Server, offers: readonly Offer[], self: string
     if (socket.destroyed) return
     const offer = offerFor(offers, request)
     if (offer === undefined) {
-      const beginAnew = (bytes: Buffer) => {
+      const restartHttp = (bytes: Buffer) => {
         socket.unshift(bytes)
         serve(server, socket)
         socket.off('error', onError)
       }
       if (isBodyRead && hasBody(request))
-        return answerWithBody(server, request, { socket, next: () => beginAnew(head) })
-      return beginAnew(Buffer.concat([plainHead(request), head]))
+        return answerWithBody(server, request, { socket, next: () => restartHttp(head) })
+      return restartHttp(Buffer.concat([plainHead(request), head]))
     }
     const { protocol, path } = offer
     if (request.method !== 'GET' || request.url !== path) {
@@ -97,10 +97,13 @@ export function upgradeTo(server: Server, offers: readonly Offer[], self: string
 }
 
 /** Returns the offer that matches a request's Upgrade header. The header is ignored in HTTP/1.0 (RFC 9110 §7.8). */
-function offerFor(offers: readonly Offer[], { headers, httpVersion }: IncomingMessage): Offer | undefined {
+function offerFor(
+  offers: readonly UpgradeOffer[],
+  { headers, httpVersion }: IncomingMessage,
+): UpgradeOffer | undefined {
   if (httpVersion === '1.0') return undefined
-  const wishes = (headers.upgrade ?? '').split(',').map((protocol) => protocol.trim().toLowerCase())
-  return offers.find(({ protocol }) => wishes.includes(protocol))
+  const requested = (headers.upgrade ?? '').split(',').map((protocol) => protocol.trim().toLowerCase())
+  return offers.find(({ protocol }) => requested.includes(protocol))
 }
 
 /**
@@ -113,7 +116,7 @@ function plainHead({ method, url, httpVersion, rawHeaders }: IncomingMessage): B
   const lines = [`${method} ${url} HTTP/${httpVersion}`]
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const [name, value] = [rawHeaders[at] as string, rawHeaders[at + 1] as string]
-    if (!ofUpgrade.has(name.toLowerCase())) lines.push(`${name}: ${value}`)
+    if (!upgradeHeaders.has(name.toLowerCase())) lines.push(`${name}: ${value}`)
     else if (/\bclose\b/i.test(value)) lines.push('connection: close')
   }
   return Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1')

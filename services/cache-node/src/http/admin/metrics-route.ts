@@ -5,7 +5,7 @@ import { NoQuery } from '../schema.ts'
 import type { NodeStats } from './stats-route.ts'
 
 /** The resource usage of the node's process. */
-export interface ProcessFigures {
+export interface ProcessMetrics {
   readonly cpuSeconds: number
   readonly residentBytes: number
   readonly heapBytes: number
@@ -26,7 +26,7 @@ export interface MetricsOptions {
   readonly stats: () => NodeStats
   /** Returns the number of fleet members with each status. */
   readonly members: () => ReadonlyMap<string, number>
-  readonly process: () => ProcessFigures
+  readonly process: () => ProcessMetrics
   readonly durations: Durations
 }
 

@@ -28,8 +28,8 @@ import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import { ackOf, strict, WriteQuery } from '../schema.ts'
 import { readBody } from './body.ts'
-import { countedOf, Whole, wholeOf } from './changes.ts'
-import { factsOf, minCopiesIn, resultOf } from './exchange.ts'
+import { bigintOf, countedOf, JsonInteger } from './changes.ts'
+import { metadataOf, minCopiesIn, resultOf } from './exchange.ts'
 import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
 
 export interface BatchRouteOptions {
@@ -55,10 +55,10 @@ const BatchCommand = Type.Object(
     contentType: Type.Optional(Type.String()),
     ttlMs: Type.Optional(Type.Union([Type.Number(), Type.Null()])),
     tags: Type.Optional(Type.Array(Type.String())),
-    by: Type.Optional(Whole),
-    initial: Type.Optional(Whole),
-    min: Type.Optional(Whole),
-    max: Type.Optional(Whole),
+    by: Type.Optional(JsonInteger),
+    initial: Type.Optional(JsonInteger),
+    min: Type.Optional(JsonInteger),
+    max: Type.Optional(JsonInteger),
     ifMatch: Type.Optional(Type.String({ description: 'Same as the If-Match header.' })),
     ifNoneMatch: Type.Optional(Type.String({ description: 'Same as the If-None-Match header.' })),
   },
@@ -90,13 +90,13 @@ const schema = {
 }
 
 /** The most commands of a batch that run concurrently. Each may fetch a value of the maximum size from another node. */
-const abreastMax = 32
+const concurrencyMax = 32
 
 export const batchRoute: FastifyPluginCallbackTypebox<BatchRouteOptions> = (app, { self, execute, pool }, done) => {
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('application/json', async (_request: unknown, payload: IncomingMessage) => {
     checkCoding(payload)
-    const body = await readBody({ request: payload, room: pool, bytesMax: batchBytesMax })
+    const body = await readBody({ request: payload, pool, bytesMax: batchBytesMax })
     const text = Buffer.from(body.bytes.buffer, body.bytes.byteOffset, body.bytes.length).toString()
     body.release()
     try {
@@ -216,8 +216,8 @@ class BatchExecution {
     if (result.type === 'error') return problemOf(result.error)
     const status = resultOf(result, minCopies)
     if (status instanceof RingholdError) return problemOf(status)
-    if (result.type === 'counted') return { status, ...factsOf(result), ...countedOf(result) }
-    return { status, ...factsOf(result), ...(result.type === 'hit' && jsonOf(result)) }
+    if (result.type === 'counted') return { status, ...metadataOf(result), ...countedOf(result) }
+    return { status, ...metadataOf(result), ...(result.type === 'hit' && jsonOf(result)) }
   }
 }
 
@@ -241,7 +241,7 @@ function isTooLarge(result: Result): boolean {
 function distinctFrom(commands: readonly BatchCommand[], from: number): readonly BatchCommand[] {
   const keys = new Set<string>()
   let to = from
-  while (to < commands.length && to - from < abreastMax) {
+  while (to < commands.length && to - from < concurrencyMax) {
     const { key } = commands[to] as BatchCommand
     if (keys.has(key)) break
     keys.add(key)
@@ -263,10 +263,12 @@ const fields: Readonly<Record<BatchCommand['type'], readonly string[]>> = {
 
 function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | undefined): ByteCommand {
   const { type, by = 1, initial, min, max } = command
-  const odd = Object.keys(command).find((name) => name !== 'type' && name !== 'key' && !fields[type].includes(name))
-  if (odd !== undefined) {
+  const unexpected = Object.keys(command).find(
+    (name) => name !== 'type' && name !== 'key' && !fields[type].includes(name),
+  )
+  if (unexpected !== undefined) {
     const allowed = ['type', 'key', ...fields[type]].join(', ')
-    throw bad(`field ${quoted(odd)} does not apply to ${type} commands, which take ${allowed}`)
+    throw bad(`field ${quoted(unexpected)} does not apply to ${type} commands, which take ${allowed}`)
   }
   checkKey(command.key)
   const key = Buffer.from(command.key)
@@ -289,7 +291,7 @@ function commandOf(command: BatchCommand, cache: string, ack: 'one' | 'none' | u
     case 'delete':
       return { type, cache, key, condition, ack }
     case 'increment': {
-      const bounds = { initial: wholeOf(initial), min: wholeOf(min), max: wholeOf(max) }
+      const bounds = { initial: bigintOf(initial), min: bigintOf(min), max: bigintOf(max) }
       return { type, cache, key, by: BigInt(by), ...bounds, ttlMs, condition, ack }
     }
     case 'take':

@@ -25,7 +25,7 @@ export interface Body {
 
 export interface BodyOptions {
   readonly request: IncomingMessage
-  readonly room: BufferPool
+  readonly pool: BufferPool
   /** The largest body that is accepted, in bytes. */
   readonly bytesMax: number
 }
@@ -40,7 +40,7 @@ export function readBody(options: BodyOptions): Promise<Body> {
 
 class BodyReader implements PoolUser {
   readonly #request: IncomingMessage
-  readonly #room: BufferPool
+  readonly #pool: BufferPool
   readonly #bytesMax: number
   readonly #resolve: (body: Body) => void
   readonly #reject: (error: Error) => void
@@ -51,11 +51,15 @@ class BodyReader implements PoolUser {
   /** A received chunk that is waiting for a buffer from the pool. */
   #rest: Uint8Array | undefined
   #isEnded = false
-  #isSettled = false
+  #isDone = false
 
-  constructor({ request, room, bytesMax }: BodyOptions, resolve: (body: Body) => void, reject: (error: Error) => void) {
+  constructor(
+    { request, pool: room, bytesMax }: BodyOptions,
+    resolve: (body: Body) => void,
+    reject: (error: Error) => void,
+  ) {
     this.#request = request
-    this.#room = room
+    this.#pool = room
     this.#bytesMax = bytesMax
     this.#resolve = resolve
     this.#reject = reject
@@ -68,28 +72,28 @@ class BodyReader implements PoolUser {
     request.on('data', (chunk: Buffer) => this.#take(chunk))
     request.on('end', () => {
       this.#isEnded = true
-      this.#settleIfWhole()
+      this.#resolveIfComplete()
     })
     // The client has gone and will not see this error. It is a client error so that it is not logged as a bug.
-    const brokenOff = () =>
+    const onDisconnect = () =>
       this.#fail(
         new RingholdError('RINGHOLD_BAD_REQUEST', {
           detail: 'the connection closed before the request body was complete',
         }),
       )
-    request.on('error', brokenOff)
-    request.on('close', brokenOff)
+    request.on('error', onDisconnect)
+    request.on('close', onDisconnect)
   }
 
-  onRoom(): void {
+  onAvailable(): void {
     setImmediate(() => {
       const rest = this.#rest
-      if (rest === undefined || this.#isSettled) return
+      if (rest === undefined || this.#isDone) return
       this.#rest = undefined
       this.#take(rest)
       if (this.#rest !== undefined) return
       this.#request.resume()
-      this.#settleIfWhole()
+      this.#resolveIfComplete()
     })
   }
 
@@ -98,7 +102,7 @@ class BodyReader implements PoolUser {
   }
 
   #take(chunk: Uint8Array): void {
-    if (this.#isSettled) return
+    if (this.#isDone) return
     const length = this.#length + chunk.length
     if (length > this.#bytesMax) {
       this.#fail(tooLarge(this.#bytesMax))
@@ -111,7 +115,7 @@ class BodyReader implements PoolUser {
     }
     this.#memory.set(chunk, this.#length)
     this.#length = length
-    this.#room.progress(this.#memory)
+    this.#pool.progress(this.#memory)
     if (isFromWire(this.#request)) free(chunk)
   }
 
@@ -120,29 +124,29 @@ class BodyReader implements PoolUser {
    */
   #grow(length: number): boolean {
     const small = Math.min(this.#expected, smallBytes)
-    const larger = length <= small ? new Uint8Array(small) : this.#room.take(this.#expected, this)
+    const larger = length <= small ? new Uint8Array(small) : this.#pool.take(this.#expected, this)
     if (larger === undefined) return false
     larger.set(this.#memory.subarray(0, this.#length))
     this.#memory = larger
     return true
   }
 
-  #settleIfWhole(): void {
-    if (!this.#isEnded || this.#rest !== undefined || this.#isSettled) return
-    this.#isSettled = true
+  #resolveIfComplete(): void {
+    if (!this.#isEnded || this.#rest !== undefined || this.#isDone) return
+    this.#isDone = true
     this.#resolve({ bytes: this.#memory.subarray(0, this.#length), release: () => this.#release() })
   }
 
   #fail(error: Error): void {
-    if (this.#isSettled) return
-    this.#isSettled = true
-    this.#room.leave(this)
+    if (this.#isDone) return
+    this.#isDone = true
+    this.#pool.leave(this)
     this.#release()
     this.#reject(error)
   }
 
   #release(): void {
-    if (this.#room.owns(this.#memory)) this.#room.give(this.#memory)
+    if (this.#pool.owns(this.#memory)) this.#pool.give(this.#memory)
     this.#memory = nothing
   }
 }

@@ -20,18 +20,18 @@ export interface KeyChangesOptions {
 const bodyBytesMax = 4_096
 
 /** An integer in JSON. Values beyond 2^53 are written as strings, because JSON parsers would round them. */
-export const Whole = Type.Union([
+export const JsonInteger = Type.Union([
   Type.Integer({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER }),
   Type.String({ pattern: '^-?\\d{1,19}$', title: 'a string with an integer of up to 19 digits' }),
 ])
-export type Whole = Static<typeof Whole>
+export type JsonInteger = Static<typeof JsonInteger>
 
 const Increment = Type.Object(
   {
-    by: Type.Optional(Whole),
-    initial: Type.Optional(Whole),
-    min: Type.Optional(Whole),
-    max: Type.Optional(Whole),
+    by: Type.Optional(JsonInteger),
+    initial: Type.Optional(JsonInteger),
+    min: Type.Optional(JsonInteger),
+    max: Type.Optional(JsonInteger),
     ttlMs: Type.Optional(
       Type.Number({ description: 'TTL in milliseconds if the counter is created. An existing counter keeps its TTL.' }),
     ),
@@ -94,9 +94,9 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
       type: 'increment',
       ...target,
       by: BigInt(by),
-      initial: wholeOf(initial),
-      min: wholeOf(min),
-      max: wholeOf(max),
+      initial: bigintOf(initial),
+      min: bigintOf(min),
+      max: bigintOf(max),
       ttlMs,
       condition: changeConditionOf(request.headers),
       ack: ackOf(request.query.ack),
@@ -157,7 +157,7 @@ function touchOf(
 }
 
 /** Converts an optional JSON integer, given as a number or a string, to a bigint. */
-export function wholeOf(number: Whole | undefined): bigint | undefined {
+export function bigintOf(number: JsonInteger | undefined): bigint | undefined {
   return number === undefined ? undefined : BigInt(number)
 }
 

@@ -118,25 +118,25 @@ export class KeyOrder {
   readonly #tails = new WeakMap<Socket, Map<string, Tail>>()
 
   /** Returns the promise that a new request for this key must wait for, or undefined if it can start now. */
-  before(kind: 'read' | 'write', socket: Socket, place: string): Promise<void> | undefined {
-    const tail = this.#tails.get(socket)?.get(place)
+  before(kind: 'read' | 'write', socket: Socket, keyId: string): Promise<void> | undefined {
+    const tail = this.#tails.get(socket)?.get(keyId)
     return kind === 'read' ? tail?.writes : tail?.all
   }
 
   /** Queues a request. Later requests for the key wait until `completed` and all earlier requests have settled. */
-  add(kind: 'read' | 'write', socket: Socket, place: string, over: Promise<unknown>): void {
+  add(kind: 'read' | 'write', socket: Socket, keyId: string, completed: Promise<unknown>): void {
     const tails = this.#tails.get(socket) ?? new Map<string, Tail>()
     this.#tails.set(socket, tails)
-    const tail = tails.get(place)
-    const all = Promise.allSettled([tail?.all, over]).then(() => {
-      if (tails.get(place)?.all === all) tails.delete(place)
+    const tail = tails.get(keyId)
+    const all = Promise.allSettled([tail?.all, completed]).then(() => {
+      if (tails.get(keyId)?.all === all) tails.delete(keyId)
     })
-    tails.set(place, { all, writes: kind === 'write' ? all : tail?.writes })
+    tails.set(keyId, { all, writes: kind === 'write' ? all : tail?.writes })
   }
 }
 
 /** Identifies the node that sends a reply, for the response headers. */
-export interface Answerer {
+export interface ReplyingNode {
   /** The name of this node. */
   readonly self: string
   /** Provides the current ring. */
@@ -147,7 +147,7 @@ export interface Answerer {
  * Returns the response headers that name the executing node, the ring checksum and, for a read, whether it hit
  * (Cache-Status, RFC 9211). The key is omitted, because not every key is valid in a header.
  */
-export function describe({ self, rings }: Answerer, by: string, found?: string): Record<string, string> {
+export function replyHeaders({ self, rings }: ReplyingNode, by: string, found?: string): Record<string, string> {
   const answered = found === undefined ? `"${by}"` : `"${by}"; ${found}`
   return {
     'cache-status': by === self ? answered : `${answered}, "${self}"; fwd=bypass; detail=forwarded`,
@@ -192,7 +192,7 @@ export function resultOf(outcome: Outcome, minCopies = 0): number | RingholdErro
 }
 
 /** Returns the metadata of an outcome for the reply: the ETag, the number of copies and the TTL. */
-export function factsOf(outcome: Outcome): { etag?: string; copies?: number; ttlMs?: number } {
+export function metadataOf(outcome: Outcome): { etag?: string; copies?: number; ttlMs?: number } {
   const { version, copies = 0, ttlMs } = outcome as Partial<Written & Hit>
   return {
     ...(version !== undefined && { etag: etagOf(version) }),

@@ -14,19 +14,19 @@ import { conditionOf } from './preconditions.ts'
 
 /** The longest lease that a client may request. A request waits up to `timeoutMs` for another client's lease. */
 const leaseMsMax = 60_000
-const patienceMs = 10_000
+const timeoutMs = 10_000
 /** How long the coordinator may hold each attempt while another client has the lease. */
 const waitMs = 500
 /** The backoff between attempts when the coordinator answers without waiting. */
-const pauseMs = 50
+const backoffMs = 50
 
-export interface LeaseAsk {
+export interface HttpLeaseRequest {
   readonly cache: string
   readonly key: Uint8Array
   readonly leaseMs: number
   readonly execute: (command: ByteCommand) => CommandResult | Promise<CommandResult>
   /** Returns whether the client has disconnected. */
-  readonly isOver: () => boolean
+  readonly isAbandoned: () => boolean
 }
 
 /**
@@ -64,22 +64,22 @@ export function changeConditionOf(headers: IncomingHttpHeaders): Condition | und
  * Tries to acquire the lease on a missing key. Returns the lease ID, 'changed' if the key should be read again, or
  * undefined if no lease could be acquired in time.
  */
-export async function askLease({
+export async function acquireLease({
   cache,
   key,
   leaseMs,
   execute,
-  isOver,
-}: LeaseAsk): Promise<number | 'changed' | undefined> {
+  isAbandoned: isOver,
+}: HttpLeaseRequest): Promise<number | 'changed' | undefined> {
   const lease = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
   const condition = { type: 'absent' } as const
   const begunAt = performance.now()
-  for (let askedAt = begunAt; !isOver() && askedAt - begunAt < patienceMs; askedAt = performance.now()) {
+  for (let attemptedAt = begunAt; !isOver() && attemptedAt - begunAt < timeoutMs; attemptedAt = performance.now()) {
     const { outcome } = await execute({ type: 'lease', cache, key, lease, condition, ttlMs: leaseMs, waitMs })
     if (outcome.type === 'accepted') return lease
     if (outcome.type === 'condition-failed') return 'changed'
     if (outcome.type !== 'held') return undefined
-    if (performance.now() - askedAt < pauseMs) await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    if (performance.now() - attemptedAt < backoffMs) await new Promise((resolve) => setTimeout(resolve, backoffMs))
   }
   return undefined
 }

@@ -16,8 +16,8 @@ import {
 } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
-import { cut, endSeen, isCut } from '../../net/connection-end.ts'
-import type { Shortcut } from '../../net/listener.ts'
+import { abortResponse, detectHangUp, isAborted } from '../../net/connection-end.ts'
+import type { FastPath } from '../../net/listener.ts'
 import type { AcceptBacklog } from '../../net/load-shedding.ts'
 import { problemReply } from '../../net/problems.ts'
 import { checkCoding, checkHead } from '../../net/strictness.ts'
@@ -25,22 +25,22 @@ import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
 import {
-  type Answerer,
   conditionFailed,
-  describe,
   type KeyOrder,
   type KeyPath,
   keyNotFound,
   keyPathOf,
   keyUrl,
   originOf,
+  type ReplyingNode,
   type RestExecute,
+  replyHeaders,
 } from './exchange.ts'
-import { askLease, leaseMsOf } from './leases.ts'
+import { acquireLease, leaseMsOf } from './leases.ts'
 import { answerTo, type ReadAnswer } from './preconditions.ts'
 import { ValueSink } from './value-sink.ts'
 
-export interface KeyReadsOptions extends Answerer {
+export interface KeyReadsOptions extends ReplyingNode {
   /** Executes a command. For a local hit, it writes the value to the sink and returns undefined. */
   readonly execute: RestExecute
   readonly order: KeyOrder
@@ -69,14 +69,14 @@ interface HitWithLength extends Omit<Hit, 'type'> {
 }
 
 /** Evaluates a request's preconditions against an entry's version. Undefined if the request has none. */
-type Judge = ((version: Version) => ReadAnswer) | undefined
+type PreconditionCheck = ((version: Version) => ReadAnswer) | undefined
 
 /** The state of a read request in flight. */
 interface Read {
   readonly command: ByteCommand
   readonly origin: Origin
   readonly response: ServerResponse
-  readonly answerTo: Judge
+  readonly answerTo: PreconditionCheck
   readonly sink: ValueSink
   /** The requested lease duration, or undefined for a plain read. See leases.ts. */
   readonly leaseMs: number | undefined
@@ -98,7 +98,7 @@ export const readSchema = {
   replies: { 200: '*/*', 304: 'The entry still has the version given in If-None-Match.' },
 }
 
-export class KeyReads implements Shortcut {
+export class KeyReads implements FastPath {
   readonly url = keyUrl
   readonly methods = ['GET', 'HEAD']
   readonly #options: KeyReadsOptions
@@ -133,14 +133,14 @@ export class KeyReads implements Shortcut {
     }
     const read = this.#readOf({ type: 'get', cache, key: Buffer.from(key) }, response)
     const { order, backlog } = this.#options
-    const place = `${cache}/${key}`
+    const keyId = `${cache}/${key}`
     const { socket } = request
     // After a long wait in the accept backlog, the client may have given up. Check first, to avoid wasted work.
     const mayBeGone = backlog?.isLong && socket.bytesWritten === 0
-    const before = order.before('read', socket, place) ?? (mayBeGone ? endSeen(socket) : undefined)
+    const before = order.before('read', socket, keyId) ?? (mayBeGone ? detectHangUp(socket) : undefined)
     const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))
     if (later === undefined) return
-    order.add('read', socket, place, later)
+    order.add('read', socket, keyId, later)
     later.catch((error: unknown) => this.#fail(error, response))
   }
 
@@ -151,43 +151,43 @@ export class KeyReads implements Shortcut {
     const { self, ownCopy } = this.#options
     const { role, hit } = ownCopy(response.req, cache, key)
     if (hit === undefined) {
-      this.#sendProblem(response, keyNotFound(), describe(this.#options, self, 'detail=miss'))
+      this.#sendProblem(response, keyNotFound(), replyHeaders(this.#options, self, 'detail=miss'))
       return
     }
-    const headers = describe(this.#options, self, `hit; detail=${role}`)
+    const headers = replyHeaders(this.#options, self, `hit; detail=${role}`)
     this.#sendHit({ response, answerTo: answerTo(response.req.headers) }, { ...hit, length: hit.value.length }, headers)
   }
 
   #readOf(command: ByteCommand, response: ServerResponse): Read {
     const { headers, method } = response.req
-    const judge = answerTo(headers)
-    const sink = new ValueSink({ pool: this.#options.pool, response, isWanted: method === 'GET', answerTo: judge })
+    const check = answerTo(headers)
+    const sink = new ValueSink({ pool: this.#options.pool, response, isWanted: method === 'GET', answerTo: check })
     const leaseMs = method === 'GET' ? leaseMsOf(headers) : undefined
-    return { command, origin: originOf(headers), response, answerTo: judge, sink, leaseMs }
+    return { command, origin: originOf(headers), response, answerTo: check, sink, leaseMs }
   }
 
   #executeLater(read: Read): Promise<void> | undefined {
-    return isCut(read.response) ? undefined : this.#execute(read)
+    return isAborted(read.response) ? undefined : this.#execute(read)
   }
 
   /** Executes a read and sends the reply. Returns a promise if the reply cannot be sent synchronously. */
   #execute(read: Read): Promise<void> | undefined {
     const { command, origin, sink, response } = read
     const executed = this.#options.execute(response.req, command, origin, sink)
-    if (executed === undefined && sink.isPutOff) return sink.room().then(() => this.#executeLater(read))
+    if (executed === undefined && sink.isPutOff) return sink.waitForBuffer().then(() => this.#executeLater(read))
     sink.leave()
     if (executed instanceof Promise) return executed.then((later) => this.#reply(read, later))
     if (executed !== undefined) return this.#reply(read, executed)
-    this.#sendHit(read, sink, describe(this.#options, this.#options.self, 'hit'))
+    this.#sendHit(read, sink, replyHeaders(this.#options, this.#options.self, 'hit'))
     return undefined
   }
 
   #reply(read: Read, { outcome, by }: CommandResult): Promise<void> | undefined {
     if (outcome.type === 'hit')
-      this.#sendHit(read, { ...outcome, length: outcome.value.length }, describe(this.#options, by, 'hit'))
+      this.#sendHit(read, { ...outcome, length: outcome.value.length }, replyHeaders(this.#options, by, 'hit'))
     else if (outcome.type === 'miss') {
       const { reason } = outcome
-      const headers = describe(this.#options, by, `detail=${reason ?? 'miss'}`)
+      const headers = replyHeaders(this.#options, by, `detail=${reason ?? 'miss'}`)
       if (read.leaseMs !== undefined) return this.#lease(read, read.leaseMs, { reason, headers })
       this.#sendProblem(read.response, keyNotFound(reason), headers)
     } else throw new RingholdError('RINGHOLD_INTERNAL')
@@ -202,9 +202,9 @@ export class KeyReads implements Shortcut {
   ): Promise<void> {
     const { command, origin, response, sink } = read
     const { cache, key } = command
-    const execute = (ask: ByteCommand) =>
-      this.#options.execute(response.req, ask, origin, sink) as CommandResult | Promise<CommandResult>
-    const lease = await askLease({ cache, key, leaseMs, execute, isOver: () => isCut(response) })
+    const execute = (leaseCommand: ByteCommand) =>
+      this.#options.execute(response.req, leaseCommand, origin, sink) as CommandResult | Promise<CommandResult>
+    const lease = await acquireLease({ cache, key, leaseMs, execute, isAbandoned: () => isAborted(response) })
     if (lease === 'changed') return this.#execute(read)
     if (lease !== undefined) headers[headerNames.lease] = String(lease)
     this.#sendProblem(response, keyNotFound(reason), headers)
@@ -236,7 +236,7 @@ export class KeyReads implements Shortcut {
   #fail(raised: unknown, response: ServerResponse): void {
     const isOurs = raised instanceof RingholdError
     if (!isOurs) this.#options.onFault(raised, response.req)
-    if (response.headersSent) cut(response)
+    if (response.headersSent) abortResponse(response)
     else this.#sendProblem(response, isOurs ? raised : new RingholdError('RINGHOLD_INTERNAL', { cause: raised }))
   }
 

@@ -61,7 +61,7 @@ export const keyRoutes: FastifyPluginCallbackTypebox<KeyRoutesOptions> = (app, o
   const { writes, valueBytesMaxOf, pool } = options
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', ({ params }: FastifyRequest, payload: IncomingMessage) =>
-    readBody({ request: payload, room: pool, bytesMax: valueBytesMaxOf((params as { cache: string }).cache) }),
+    readBody({ request: payload, pool, bytesMax: valueBytesMaxOf((params as { cache: string }).cache) }),
   )
   app.addHook('onRequest', (request, reply, next) => {
     writes.begin(request, reply)

@@ -7,7 +7,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, onRequestHookHandler, onSendHookHandler } from 'fastify'
-import { cut, isCut, whenOver } from '../../net/connection-end.ts'
+import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 
 export const unsentBytesMax = 64 * 2 ** 20
 /** The time that a client has to read its reply while the limit is exceeded. */
@@ -36,7 +36,7 @@ export class UnsentReplies {
   readonly #admit: onRequestHookHandler = (_request, { raw: response }, done) => {
     const start = (): void => {
       if (this.#bytes <= unsentBytesMax) done()
-      else this.#waiting.push(() => isCut(response) || start())
+      else this.#waiting.push(() => isAborted(response) || start())
     }
     // A pipelined response gets the socket when all earlier ones have been sent.
     if (response.socket === null) response.once('socket', () => setImmediate(start))
@@ -48,7 +48,7 @@ export class UnsentReplies {
     if (bytes >= countedBytesMin) {
       this.#bytes += bytes
       this.#writtenAt.set(response, performance.now())
-      whenOver(response, () => {
+      whenClosed(response, () => {
         this.#bytes -= bytes
         this.#writtenAt.delete(response)
         this.#resume()
@@ -74,7 +74,7 @@ export class UnsentReplies {
       this.#timer = undefined
       if (this.#bytes <= unsentBytesMax) return
       const overdueAt = performance.now() - graceMs
-      for (const [response, writtenAt] of this.#writtenAt) if (writtenAt <= overdueAt) cut(response)
+      for (const [response, writtenAt] of this.#writtenAt) if (writtenAt <= overdueAt) abortResponse(response)
       this.#closeOverdue()
     }, graceMs / 4).unref()
   }

@@ -8,11 +8,11 @@
 import type { ServerResponse } from 'node:http'
 import type { Version } from '@ringhold/sdk/protocol'
 import type { BufferPool, PoolUser } from '../../net/buffer-pool.ts'
-import { cut, isCut, whenOver } from '../../net/connection-end.ts'
+import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 import { type HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
 import type { ReadAnswer } from './preconditions.ts'
 
-const ownBytesMax = 16_384
+const unpooledBytesMax = 16_384
 /** A pooled value is written in chunks of this size. Each completed write counts as progress and postpones eviction. */
 const stepBytes = 131_072
 const nothing = new Uint8Array(0)
@@ -39,7 +39,7 @@ export class ValueSink implements HitSink, PoolUser {
   isWhole = false
   isPutOff = false
   readonly #options: ValueSinkOptions
-  #isLent = false
+  #isPooled = false
   #isWaiting = false
   #tryAgain = () => {}
 
@@ -51,15 +51,15 @@ export class ValueSink implements HitSink, PoolUser {
     const { pool, response, isWanted, answerTo } = this.#options
     this.isPutOff = false
     if (!isWanted || (answerTo !== undefined && answerTo(this.version) !== 'send')) this.target = nothing
-    else if (this.length <= ownBytesMax) this.target = Buffer.allocUnsafe(this.length)
+    else if (this.length <= unpooledBytesMax) this.target = Buffer.allocUnsafe(this.length)
     else {
-      const lent = pool.take(this.length, this)
-      this.isPutOff = lent === undefined
-      this.target = lent ?? nothing
-      this.#isWaiting = lent === undefined
-      if (lent === undefined) return
-      this.#isLent = true
-      whenOver(response, () => pool.give(lent))
+      const borrowed = pool.take(this.length, this)
+      this.isPutOff = borrowed === undefined
+      this.target = borrowed ?? nothing
+      this.#isWaiting = borrowed === undefined
+      if (borrowed === undefined) return
+      this.#isPooled = true
+      whenClosed(response, () => pool.give(borrowed))
     }
   }
 
@@ -75,14 +75,14 @@ export class ValueSink implements HitSink, PoolUser {
     let at = 0
     const next = () => {
       // Once the response is closed, its buffer is back in the pool and must not be read.
-      if (isCut(response)) return
+      if (isAborted(response)) return
       pool.progress(value)
       const step = value.subarray(at, at + stepBytes)
       at += stepBytes
       if (at < value.length) response.write(step, next)
       else response.end(step)
     }
-    if (this.#isLent) next()
+    if (this.#isPooled) next()
     else response.end(value)
   }
 
@@ -91,10 +91,10 @@ export class ValueSink implements HitSink, PoolUser {
   }
 
   /** Resolves when the pool may have a buffer and the read should be retried, or when the response closes. */
-  room(): Promise<void> {
+  waitForBuffer(): Promise<void> {
     return new Promise((resolve) => {
       this.#tryAgain = resolve
-      whenOver(this.#options.response, () => {
+      whenClosed(this.#options.response, () => {
         this.leave()
         resolve()
       })
@@ -107,11 +107,11 @@ export class ValueSink implements HitSink, PoolUser {
     this.#isWaiting = false
   }
 
-  onRoom(): void {
+  onAvailable(): void {
     this.#tryAgain()
   }
 
   evicted(): void {
-    cut(this.#options.response)
+    abortResponse(this.#options.response)
   }
 }

@@ -5,25 +5,25 @@
 import { type ByteCommand, CommandView, headerNames, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Static } from 'typebox'
-import { whenOver } from '../../net/connection-end.ts'
+import { whenClosed } from '../../net/connection-end.ts'
 import { sendProblem } from '../../net/problems.ts'
 import { checkCoding } from '../../net/strictness.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { WriteQuery } from '../schema.ts'
 import {
-  type Answerer,
-  describe,
-  factsOf,
   type KeyOrder,
   keyPathOf,
+  metadataOf,
   minCopiesIn,
   originOf,
+  type ReplyingNode,
   type RestExecute,
+  replyHeaders,
   resultOf,
 } from './exchange.ts'
 
-export interface KeyWritesOptions extends Answerer {
+export interface KeyWritesOptions extends ReplyingNode {
   /** Executes a command. When a sink is passed, the command's bytes are valid only during the call. */
   readonly execute: RestExecute
   readonly order: KeyOrder
@@ -36,10 +36,10 @@ export interface Target {
 }
 
 /** A write's position in the per-key queue of its connection. */
-interface Turn extends Target {
+interface QueuedWrite extends Target {
   /** The promise that the write must wait for, or undefined if it can start now. */
   readonly before: Promise<void> | undefined
-  readonly over: () => void
+  readonly complete: () => void
 }
 
 /**
@@ -60,7 +60,7 @@ const noSink: HitSink = {
 
 export class KeyWrites {
   readonly #options: KeyWritesOptions
-  readonly #turns = new WeakMap<FastifyRequest, Turn>()
+  readonly #queued = new WeakMap<FastifyRequest, QueuedWrite>()
 
   constructor(options: KeyWritesOptions) {
     this.#options = options
@@ -72,7 +72,7 @@ export class KeyWrites {
    */
   begin(request: FastifyRequest, reply: FastifyReply): void {
     checkCoding(request.raw)
-    this.#turns.set(request, this.#turnOf(request, reply))
+    this.#queued.set(request, this.#enqueue(request, reply))
   }
 
   /**
@@ -83,23 +83,23 @@ export class KeyWrites {
     commandOf: (target: Target) => ByteCommand,
     sent = () => {},
   ): Promise<CommandResult> {
-    const turn = this.#turns.get(request) as Turn
-    if (turn.before !== undefined) await turn.before
+    const queued = this.#queued.get(request) as QueuedWrite
+    if (queued.before !== undefined) await queued.before
     try {
-      const command = CommandView.of(commandOf(turn))
+      const command = CommandView.of(commandOf(queued))
       command.caller = request.raw.socket
       const executed = this.#options.execute(request.raw, command, originOf(request.headers), noSink)
       sent()
       return (await executed) as CommandResult
     } finally {
-      turn.over()
+      queued.complete()
     }
   }
 
   /** Sends the outcome of a write. The response body is the value for a hit, and `body` otherwise. */
   answer(reply: FastifyReply, { outcome, by }: CommandResult, body?: unknown): FastifyReply {
-    const { etag, copies, ttlMs } = factsOf(outcome)
-    reply.headers(describe(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))
+    const { etag, copies, ttlMs } = metadataOf(outcome)
+    reply.headers(replyHeaders(this.#options, by, outcome.type === 'hit' ? 'hit' : undefined))
     if (etag !== undefined) reply.header('etag', etag)
     if (copies !== undefined) reply.header(headerNames.copies, String(copies))
     if (ttlMs !== undefined) reply.header(headerNames.ttl, String(ttlMs))
@@ -113,18 +113,18 @@ export class KeyWrites {
     return reply.header('content-type', outcome.contentType).send(Buffer.from(outcome.value))
   }
 
-  #turnOf({ raw, originalUrl }: FastifyRequest, reply: FastifyReply): Turn {
+  #enqueue({ raw, originalUrl }: FastifyRequest, reply: FastifyReply): QueuedWrite {
     const { order } = this.#options
     const path = keyPathOf(originalUrl)
     if (path === undefined) throw new RingholdError('RINGHOLD_BAD_KEY')
-    const place = `${path.cache}/${path.key}`
-    const before = order.before('write', raw.socket, place)
-    let over = () => {}
-    const isOver = new Promise<void>((resolve) => {
-      over = resolve
+    const keyId = `${path.cache}/${path.key}`
+    const before = order.before('write', raw.socket, keyId)
+    let complete = () => {}
+    const completed = new Promise<void>((resolve) => {
+      complete = resolve
     })
-    order.add('write', raw.socket, place, isOver)
-    whenOver(reply.raw, over)
-    return { cache: path.cache, key: Buffer.from(path.key), before, over }
+    order.add('write', raw.socket, keyId, completed)
+    whenClosed(reply.raw, complete)
+    return { cache: path.cache, key: Buffer.from(path.key), before, complete }
   }
 }

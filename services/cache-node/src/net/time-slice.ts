@@ -7,27 +7,27 @@
 export const sliceMs = 5
 
 export interface TimeSliceOptions {
-  readonly turns: TurnClock
+  readonly loop: LoopCounter
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
 }
 
 export class TimeSlice {
-  readonly #turns: TurnClock
+  readonly #loop: LoopCounter
   readonly #now: () => number
   #iteration = -1
   #usedMs = 0
 
-  constructor({ turns, now }: TimeSliceOptions) {
-    this.#turns = turns
+  constructor({ loop: turns, now }: TimeSliceOptions) {
+    this.#loop = turns
     this.#now = now
   }
 
   /** Adds the time since `startedMs` to this iteration's usage, and returns whether the slice is used up. */
   isExhausted(startedMs: number): boolean {
-    const { turn } = this.#turns
-    if (turn !== this.#iteration) {
-      this.#iteration = turn
+    const { iteration } = this.#loop
+    if (iteration !== this.#iteration) {
+      this.#iteration = iteration
       this.#usedMs = 0
     }
     this.#usedMs += this.#now() - startedMs
@@ -39,20 +39,20 @@ export class TimeSlice {
  * Numbers the iterations of the event loop, for fair scheduling. A connection that has used up its time slice continues
  * in the next iteration, after the others have run.
  */
-export class TurnClock {
-  #turn = 0
+export class LoopCounter {
+  #iteration = 0
   #isArmed = false
   readonly #next = (): void => {
     this.#isArmed = false
-    this.#turn++
+    this.#iteration++
   }
 
   /** A number that identifies the current event-loop iteration. It differs in any later iteration. */
-  get turn(): number {
+  get iteration(): number {
     if (!this.#isArmed) {
       this.#isArmed = true
       setImmediate(this.#next)
     }
-    return this.#turn
+    return this.#iteration
   }
 }

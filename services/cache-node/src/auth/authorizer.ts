@@ -9,8 +9,8 @@ import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
-import { beatEveryMs, Overload } from '../net/load-shedding.ts'
-import { TurnClock } from '../net/slice.ts'
+import { Overload, overloadTickMs } from '../net/load-shedding.ts'
+import { LoopCounter } from '../net/time-slice.ts'
 import { quoted } from '../net/validation-errors.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
 import { Audit } from './audit.ts'
@@ -32,7 +32,7 @@ export interface AuthorizerOptions {
 /**
  * The last authentication result of a connection, cached because its next request usually has the same access token.
  */
-interface Known {
+interface CachedAuthentication {
   readonly authorization: string | undefined
   readonly list: TokenList
   readonly principal: Principal
@@ -48,9 +48,9 @@ export class Authorizer {
   readonly audit: Audit
   readonly #names: Set<string>
   readonly #knownHosts = new Set<string>()
-  readonly #known = new WeakMap<Socket, Known>()
+  readonly #known = new WeakMap<Socket, CachedAuthentication>()
   readonly #quotas = new Quotas()
-  readonly #overload = new Overload({ turns: new TurnClock(), now: () => performance.now() })
+  readonly #overload = new Overload({ loop: new LoopCounter(), now: () => performance.now() })
   /** The callbacks to run when a principal is revoked. */
   readonly #ends = new Map<() => void, Principal>()
   #list: TokenList | undefined
@@ -75,8 +75,8 @@ export class Authorizer {
 
   /** Starts monitoring the event loop for overload. Returns a function that stops it. */
   watch(timer: Pick<SharedTimer, 'every'>): () => void {
-    this.#overload.beat()
-    return timer.every(beatEveryMs, () => this.#overload.beat())
+    this.#overload.tick()
+    return timer.every(overloadTickMs, () => this.#overload.tick())
   }
 
   /** Adds the host name of an advertised URL to the accepted names. */
@@ -115,7 +115,7 @@ export class Authorizer {
     if (list === undefined) return unrestricted
     const known = this.#known.get(socket)
     if (known?.list === list && known.authorization === authorization) return known.principal
-    const principal = passIn(list, authorization)
+    const principal = authenticate(list, authorization)
     if (principal === undefined) {
       const detail =
         authorization === undefined
@@ -131,10 +131,10 @@ export class Authorizer {
    * Authorizes a command of an HTTP request, and writes clears and invalidations to the audit log. Throws like `principalOf`
    * and `check`.
    */
-  enter(request: IncomingMessage, asked: AccessRequest): void {
+  enter(request: IncomingMessage, access: AccessRequest): void {
     const principal = this.principalOf(request)
-    this.check(principal, asked)
-    const { type, cache } = asked
+    this.check(principal, access)
+    const { type, cache } = access
     if (type !== 'clear' && type !== 'invalidate') return
     this.audit.done(type, cache, principal === unrestricted ? String(request.socket.remoteAddress) : principal.name)
   }
@@ -143,11 +143,11 @@ export class Authorizer {
    * Throws RINGHOLD_FORBIDDEN if the principal may not run the command, or RINGHOLD_QUOTA_EXCEEDED if it is over its
    * rate limit.
    */
-  check(principal: Principal, asked: AccessRequest): void {
+  check(principal: Principal, access: AccessRequest): void {
     if (principal === unrestricted) return
-    if (!allowed(principal, asked)) {
-      this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: asked.type })
-      throw forbidden(principal, asked)
+    if (!allowed(principal, access)) {
+      this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
+      throw forbidden(principal, access)
     }
     this.#quotas.take(principal)
   }
@@ -172,7 +172,7 @@ function isForEntries({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/v1/caches/')
 }
 
-function passIn(list: TokenList, authorization: string | undefined): Principal | undefined {
+function authenticate(list: TokenList, authorization: string | undefined): Principal | undefined {
   if (authorization === undefined) return list.anonymous
   const [, token] = /^Bearer +(\S+) *$/i.exec(authorization) ?? []
   return token === undefined ? undefined : list.passOf(token)
