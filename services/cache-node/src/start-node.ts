@@ -1,3 +1,4 @@
+/** Creates and starts nodes, and formats what a node process prints: its log, its errors and its help text. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Logger, pino } from 'pino'
 import { configOf, type NodeConfig } from './config/config.ts'

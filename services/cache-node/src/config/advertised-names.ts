@@ -21,6 +21,7 @@ interface Advertised {
   readonly url: string
 }
 
+/** Periodically checks that the host names in a node's advertised URLs resolve, and warns if they do not. */
 export class AdvertisedNames {
   readonly #advertised: readonly Advertised[]
   readonly #logger: Pick<FastifyBaseLogger, 'warn'>

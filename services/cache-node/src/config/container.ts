@@ -1,3 +1,7 @@
+/**
+ * Adapts a node to running in a container: checks the memory limit, and recognizes the environment variables that
+ * Kubernetes and Docker inject.
+ */
 import { totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { bytesMaxMin } from '../store/byte-store.ts'

@@ -1,12 +1,12 @@
+import { setImmediate as nextIteration } from 'node:timers/promises'
+
+export const activePagesMax = 4
+
 /**
  * Limits how many pages of scans a node works on at once, which bounds the memory for their keys and the deletes that
  * `clear` with a prefix has in flight. Further pages wait and are never refused. Caches are served round-robin, so many
  * scans of one cache do not starve a scan of another.
  */
-import { setImmediate as nextIteration } from 'node:timers/promises'
-
-export const activePagesMax = 4
-
 export class PageQueue {
   /** The waiting pages of each cache. The first cache is served next. */
   readonly #waiting = new Map<string, (() => void)[]>()
