@@ -4,24 +4,24 @@ import { until } from '#support/until.js'
 import { overBoth, type SmallFleet, smallFleet } from './small-fleet.ts'
 import { silent } from './small-node.ts'
 
-/** Lets an entry of the default cache grow older. */
+/** Simulates the passage of `ms` milliseconds for an entry of the default cache, by shortening its TTL. */
 function age(fleet: SmallFleet, key: string, ms: number): void {
   const { store } = fleet.owner(key)
   const entry = store.get(`default/${key}`)
-  if (entry?.ttlMs === undefined) throw new Error(`${key} has no time to live`)
+  if (entry?.ttlMs === undefined) throw new Error(`${key} has no TTL`)
   store.set(`default/${key}`, { ...entry, ttlMs: entry.ttlMs - ms })
 }
 
-overBoth('of all who miss a key at once one loads, and what it loaded is there for the next', async (t, transport) => {
+overBoth('concurrent misses of a key share one load, and its result is cached', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   let loads = 0
   const load = async () => ({ at: new Date(0), load: ++loads })
   const values = await Promise.all(Array.from({ length: 200 }, () => cache.getOrSet('a', load, { ttlMs: 60_000 })))
   t.equal(loads, 1)
-  t.equal(new Set(values).size, 200, 'each has a value of its own')
+  t.equal(new Set(values).size, 200, 'each caller gets its own copy')
   const stored = { at: '1970-01-01T00:00:00.000Z', load: 1 }
-  for (const value of values) t.strictSame(value, stored, 'the first too gets what the next will')
+  for (const value of values) t.strictSame(value, stored, 'the first callers get the same value as later readers')
   t.strictSame(await cache.getOrSet('a', load), stored)
   t.match(await cache.getEntry('a'), { value: stored, ttlMs: 60_000, contentType: 'application/json' })
   t.strictSame(await Promise.all(['b', 'c'].map((key) => cache.getOrSet(key, () => Buffer.from(key)))), [
@@ -30,14 +30,14 @@ overBoth('of all who miss a key at once one loads, and what it loaded is there f
   ])
 })
 
-test('a stale value is served at once while one caller loads a new one', async (t) => {
+test('a stale value is served immediately while one caller reloads it', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const options = { ttlMs: 1000, staleMs: 500 }
   await cache.getOrSet('a', () => 'old', options)
   t.match(await cache.getEntry('a'), { value: 'old', ttlMs: 1000, contentType: 'text/plain; charset=utf-8' })
   age(fleet, 'a', 1000)
-  t.equal(await cache.get('a'), undefined, 'to every other reader its time is over')
+  t.equal(await cache.get('a'), undefined, 'other reads treat a stale value as expired')
   t.strictSame(await cache.lookup('a'), { found: false, reason: 'expired' })
   t.equal(await cache.has('a'), false)
   let finish = (_value: string) => {}
@@ -53,10 +53,10 @@ test('a stale value is served at once while one caller loads a new one', async (
   finish('new')
   await until(async () => (await cache.get('a')) === 'new', 'the new value')
   age(fleet, 'a', 1500)
-  t.equal(await cache.getOrSet('a', () => 'newest', options), 'newest', 'beyond that time everybody waits')
+  t.equal(await cache.getOrSet('a', () => 'newest', options), 'newest', 'after staleMs, callers wait for the load')
 })
 
-test('where the load fails an old value is served, and the failure is emitted; without one it rejects', async (t) => {
+test('a failed load serves the stale value and emits an error, or rejects if there is no stale value', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const errors: RingholdError[] = []
@@ -75,7 +75,7 @@ test('where the load fails an old value is served, and the failure is emitted; w
   await t.rejects(cache.getOrSet('a', fail, options), failure)
 })
 
-test('what is written or deleted while a value is loaded is not overwritten by it', async (t) => {
+test('a loaded value does not overwrite a write or delete that happened during the load', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   await using other = await Ringhold.connect({ nodes: fleet.urls })
@@ -95,7 +95,7 @@ test('what is written or deleted while a value is loaded is not overwritten by i
   t.equal(await cache.get('d'), undefined)
 })
 
-test('whoever asks after a write does not get what was loaded before it', async (t) => {
+test('a call after a write does not share a load that began before the write', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   let finish = () => {}
@@ -108,12 +108,12 @@ test('whoever asks after a write does not get what was loaded before it', async 
   t.equal(await cache.get('a'), 'after')
 })
 
-overBoth('an application works without its cache', async (t, transport) => {
+overBoth('getOrSet returns the loaded value even if the cache fails', async (t, transport) => {
   await using away = new Ringhold({ transport, nodes: ['http://127.0.0.1:1'], timeoutMs: 300 })
   t.equal(await away.getOrSet('a', () => 'loaded'), 'loaded')
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 100, valueBytesMax: 100 })
-  t.equal((await cache.getOrSet('large', () => 'x'.repeat(2000))).length, 2000, 'a value that the cache does not take')
+  t.equal((await cache.getOrSet('large', () => 'x'.repeat(2000))).length, 2000, 'a value that is too large to cache')
   await cache.set('broken', '{', { contentType: 'application/json' })
   t.equal(await cache.getOrSet('broken', () => 'loaded'), 'loaded')
   t.equal(await cache.get('broken'), 'loaded')
@@ -121,7 +121,7 @@ overBoth('an application works without its cache', async (t, transport) => {
   t.equal(await cache.getOrSet('a', () => 'loaded'), 'loaded')
 })
 
-test('that the source has nothing is remembered for as long as it is told', async (t) => {
+test('an empty load result is cached for missingTtlMs', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   let loads = 0
@@ -139,10 +139,10 @@ test('that the source has nothing is remembered for as long as it is told', asyn
   await cache.getOrSet('c', () => 'old', { ttlMs: 10, staleMs: 10 })
   age(fleet, 'c', 20)
   t.equal(await cache.getOrSet('c', nothing), undefined)
-  t.equal(fleet.owner('c').store.has('default/c'), false, 'the old value goes')
+  t.equal(fleet.owner('c').store.has('default/c'), false, 'the stale value is deleted')
 })
 
-test('a load ends in time, and a caller leaves it when its signal is aborted', async (t) => {
+test('a load times out, and an aborted caller stops waiting without affecting the others', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   let aborted = 0
@@ -166,7 +166,7 @@ test('a load ends in time, and a caller leaves it when its signal is aborted', a
   t.equal(await calls[1], 'loaded')
 })
 
-test('jitter lets values that were stored together expire apart, never later', async (t) => {
+test('jitter spreads out expiry times and never extends a TTL', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
@@ -176,7 +176,7 @@ test('jitter lets values that were stored together expire apart, never later', a
   t.ok(new Set(ttls).size > 5)
 })
 
-test('wrap keeps the results of a function under keys made of its arguments', async (t) => {
+test("wrap caches a function's results under keys derived from its arguments", async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const calls: number[] = []
@@ -192,7 +192,7 @@ test('wrap keeps the results of a function under keys made of its arguments', as
   t.equal(await cache.get('square:4'), 16)
 })
 
-test('what is wrong with a call is found before anything is asked or loaded', async (t) => {
+test('invalid arguments are rejected before anything is read or loaded', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const load = () => t.fail('loaded')

@@ -1,4 +1,4 @@
-/** What befalls one call harms no other. */
+/** Checks that the failure of one call does not affect other calls. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { defaultLimits, FrameWriter, RingholdError, writeError } from '#sdk/protocol/index.js'
@@ -8,7 +8,7 @@ import { silent } from './small-node.ts'
 
 const keys = Array.from({ length: 30 }, (_, index) => `key-${index}`)
 
-test('a node that says goodbye together with its greeting is asked again later', async (t) => {
+test('the client reconnects later to a node that sends goodbye together with its handshake', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   node.leaves = true
@@ -28,7 +28,7 @@ test('a node that says goodbye together with its greeting is asked again later',
   t.equal(node.streams, 1)
 })
 
-overBoth('calls that are ended early say nothing of the nodes, those of many keys neither', async (t, transport) => {
+overBoth('aborted multi-key calls do not count as node failures', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await cache.setMany(keys.map((key) => [key, key]))
@@ -37,7 +37,7 @@ overBoth('calls that are ended early say nothing of the nodes, those of many key
     const abort = new AbortController()
     const before = fleet.requests('GET', '/v1/caches')
     const many = cache.getMany(keys, { signal: abort.signal })
-    await until(() => fleet.requests('GET', '/v1/caches') > before, 'it is under way')
+    await until(() => fleet.requests('GET', '/v1/caches') > before, 'the call to be in flight')
     abort.abort(new Error('enough'))
     await t.rejects(many, /enough/)
   }
@@ -50,26 +50,23 @@ overBoth('calls that are ended early say nothing of the nodes, those of many key
   )
 })
 
-overBoth(
-  'a value above the limit of the node is refused, and what is called beside it is not',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
-    const { valueBytesMax } = defaultLimits
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 4 * valueBytesMax })
-    const large = new Uint8Array(valueBytesMax + 1)
-    const [refused, ...others] = await Promise.allSettled([
-      cache.set('large', large, { ifAbsent: true }),
-      ...keys.map((key) => cache.set(key, key, { ifAbsent: true })),
-    ])
-    t.match(refused, { reason: { code: 'RINGHOLD_VALUE_TOO_LARGE', executed: 'no' } })
-    t.ok(others.every(({ status }) => status === 'fulfilled'))
-    t.match(await cache.set('large', large.subarray(1)), { stored: true })
-    await t.rejects(cache.setMany([['large', large]]), { code: 'RINGHOLD_PARTIAL' })
-  },
-)
+overBoth("a value above the node's limit is rejected without affecting concurrent calls", async (t, transport) => {
+  const fleet = await smallFleet(t, 1)
+  const { valueBytesMax } = defaultLimits
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 4 * valueBytesMax })
+  const large = new Uint8Array(valueBytesMax + 1)
+  const [refused, ...others] = await Promise.allSettled([
+    cache.set('large', large, { ifAbsent: true }),
+    ...keys.map((key) => cache.set(key, key, { ifAbsent: true })),
+  ])
+  t.match(refused, { reason: { code: 'RINGHOLD_VALUE_TOO_LARGE', executed: 'no' } })
+  t.ok(others.every(({ status }) => status === 'fulfilled'))
+  t.match(await cache.set('large', large.subarray(1)), { stored: true })
+  await t.rejects(cache.setMany([['large', large]]), { code: 'RINGHOLD_PARTIAL' })
+})
 
 overBoth(
-  'where a node could not read what it got, reads go again, and what it did of conditional writes is not known',
+  'after a node reports a malformed frame, reads are retried and conditional writes have an unknown outcome',
   async (t, transport) => {
     const fleet = await smallFleet(t, 1)
     const node = fleet.node('node-1')
@@ -95,7 +92,7 @@ overBoth(
   },
 )
 
-test('a request of which a part was answered makes room when nobody waits for the rest', async (t) => {
+test('a partly answered POST request frees its connection once its remaining calls have timed out', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls, connectionsMax: 1 })
@@ -108,7 +105,7 @@ test('a request of which a part was answered makes room when nobody waits for th
   t.equal(await cache.get('fast'), undefined)
 })
 
-test('a call to a node that has left ends with the client', async (t) => {
+test('destroy also rejects a call to a node that has left the ring', async (t) => {
   for (const transport of ['stream', 'post'] as const) {
     const fleet = await smallFleet(t, 2)
     const [stays, leaves] = fleet.members as [(typeof fleet.members)[0], (typeof fleet.members)[0]]
@@ -116,7 +113,7 @@ test('a call to a node that has left ends with the client', async (t) => {
     const key = keys.find((each) => fleet.owner(each) === leaves) as string
     leaves.onCommand = silent
     const get = t.rejects(cache.get(key, { timeoutMs: 60_000 }), { code: 'RINGHOLD_CLOSED' })
-    await until(() => leaves.requests('GET', '/v1/caches') === 1, 'it is under way')
+    await until(() => leaves.requests('GET', '/v1/caches') === 1, 'the call to be in flight')
     fleet.members.splice(1)
     await until(() => cache.ring?.members.length === 1, 'the node has left')
     await cache.destroy()
@@ -126,7 +123,7 @@ test('a call to a node that has left ends with the client', async (t) => {
   }
 })
 
-test('bytes that are handed over to somebody else while they are under way give back the room that they took', async (t) => {
+test('a buffer that is detached while in flight still releases its share of inFlightBytesMax', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, inFlightBytesMax: 10_000 })
   for (let round = 0; round < 20; round++) {
@@ -138,7 +135,7 @@ test('bytes that are handed over to somebody else while they are under way give 
   t.match(cache.stats(), { inFlight: 0, inFlightBytes: 0 })
 })
 
-test('while one large value is under way, what brings no value has room', async (t) => {
+test('commands without a value are admitted while one large value is in flight', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ nodes: fleet.urls, inFlightBytesMax: 1_000 })
@@ -150,7 +147,7 @@ test('while one large value is under way, what brings no value has room', async 
   await set
 })
 
-test('requests do not overtake each other for one key, and others do not wait for that', async (t) => {
+test('POST requests for one key are not reordered, and do not delay other keys', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls })
@@ -162,7 +159,7 @@ test('requests do not overtake each other for one key, and others do not wait fo
     return true
   }
   const first = cache.set('a', 1)
-  await until(() => held.length === 1, 'the first is under way')
+  await until(() => held.length === 1, 'the first write to be in flight')
   const then = [cache.get('a'), cache.set('a', 2), cache.get('a')]
   t.equal(await cache.get('b'), undefined)
   t.equal(node.requests('PUT', '/v1/caches/default/keys/a'), 2)
@@ -172,10 +169,10 @@ test('requests do not overtake each other for one key, and others do not wait fo
   const abort = new AbortController()
   node.onCommand = silent
   const silenced = t.rejects(cache.set('a', 3, { signal: abort.signal }))
-  await until(() => node.requests('PUT', '/v1/caches/default/keys/a') === 5, 'it is under way')
+  await until(() => node.requests('PUT', '/v1/caches/default/keys/a') === 5, 'the write to be in flight')
   const next = cache.get('a')
   node.onCommand = undefined
   abort.abort()
   await silenced
-  t.equal(await next, 2, 'nobody waits for what was cancelled')
+  t.equal(await next, 2, 'an aborted write does not block the next call')
 })

@@ -13,13 +13,13 @@ class Options {
   readonly limit: number | undefined
 }
 
-/** A query builder runs its query when somebody awaits it. */
+/** A thenable that imitates a query builder, which runs its query only when it is awaited. */
 const query = Object.fromEntries([
   ['sql', 'select 1'],
   ['then', () => {}],
 ])
 
-test('what has no JSON, or would become something else without a word, is refused with what to do', async (t) => {
+test('a value that JSON cannot represent or would silently change is rejected with advice', async (t) => {
   const cycle: { self?: unknown } = {}
   cycle.self = cycle
   const rows: [value: unknown, message: RegExp][] = [
@@ -61,7 +61,7 @@ test('what has no JSON, or would become something else without a word, is refuse
     t.throws(() => jsonOf(value), { code: 'RINGHOLD_BAD_VALUE', message }, String(message))
 })
 
-test('a promise or a collection that JSON makes {} of is refused wherever it is', async (t) => {
+test('a promise or a collection that would become {} is rejected at any depth', async (t) => {
   const rows: [value: unknown, message: RegExp][] = [
     [{ user: Promise.resolve(1) }, /in `user`: the value is a promise/],
     [{ page: { users: [{}, Promise.resolve(1)] } }, /in `1`: the value is a promise/],
@@ -76,7 +76,7 @@ test('a promise or a collection that JSON makes {} of is refused wherever it is'
     t.throws(() => jsonOf(value), { code: 'RINGHOLD_BAD_VALUE', message }, String(message))
 })
 
-test('everything else is what JSON makes of it', async (t) => {
+test('all other values serialize exactly as with JSON.stringify', async (t) => {
   const values = [
     {},
     [],

@@ -6,7 +6,7 @@ import { defaultLimits, utf8Length } from '#sdk/protocol/index.js'
 import { holds } from '../property.ts'
 import { overBoth, smallFleet } from './small-fleet.ts'
 
-test('a key of up to 512 bytes is stored as it is, a longer one under its beginning and its hash', async (t) => {
+test('a key of up to 512 bytes is stored unchanged, and a longer one as its prefix and hash', async (t) => {
   for (const key of ['a', 'x'.repeat(512), '€'.repeat(170)]) t.equal(storedKeyOf(key, defaultLimits), key)
   t.equal(
     storedKeyOf('x'.repeat(513), defaultLimits),
@@ -32,7 +32,7 @@ test('a key of up to 512 bytes is stored as it is, a longer one under its beginn
   }
 })
 
-overBoth('a page is cached by its whole URL', async (t, transport) => {
+overBoth('long URLs that differ only at the end are distinct keys', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const [one, other] = ['1', '2'].map((page) => `/search?${'q=1&'.repeat(300)}page=${page}`) as [string, string]
@@ -53,6 +53,6 @@ overBoth('a page is cached by its whole URL', async (t, transport) => {
   t.strictSame(
     [...(error as RingholdPartialError).failures.keys()],
     [one],
-    'a failure is told by the key as it was given',
+    'a failure is reported under the original key',
   )
 })

@@ -9,26 +9,23 @@ import { silent } from './small-node.ts'
 
 const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
 
-overBoth(
-  'each key goes straight to its owner, marked as direct, and a steady ring brings no 421',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 5)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls.slice(0, 1) })
-    await cache.setMany(keys.map((key) => [key, key]))
-    t.strictSame(await cache.getMany(keys), keys)
-    const commands = fleet.members.flatMap((node) => node.seen.map((seen) => ({ node, ...seen })))
-    const strays = commands.filter(
-      ({ node, url, headers }) =>
-        url !== '/v1/topology' &&
-        (fleet.owner(url.split('/').at(-1) as string) !== node || headers['ringhold-route'] !== 'direct'),
-    )
-    t.strictSame(strays, [])
-    t.match(cache.stats(), { redirects: 0, retries: 0, requests: 100 })
-  },
-)
+overBoth('each key is sent directly to its owner, and a stable ring causes no 421 redirects', async (t, transport) => {
+  const fleet = await smallFleet(t, 5)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls.slice(0, 1) })
+  await cache.setMany(keys.map((key) => [key, key]))
+  t.strictSame(await cache.getMany(keys), keys)
+  const commands = fleet.members.flatMap((node) => node.seen.map((seen) => ({ node, ...seen })))
+  const strays = commands.filter(
+    ({ node, url, headers }) =>
+      url !== '/v1/topology' &&
+      (fleet.owner(url.split('/').at(-1) as string) !== node || headers['ringhold-route'] !== 'direct'),
+  )
+  t.strictSame(strays, [])
+  t.match(cache.stats(), { redirects: 0, retries: 0, requests: 100 })
+})
 
 overBoth(
-  'values come in the order of the keys, undefined for misses, the same for keys that come twice',
+  'values are returned in key order, with undefined for misses and repeats for duplicate keys',
   async (t, transport) => {
     const fleet = await smallFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -47,7 +44,7 @@ overBoth(
 )
 
 overBoth(
-  'entries take the options of the call, and their own before them; of a key that comes twice the last is stored',
+  "an entry's options override the call's, and the last entry of a duplicate key is stored",
   async (t, transport) => {
     const fleet = await smallFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -79,7 +76,7 @@ overBoth(
   },
 )
 
-overBoth('a multi-key call has no more commands under way than the client may have', async (t, transport) => {
+overBoth('multi-key calls keep at most inFlightMax commands in flight', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, inFlightMax: 6 })
   let most = 0
@@ -94,7 +91,7 @@ overBoth('a multi-key call has no more commands under way than the client may ha
   t.equal(most, 6)
 })
 
-overBoth('a large call goes in portions, each with its own time, and tells how far it is', async (t, transport) => {
+overBoth('a large call is sent in batches and reports its progress', async (t, transport) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 60_000 })
   let most = 0
@@ -111,7 +108,7 @@ overBoth('a large call goes in portions, each with its own time, and tells how f
   t.strictSame(progress, ['1000/2500', '2000/2500', '2500/2500'])
 })
 
-test('a partial failure that nobody catches prints a summary, however many keys failed', async (t) => {
+test('an uncaught partial failure prints a short summary, however many keys failed', async (t) => {
   const failures = new Map(keys.map((key) => [key, new RingholdError('RINGHOLD_TIMEOUT')]))
   const printed = inspect(new RingholdPartialError(failures, keys), { depth: 5, customInspect: false })
   t.match(printed, /50 of 50 keys failed/)
@@ -119,7 +116,7 @@ test('a partial failure that nobody catches prints a summary, however many keys 
 })
 
 overBoth(
-  'a key that fails does not take the others with it: RINGHOLD_PARTIAL says which and why',
+  'one failed key does not fail the others, and RINGHOLD_PARTIAL reports the key and its error',
   async (t, transport) => {
     const fleet = await smallFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -146,26 +143,29 @@ overBoth(
   },
 )
 
-overBoth('the deadline is that of the whole call: what came in time is in the error', async (t, transport) => {
-  const fleet = await smallFleet(t)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  await cache.setMany(keys.map((key) => [key, key]))
-  const frozen = fleet.owner('key-7')
-  frozen.onCommand = silent
-  const tookMs = stopwatch(t)
-  const error: RingholdPartialError = await cache.getMany(keys, { timeoutMs: 200 }).then(
-    () => t.fail('no failure'),
-    (reason) => reason,
-  )
-  t.ok(tookMs() < 350)
-  t.equal(error.failures.get('key-7')?.code, 'RINGHOLD_TIMEOUT')
-  t.strictSame(
-    error.values.filter((value) => value !== undefined),
-    keys.filter((key) => fleet.owner(key) !== frozen),
-  )
-})
+overBoth(
+  'the timeout covers the whole call, and the error contains the values that arrived in time',
+  async (t, transport) => {
+    const fleet = await smallFleet(t)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    await cache.setMany(keys.map((key) => [key, key]))
+    const frozen = fleet.owner('key-7')
+    frozen.onCommand = silent
+    const tookMs = stopwatch(t)
+    const error: RingholdPartialError = await cache.getMany(keys, { timeoutMs: 200 }).then(
+      () => t.fail('no failure'),
+      (reason) => reason,
+    )
+    t.ok(tookMs() < 350)
+    t.equal(error.failures.get('key-7')?.code, 'RINGHOLD_TIMEOUT')
+    t.strictSame(
+      error.values.filter((value) => value !== undefined),
+      keys.filter((key) => fleet.owner(key) !== frozen),
+    )
+  },
+)
 
-overBoth('a ring that changes under a multi-key call moves single keys, not the call', async (t, transport) => {
+overBoth('a ring change during a multi-key call redirects only the affected keys', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await fleet.add('node-4')
@@ -175,7 +175,7 @@ overBoth('a ring that changes under a multi-key call moves single keys, not the 
   t.ok(fleet.node('node-4').store.size > 0)
 })
 
-overBoth('deletes of many keys take the options of one', async (t, transport) => {
+overBoth('deleteMany accepts the options of delete', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const [first] = await cache.setMany([
@@ -185,11 +185,11 @@ overBoth('deletes of many keys take the options of one', async (t, transport) =>
   const ifVersion = first?.stored === true ? first.version : Number.NaN
   t.equal(await cache.deleteMany(['a', 'b'], { ifVersion }), 1)
   t.strictSame(await cache.getMany(['a', 'b']), [undefined, 2])
-  t.equal(await cache.deleteMany(['b'], { ack: 'none' }), 0, 'nobody can tell')
+  t.equal(await cache.deleteMany(['b'], { ack: 'none' }), 0, 'the count is unknown without an acknowledgement')
   await t.rejects(cache.deleteMany(['b'], { ack: 'some' as 'none' }), { code: 'RINGHOLD_BAD_OPTION' })
 })
 
-overBoth('a list of versions may change once the call was made', async (t, transport) => {
+overBoth('modifying the ifVersion array after the call has no effect', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const result = await cache.set('a', 1)

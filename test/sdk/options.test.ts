@@ -29,7 +29,7 @@ test('every option has its documented default', async (t) => {
   })
 })
 
-test('undefined is as good as not given', async (t) => {
+test('an undefined option counts as not given', async (t) => {
   const names = Object.keys(settingsOf({ nodes })).filter((name) => name !== 'seeds')
   const options = { ...Object.fromEntries(names.map((name) => [name, undefined])), nodes }
   t.strictSame(settingsOf(options), settingsOf({ nodes }))
@@ -41,7 +41,7 @@ test('undefined is as good as not given', async (t) => {
   await new Ringhold({ nodes }).close({ timeoutMs: undefined })
 })
 
-test('a call counts before its key space, and that before the client', async (t) => {
+test("a call's options override its cache's, which override the client's", async (t) => {
   const client = settingsOf({ nodes, timeoutMs: 1, failOpen: true })
   const usual = cacheSettingsOf({ timeoutMs: 2 }, client)
   t.match(usual, { timeoutMs: 2, failOpen: true })
@@ -49,7 +49,7 @@ test('a call counts before its key space, and that before the client', async (t)
   t.match(callSettingsOf({ timeoutMs: 3 }, usual), { timeoutMs: 3, failOpen: true })
 })
 
-test('seeds are one URL or a list, in normal form and once each', async (t) => {
+test('nodes accepts one URL or an array, which is normalized and deduplicated', async (t) => {
   t.strictSame(settingsOf({ nodes: 'http://LOCALHOST:80/' }).seeds, ['http://localhost'])
   t.strictSame(settingsOf({ nodes: ['http://a:1', 'http://a:1/', 'https://[::1]:2'] }).seeds, [
     'http://a:1',
@@ -57,7 +57,7 @@ test('seeds are one URL or a list, in normal form and once each', async (t) => {
   ])
 })
 
-test('a wrong option is refused at once, and the error names it', async (t) => {
+test('an invalid option is rejected immediately, and the error names it', async (t) => {
   const rows: [name: string, options: unknown][] = [
     ['options', undefined],
     ['options', 'http://a'],

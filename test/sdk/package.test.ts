@@ -14,14 +14,14 @@ interface Packed {
   readonly files: readonly { readonly path: string }[]
 }
 
-test('the packed SDK holds what it needs and no tests, and can be imported and required', async (t) => {
+test('the packed SDK contains the required files and no tests, and loads with import and require', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'ringhold-pack-'))
   t.teardown(() => rm(folder, { recursive: true, force: true }))
   const { stdout } = await run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder], {
     cwd: sdk,
   })
   const packed: unknown = JSON.parse(stdout)
-  // npm 11 answers with a list, later releases with an object by package name.
+  // npm 11 prints an array, and later versions print an object keyed by package name.
   const [{ filename, files }] = Object.values(packed as Record<string, Packed>) as [Packed]
   const paths = files.map(({ path }) => path)
   for (const needed of [
@@ -48,7 +48,7 @@ test('the packed SDK holds what it needs and no tests, and can be imported and r
   await mkdir(home, { recursive: true })
   await run('tar', ['-xzf', join(folder, filename), '--strip-components=1', '-C', home])
   const { dependencies } = JSON.parse(await readFile(join(home, 'package.json'), 'utf8'))
-  t.strictSame(Object.keys(dependencies), ['lru-cache', 'undici'], 'an application gets no more than these')
+  t.strictSame(Object.keys(dependencies), ['lru-cache', 'undici'], 'there are no other runtime dependencies')
   for (const name of Object.keys(dependencies)) {
     await symlink(join(sdk, '..', 'node_modules', name), join(folder, 'node_modules', name))
   }
@@ -67,5 +67,5 @@ test('the packed SDK holds what it needs and no tests, and can be imported and r
     t.equal(await say(type, ...lines, use), 'function function function function', type)
   }
   const loaded = `console.log(Object.keys(require.cache).filter((file) => file.includes('undici')).length)`
-  t.equal(await say('commonjs', ...programs.commonjs, loaded), '0', 'undici waits for the first request')
+  t.equal(await say('commonjs', ...programs.commonjs, loaded), '0', 'undici is not loaded before the first request')
 })

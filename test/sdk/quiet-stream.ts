@@ -1,4 +1,4 @@
-/** A stream without a node behind it: what is written is kept, and a test says what comes back. */
+/** A client stream over a fake socket. It records what the client writes, and the test supplies the replies. */
 import { Duplex } from 'node:stream'
 import { defaultLimits, FrameReader, FrameWriter, frameOverheadBytesMax, writeHello } from '#sdk/protocol/index.js'
 import type { Attempt } from '#sdk/transport/attempt.js'
@@ -7,17 +7,20 @@ import { Stream } from '#sdk/transport/stream.js'
 
 export interface QuietOptions {
   readonly underWay?: () => number
-  /** Takes what says that a write was taken, or not. Default: it is at once. */
+  /**
+   * Receives the callback of each socket write, so that a test can delay or fail it. Default: writes complete
+   * immediately.
+   */
   readonly whenTaken?: (done: (error?: Error) => void) => void
 }
 
-/** A stream to a node that answers as it is told. */
+/** Returns a stream over a fake socket, with functions that inject replies and inspect what was written. */
 export function quietStream({ underWay, whenTaken = (done) => done() }: QuietOptions) {
   const chunks: Buffer[] = []
   const socket = new Duplex({
     read() {},
     write(chunk: Buffer, _encoding, done) {
-      // A greeting is taken at once: what is looked at comes after it.
+      // The handshake write always completes immediately, because tests only examine the writes after it.
       const isGreeting = chunks.length === 0
       chunks.push(Buffer.from(chunk))
       if (isGreeting) done()
@@ -50,12 +53,12 @@ export function quietStream({ underWay, whenTaken = (done) => done() }: QuietOpt
   return {
     stream,
     socket,
-    /** Has the stream read something. */
+    /** Delivers bytes to the stream as if the node had sent them. */
     receive: (chunk: Uint8Array) => listener(chunk),
     gone: () => gone,
-    /** How many bytes were written. */
+    /** Returns the number of bytes that the stream has written. */
     written: () => chunks.reduce((sum, chunk) => sum + chunk.length, 0),
-    /** How many frames each write had, but for the greeting. */
+    /** Returns the number of frames in each socket write, excluding the handshake. */
     writes: () => chunks.slice(1).map(framesOf),
   }
 }
@@ -77,7 +80,7 @@ function framesOf(chunk: Uint8Array): number {
   return frames
 }
 
-/** answerOf tells what becomes of a get on a connection. */
+/** Submits a get on a connection, and resolves with 'outcome' if it succeeds or with the type of its failure. */
 export function answerOf(connection: Pick<Connection, 'submit'>, key: string): Promise<string> {
   return new Promise((resolve) => {
     const succeed = () => resolve('outcome')
@@ -90,7 +93,7 @@ export function answerOf(connection: Pick<Connection, 'submit'>, key: string): P
   })
 }
 
-/** An attempt of a get, which nobody answers. */
+/** Returns an attempt for a get that the test never answers. It throws if it succeeds. */
 export function attemptOf(key: string): Attempt {
   return {
     command: { type: 'get', cache: 'c', key },
@@ -102,7 +105,7 @@ export function attemptOf(key: string): Attempt {
     isCancelled: false,
     carrier: undefined,
     succeed: () => {
-      throw new Error('nobody answered')
+      throw new Error('unexpected reply')
     },
     fail: () => {},
   }

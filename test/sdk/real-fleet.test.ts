@@ -6,12 +6,12 @@ import { stillness } from '../stopwatch.ts'
 import { overBoth } from './small-fleet.ts'
 
 const urlsOf = (nodes: readonly CacheNode[]) => nodes.map(({ clientUrl }) => clientUrl)
-/** Who stood still for longer may ask its clients to come again. */
+/** A node that stalls for longer than this may fence itself and tell its clients to retry. */
 const fencedMs = 2_000
 const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
 
 overBoth(
-  'every usable key and every kind of value round-trips against real nodes, straight to their owners',
+  'every valid key and every kind of value round-trips through real nodes without redirects',
   async (t, transport) => {
     const nodes = await startFleet(t, 3)
     await settle(nodes)
@@ -62,16 +62,16 @@ overBoth(
     t.ok(entry?.ttlMs && entry.ttlMs > 50_000 && entry.ttlMs <= 60_000)
     const { retries } = cache.stats()
     t.match(cache.stats(), { redirects: 0, failures: 0 })
-    t.ok(retries === 0 || stillMs() > fencedMs, `${retries} retries, and this process stood still for ${stillMs()} ms`)
+    t.ok(retries === 0 || stillMs() > fencedMs, `${retries} retries, and this process stalled for ${stillMs()} ms`)
     t.equal(
       nodes.reduce((sum, node) => sum + node.ring.members.length, 0),
       9,
-      'the client is no member',
+      'the client is not a member',
     )
   },
 )
 
-overBoth('conditions hold against real nodes, and of many writers one wins', async (t, transport) => {
+overBoth('conditional writes work on real nodes, and exactly one concurrent writer wins', async (t, transport) => {
   const nodes = await startFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
   const races = await Promise.all(Array.from({ length: 20 }, (_, index) => cache.set('a', index, { ifAbsent: true })))
@@ -84,10 +84,10 @@ overBoth('conditions hold against real nodes, and of many writers one wins', asy
   t.equal(await cache.delete('a'), true)
 })
 
-overBoth('no call fails while a node joins, nor while one leaves', async (t, transport) => {
+overBoth('no call fails while a node joins or leaves', async (t, transport) => {
   const nodes = await startFleet(t, 3)
-  // All share one event loop here: it stands still while a node that starts runs its code for the first time, which takes
-  // seconds where the machine is busy with something else.
+  // The timeout is long because the client and all nodes share one event loop. A starting node blocks that loop while
+  // its code warms up, which can take seconds on a busy machine.
   await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes), timeoutMs: 30_000 })
   const errors: unknown[] = []
   let isOver = false
@@ -119,7 +119,7 @@ overBoth('no call fails while a node joins, nor while one leaves', async (t, tra
 })
 
 overBoth(
-  'a crash: calls to the lost node fail over within the time that the fleet needs to replace it',
+  'calls to a crashed node fail over within the time that the fleet needs to replace it',
   async (t, transport) => {
     const nodes = await startFleet(t, 4)
     await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes).slice(0, 2) })
@@ -144,17 +144,17 @@ overBoth(
   },
 )
 
-overBoth('what is wrong gets the same code from the client as from a node', async (t, transport) => {
+overBoth('the client and a node reject an oversized value with the same code', async (t, transport) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   await using strict = await Ringhold.connect({ transport, nodes: node.clientUrl })
   await using lenient = await Ringhold.connect({ transport, nodes: node.clientUrl, valueBytesMax: 10_000_000 })
   const tooLarge = new Uint8Array(1_048_577)
   await t.rejects(strict.set('a', tooLarge), { code: 'RINGHOLD_VALUE_TOO_LARGE' })
-  await t.rejects(lenient.set('a', tooLarge), { code: 'RINGHOLD_VALUE_TOO_LARGE' }, 'said by the node')
+  await t.rejects(lenient.set('a', tooLarge), { code: 'RINGHOLD_VALUE_TOO_LARGE' }, 'rejected by the node')
   t.equal(await strict.get('a'), undefined)
 })
 
-overBoth('numbers are counted, touched and taken by real nodes', async (t, transport) => {
+overBoth('increment, touch and take work on real nodes', async (t, transport) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   await using client = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
@@ -168,7 +168,7 @@ overBoth('numbers are counted, touched and taken by real nodes', async (t, trans
   t.equal(
     (await cache.increment('large', 2n ** 60n)).value,
     '1152921504606846976',
-    'as text, for a number would not be exact',
+    'a string, because a number would lose precision',
   )
   for (const by of [0.5, 2 ** 53, 2n ** 63n, '1']) {
     await t.rejects(cache.increment('visits', by as number), { code: 'RINGHOLD_BAD_OPTION' })
@@ -182,11 +182,7 @@ overBoth('numbers are counted, touched and taken by real nodes', async (t, trans
   t.strictSame(await cache.getAndTouch('cart'), ['book'])
   t.ok(((await cache.getEntry('cart'))?.ttlMs ?? 0) > 5_000)
   await cache.getOrSet('kept', () => 5, { ttlMs: 40_000, staleMs: 40_000 })
-  t.equal(
-    await cache.touch('kept', { ttlMs: 30_000 }),
-    true,
-    'what is kept for longer than it is fresh lives as long as it is told',
-  )
+  t.equal(await cache.touch('kept', { ttlMs: 30_000 }), true, 'touch works on an entry with a stale period')
   t.equal(await cache.take('kept'), 5)
   const taken = await Promise.all([1, 2, 3].map(() => cache.take('cart')))
   t.strictSame(
@@ -200,7 +196,7 @@ overBoth('numbers are counted, touched and taken by real nodes', async (t, trans
 })
 
 overBoth(
-  'clients of a fleet load a missing value once, and what was deleted meanwhile is not stored',
+  'two clients load a missing value only once, and a load is not stored after a concurrent delete',
   async (t, transport) => {
     const nodes = await startFleet(t, 2)
     await settle(nodes)
@@ -209,7 +205,10 @@ overBoth(
     let loads = 0
     const load = async () => {
       loads++
-      await until(() => one.stats().inFlight + other.stats().inFlight > 0 || transport === 'post', 'the other waits')
+      await until(
+        () => one.stats().inFlight + other.stats().inFlight > 0 || transport === 'post',
+        'the other client to wait',
+      )
       return 'loaded'
     }
     t.strictSame(await Promise.all([one.getOrSet('a', load), other.getOrSet('a', load)]), ['loaded', 'loaded'])

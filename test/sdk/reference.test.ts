@@ -7,7 +7,7 @@ import { type ErrorEntry, errorTable } from '#sdk/protocol/index.js'
 
 const reference = await readFile(new URL('../../../docs/sdk.md', import.meta.url), 'utf8')
 
-/** The rows of the table under a heading, as cells without back quotes. */
+/** Returns the rows of the table under a heading of the SDK reference, as arrays of cells without backticks. */
 function tableOf(heading: string): string[][] {
   const section = reference.split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? ''
   const rows = section.split('\n').filter((line) => line.startsWith('| '))

@@ -4,7 +4,7 @@ import { until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
 import { overBoth, type SmallFleet, smallFleet } from './small-fleet.ts'
 
-/** Keys that a node owns by the ring on which all agree. */
+/** Returns `count` keys that the named node coordinates on the fleet's current ring. */
 function keysOf(fleet: SmallFleet, name: string, count: number): string[] {
   const ring = fleet.node('node-1').ring()
   const keys: string[] = []
@@ -15,7 +15,7 @@ function keysOf(fleet: SmallFleet, name: string, count: number): string[] {
   return keys
 }
 
-overBoth('a hundred calls that meet 421 at once fetch the topology once, and all succeed', async (t, transport) => {
+overBoth('a hundred calls that get 421 at once share one topology fetch, and all succeed', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -26,11 +26,11 @@ overBoth('a hundred calls that meet 421 at once fetch the topology once, and all
   t.ok(results.every(({ stored }) => stored))
   t.equal(cache.stats().refreshes - before, 1)
   t.equal(fleet.node('node-4').store.size, 100)
-  t.equal(cache.stats().retries, 0, 'a redirect is no retry')
+  t.equal(cache.stats().retries, 0, 'a redirect does not count as a retry')
   t.equal(cache.stats().retryTokens, 500)
 })
 
-overBoth('what is sent behind a write that is sent again does not overtake it', async (t, transport) => {
+overBoth('later commands for a key are not reordered ahead of a redirected write', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -43,7 +43,7 @@ overBoth('what is sent behind a write that is sent again does not overtake it', 
   }
 })
 
-overBoth('the node that answered 421 is asked for the topology', async (t, transport) => {
+overBoth('the topology is fetched from the node that answered 421', async (t, transport) => {
   const fleet = await smallFleet(t, 5)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -56,7 +56,7 @@ overBoth('the node that answered 421 is asked for the topology', async (t, trans
   t.equal(cache.ownerOf(key), 'node-6')
 })
 
-overBoth('a conditional write that meets 421 is sent on: nothing was executed', async (t, transport) => {
+overBoth('a conditional write that gets 421 is redirected, because it was not executed', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -65,7 +65,7 @@ overBoth('a conditional write that meets 421 is sent on: nothing was executed', 
   t.match(await cache.set(key, 1, { ifAbsent: true }), { stored: true, created: true })
 })
 
-overBoth('a reply from another ring brings a fetch, without any 421', async (t, transport) => {
+overBoth('a reply with a different ring checksum triggers a topology fetch without a 421', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -79,40 +79,33 @@ overBoth('a reply from another ring brings a fetch, without any 421', async (t, 
   t.equal(cache.stats().redirects, 0)
 })
 
-overBoth(
-  'a client at rest sees changes by its check, which is answered 304 while there are none',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
-    const etags = () =>
-      fleet.members.flatMap(({ seen }) => seen).filter(({ headers }) => headers['if-none-match']).length
-    await until(() => etags() >= 3, 'checks with an ETag')
-    const gone = fleet.node('node-2')
-    gone.status = 'left'
-    await until(() => cache.topology?.members.find(({ name }) => name === 'node-2')?.status === 'left', 'the leave')
-    t.equal(cache.nodeUrl('node-2'), undefined)
-  },
-)
+overBoth('an idle client detects changes by polling, and gets 304 while there are none', async (t, transport) => {
+  const fleet = await smallFleet(t, 3)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
+  const etags = () => fleet.members.flatMap(({ seen }) => seen).filter(({ headers }) => headers['if-none-match']).length
+  await until(() => etags() >= 3, 'polls with an ETag')
+  const gone = fleet.node('node-2')
+  gone.status = 'left'
+  await until(() => cache.topology?.members.find(({ name }) => name === 'node-2')?.status === 'left', 'the leave')
+  t.equal(cache.nodeUrl('node-2'), undefined)
+})
 
-overBoth(
-  'a node that comes back under another address is followed, and the old connections are closed',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.node('node-1').url, checkIntervalMs: 50 })
-    const node = fleet.node('node-2')
-    const [key = ''] = keysOf(fleet, 'node-2', 1)
-    await cache.set(key, 'old')
-    const oldUrl = node.url
-    await node.crash()
-    await node.listen()
-    t.not(node.url, oldUrl)
-    t.equal((await cache.set(key, 'new')).stored, true)
-    await until(() => cache.nodeUrl('node-2') === node.url, 'the new address')
-    t.equal(await cache.get(key), 'new')
-  },
-)
+overBoth('the client follows a node that restarts at another address', async (t, transport) => {
+  const fleet = await smallFleet(t, 3)
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.node('node-1').url, checkIntervalMs: 50 })
+  const node = fleet.node('node-2')
+  const [key = ''] = keysOf(fleet, 'node-2', 1)
+  await cache.set(key, 'old')
+  const oldUrl = node.url
+  await node.crash()
+  await node.listen()
+  t.not(node.url, oldUrl)
+  t.equal((await cache.set(key, 'new')).stored, true)
+  await until(() => cache.nodeUrl('node-2') === node.url, 'the new address')
+  t.equal(await cache.get(key), 'new')
+})
 
-overBoth('the connections to a departed node are closed, those to a seed are kept', async (t, transport) => {
+overBoth('connections to a node that has left are closed', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.node('node-1').url, checkIntervalMs: 20 })
@@ -120,10 +113,10 @@ overBoth('the connections to a departed node are closed, those to a seed are kep
   const departed = fleet.node('node-3')
   t.ok(departed.connections > 0)
   departed.status = 'left'
-  await until(() => departed.connections === 0, 'the end of the connections')
+  await until(() => departed.connections === 0, 'the connections to close')
 })
 
-overBoth('when every known node has moved, the seed leads to them again', async (t, transport) => {
+overBoth('when all other nodes have moved, the client finds them again through the seed', async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   const seed = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport, nodes: seed.url })
@@ -134,22 +127,19 @@ overBoth('when every known node has moved, the seed leads to them again', async 
   }
 })
 
-overBoth(
-  'two nodes that each take the other for the owner: the call ends at its deadline, after few requests',
-  async (t, transport) => {
-    const fleet = await smallFleet(t, 2)
-    fleet.node('node-1').believes = ['node-2']
-    fleet.node('node-2').believes = ['node-1']
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-    const tookMs = stopwatch(t)
-    await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /before that/ })
-    t.ok(tookMs() < 1200)
-    const requests = fleet.requests('GET', '/v1/caches') + fleet.requests('GET', '/v1/topology')
-    t.ok(requests < 60, `${requests} requests`)
-  },
-)
+overBoth('if two nodes redirect to each other, the call times out after few requests', async (t, transport) => {
+  const fleet = await smallFleet(t, 2)
+  fleet.node('node-1').believes = ['node-2']
+  fleet.node('node-2').believes = ['node-1']
+  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+  const tookMs = stopwatch(t)
+  await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /before that/ })
+  t.ok(tookMs() < 1200)
+  const requests = fleet.requests('GET', '/v1/caches') + fleet.requests('GET', '/v1/topology')
+  t.ok(requests < 60, `${requests} requests`)
+})
 
-overBoth('a 421 by the very ring of the client is waited out, not chased', async (t, transport) => {
+overBoth("a 421 that names the client's own ring is retried after a backoff", async (t, transport) => {
   const fleet = await smallFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -164,7 +154,7 @@ overBoth('a 421 by the very ring of the client is waited out, not chased', async
   t.equal(cache.stats().redirects, 3)
 })
 
-overBoth('a topology of another fleet is not taken over', async (t, transport) => {
+overBoth('a topology from another fleet is rejected', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })

@@ -1,6 +1,6 @@
 /**
- * A fleet of small servers in the test's own process that speak to clients as nodes do, with a handle on everything that
- * can go wrong: what each node believes the ring to be, and what it does with a request or a command.
+ * A fleet of fake nodes that run in the test's process and speak the client protocol. A test can inject faults by
+ * controlling each node's view of the ring and its response to any request or command.
  */
 
 import { type Test, test } from 'tap'
@@ -10,7 +10,7 @@ import { SmallNode } from './small-node.ts'
 export class SmallFleet {
   readonly name: string
   readonly members: SmallNode[] = []
-  /** Owners per token, for topologies. With one, every wrong node answers 421. */
+  /** The replication factor in the topology. With 1, every node except the coordinator answers 421. */
   copies = 2
   #version = 1
 
@@ -31,7 +31,7 @@ export class SmallFleet {
     return node
   }
 
-  /** owner returns the node that owns a key when all agree. */
+  /** Returns the coordinator of a key, according to the first node's ring. */
   owner(key: string): SmallNode {
     const ring = (this.members[0] as SmallNode).ring()
     return this.node(ring.coordinator(ring.token(key)) as string)
@@ -45,13 +45,13 @@ export class SmallFleet {
     return this.#version++
   }
 
-  /** seen counts the requests that all nodes got. */
+  /** Counts the requests with this method and path prefix, across all nodes. */
   requests(method: string, path: string): number {
     return this.members.reduce((sum, node) => sum + node.requests(method, path), 0)
   }
 }
 
-/** smallFleet starts nodes node-1, node-2, … and stops them after the test. */
+/** Starts fake nodes named node-1, node-2, …, and stops them after the test. */
 export async function smallFleet(t: Test, size = 3): Promise<SmallFleet> {
   const fleet = new SmallFleet()
   t.teardown(() => Promise.all(fleet.members.map((node) => node.crash())))
@@ -59,7 +59,7 @@ export async function smallFleet(t: Test, size = 3): Promise<SmallFleet> {
   return fleet
 }
 
-/** overBoth makes a test of a rule that holds whatever carries the commands. */
+/** Defines a test that runs once for each transport: 'stream' and 'post'. */
 export function overBoth(name: string, run: (t: Test, transport: TransportName) => Promise<unknown>): void {
   for (const transport of ['stream', 'post'] as const) test(`${name} (${transport})`, (t) => run(t, transport))
 }

@@ -1,4 +1,4 @@
-/** A node in this process that does what the protocol says and nothing more, and misbehaves as it is told. */
+/** A minimal fake node that speaks the client protocol, with hooks for injecting faults. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Status } from '#sdk/membership/index.js'
@@ -32,20 +32,20 @@ interface Stored {
   readonly version: number
 }
 
-/** Seen is a request that a node got; a command counts as the REST request that it stands for. */
+/** A request that the fake node received. A framed command is recorded as its equivalent REST request. */
 export interface Seen {
   readonly method: string
   readonly url: string
   readonly headers: IncomingMessage['headers']
 }
 
-/** Hook answers a request for anything but commands instead of the node when it returns true. */
+/** Intercepts an HTTP request to the fake node. If it returns true, the node does not answer the request itself. */
 export type Hook = (request: IncomingMessage, response: ServerResponse) => boolean
 
-/** CommandHook answers a command instead of the node when it returns true. */
+/** Intercepts a command to the fake node. If it returns true, the node does not execute the command. */
 export type CommandHook = (exchange: Exchange) => boolean
 
-/** silent never answers a command. */
+/** A command hook that never replies. */
 export const silent: CommandHook = () => true
 
 export class SmallNode {
@@ -55,26 +55,29 @@ export class SmallNode {
   readonly deleted = new Set<string>()
   readonly seen: Seen[] = []
   limits = defaultLimits
-  /** It executes what it gets, also twice. */
+  /**
+   * The capability bits that the node announces in its handshake. It never really deduplicates, so a retried write runs
+   * twice.
+   */
   knows = 0
   status: Status = 'alive'
   url = ''
   hook: Hook | undefined
   onCommand: CommandHook | undefined
-  /** Whether connections can be upgraded; false: it answers as a proxy would that does not know of that. */
+  /** Whether the node accepts connection upgrades. If false, it responds like a proxy that does not support them. */
   upgrades = true
-  /** Whether it says goodbye to whoever comes, together with its greeting. */
+  /** Whether the node sends a goodbye frame right after the handshake of each new stream. */
   leaves = false
-  /** How often something came over an upgraded connection. */
+  /** The number of chunks received on upgraded connections. */
   reads = 0
   readonly #talks = new Set<SmallTalk>()
-  /** Whether it reads nothing any more, so that clients cannot get rid of what they send. */
+  /** Set to true to stop reading from all sockets, so that the clients' send buffers fill up. */
   set deaf(isDeaf: boolean) {
     this.#isDeaf = isDeaf
     for (const socket of this.#sockets) isDeaf ? socket.pause() : socket.resume()
   }
   #isDeaf = false
-  /** forget leaves all connections without a word, as a firewall does; new ones work. */
+  /** Silently stops serving all existing connections, as if a firewall had dropped them. New connections still work. */
   forget(): void {
     for (const socket of this.#sockets) {
       socket.pause()
@@ -82,7 +85,7 @@ export class SmallNode {
     }
   }
   readonly #forgotten = new Set<Socket>()
-  /** The names that this node takes for the ring; undefined: all that are alive. */
+  /** The names of the nodes that this node considers alive. If undefined, it uses each member's actual status. */
   believes: readonly string[] | undefined
   #server: Server | undefined
   #ring: { readonly text: string; readonly ring: Ring } | undefined
@@ -106,17 +109,17 @@ export class SmallNode {
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  /** streams counts the upgraded connections. */
+  /** The number of upgraded connections. */
   get streams(): number {
     return this.#talks.size
   }
 
-  /** sayGoodbye asks all who have a stream to leave. */
+  /** Sends a goodbye frame on every stream, which asks the clients to disconnect. */
   sayGoodbye(): void {
     for (const talk of this.#talks) talk.write(goodbye())
   }
 
-  /** tellRing passes the ring on as it is now, without being asked. */
+  /** Pushes the current ring checksum to every stream that has not received it yet. */
   tellRing(): void {
     for (const talk of this.#talks) talk.write(new Uint8Array(0))
   }
@@ -129,7 +132,7 @@ export class SmallNode {
     return this.#sockets.size
   }
 
-  /** crash breaks all connections and refuses new ones. What was stored is gone. */
+  /** Simulates a crash: resets all connections, refuses new ones, and discards the stored entries. */
   async crash(): Promise<void> {
     const closed = new Promise((resolve) => this.#server?.close(resolve) ?? resolve(undefined))
     for (const socket of this.#sockets) socket.resetAndDestroy()
@@ -138,7 +141,7 @@ export class SmallNode {
     this.store.clear()
   }
 
-  /** requests counts those that match. */
+  /** Counts the received requests with this method and path prefix. */
   requests(method: string, path: string): number {
     return this.seen.filter((seen) => seen.method === method && seen.url.startsWith(path)).length
   }
@@ -159,7 +162,7 @@ export class SmallNode {
     return { fleet: name, tokens: 16_384, ring: this.ring(shape).checksum, node: this.name, ...shape }
   }
 
-  /** ring keeps the last ring, which takes a millisecond to compute. */
+  /** Returns this node's ring. The last result is cached, because computing a ring takes a millisecond. */
   ring(shape: Pick<Topology, 'members' | 'ringSeed' | 'copies'> = this.topology()): Ring {
     const text = JSON.stringify(shape.members)
     if (this.#ring?.text !== text) this.#ring = { text, ring: ringOf(shape) }
@@ -168,7 +171,7 @@ export class SmallNode {
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url = '', headers } = request
-    // Node's HTTP server goes on reading what was paused.
+    // The Node.js HTTP server keeps reading from paused sockets, so ignore requests on dropped connections here.
     if (this.#forgotten.has(request.socket)) return
     if (url !== '/v1/commands') this.seen.push({ method, url, headers })
     if (this.hook?.(request, response)) return
@@ -185,7 +188,7 @@ export class SmallNode {
     response.end(JSON.stringify(problemOf(error, this.name)))
   }
 
-  /** take answers a command, or has the hook do it. */
+  /** Records a command, and executes it unless the `onCommand` hook handles it. */
   take(exchange: Exchange): void {
     const { method, url, isDirect } = exchange
     this.seen.push({ method, url, headers: isDirect ? { [headerNames.route]: 'direct' } : {} })
@@ -239,7 +242,7 @@ export class SmallNode {
     })
     talk.onAnswer = () => talk.waiting === 0 && response.end()
     talk.receive(Buffer.concat(chunks))
-    // Whoever sends no commands wants the greeting.
+    // A request without commands only asks for the handshake, so end the response now.
     if (chunks.length === 0) response.end()
   }
 
@@ -252,7 +255,8 @@ export class SmallNode {
     const [owner] = owners as [string]
     if (!owners.includes(this.name) && isDirect)
       throw new RingholdError('RINGHOLD_WRONG_OWNER', { ring: ring.checksum, owner })
-    // A replica passes on what the coordinator can still be asked, and does the rest in its stead; it holds no copies here.
+    // Simulate forwarding and failover by executing the command on the first owner that is running. Fake nodes do not
+    // replicate.
     const peer = owners.map((name) => this.fleet.node(name)).find((node) => node.#server)
     if (peer === undefined) throw new RingholdError('RINGHOLD_OWNER_UNREACHABLE')
     return peer.#apply(command)

@@ -1,4 +1,4 @@
-/** The session of a small node by frames, and the commands in it that wait for their answers. */
+/** The fake node's side of a binary protocol session, and the commands in it that are waiting for a reply. */
 import {
   type Command,
   CommandView,
@@ -25,23 +25,23 @@ const methods = {
   ...{ increment: 'POST', 'get-and-touch': 'POST', take: 'POST' },
 } as const
 
-/** TalkedTo is what a talk needs of its node. */
+/** The part of a fake node that a session uses. */
 export interface TalkedTo {
   readonly name: string
   readonly limits: Limits
-  /** What it says that it knows, see capabilities.ts. */
+  /** The capability bits that the node announces in its handshake. */
   readonly knows: number
   topology(): { readonly ring: string }
   take(exchange: Exchange): void
 }
 
-/** Line is where the frames of a talk go. */
+/** The connection to which a session writes its frames. */
 export interface Line {
   readonly write: (bytes: Uint8Array) => void
   readonly breakOff: () => void
 }
 
-/** Exchange is a command that waits for its answer. */
+/** A received command that is waiting for its reply. */
 export class Exchange {
   readonly command: Command
   readonly isDirect: boolean
@@ -76,7 +76,7 @@ export class Exchange {
     this.#talk.answered()
   }
 
-  /** bytesOf is what answering would send. */
+  /** Returns the encoded reply without sending it. */
   bytesOf(answer: Outcome | RingholdError): Uint8Array {
     const writer = new FrameWriter()
     if (answer instanceof RingholdError) writeError(writer, this.#id, answer)
@@ -84,18 +84,18 @@ export class Exchange {
     return writer.take()
   }
 
-  /** write sends any bytes. */
+  /** Sends raw bytes to the client. */
   write(bytes: Uint8Array): void {
     this.#talk.write(bytes)
   }
 
-  /** breakOff resets the connection. */
+  /** Resets the connection. */
   breakOff(): void {
     this.#talk.breakOff()
   }
 }
 
-/** SmallTalk is one session of a small node by frames. */
+/** One binary protocol session between a fake node and a client. */
 export class SmallTalk {
   waiting = 0
   onAnswer: () => void = () => {}
