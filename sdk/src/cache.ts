@@ -44,25 +44,25 @@ import type { NearCache } from './near-cache/near-cache.ts'
 import { ownCopy } from './own-copy.ts'
 import { ackOf, type Command, checkCacheName, type GetCommand, type RingholdError } from './protocol/index.ts'
 import {
-  bytesReading,
+  bytesDecoder,
   type Count,
-  countReading,
-  deleteReading,
+  countDecoder,
+  decodersFor,
+  deleteDecoder,
   type Entry,
   type Lookup,
-  presenceReading,
+  presenceDecoder,
   RingholdPartialError,
-  readingsWith,
   type SetResult,
-  setReading,
-  touchReading,
+  setDecoder,
+  touchDecoder,
   type ValueDecoders,
-} from './readings.ts'
+} from './results.ts'
 import { isTraced, traced } from './tracing/channels.ts'
 import { type UpdateOptions, update } from './update.ts'
 
 /** How many values `entries` fetches at a time. */
-const entriesAtOnce = 100
+const entriesPerBatch = 100
 
 /**
  * A named cache: a namespace of keys, like a Redis database. All caches of a client share its connections. Keys are
@@ -75,8 +75,8 @@ export class Cache<Value = unknown> {
   readonly #engine: Engine
   readonly #target: Target
   readonly #settings: CacheSettings
-  readonly #place: CacheContext
-  readonly #readings: ValueDecoders
+  readonly #context: CacheContext
+  readonly #decoders: ValueDecoders
 
   /** @internal Use `Ringhold.connect()` and `client.cache(name)`. */
   constructor(engine: Engine, name: unknown, options: CacheOptions = noOptions) {
@@ -86,34 +86,34 @@ export class Cache<Value = unknown> {
     this.#settings = cacheSettingsOf(options, engine.settings)
     const { ttlMs, codec } = this.#settings
     this.#target = { cache: name, limits: engine.limits, ttlMs, codec }
-    this.#readings = readingsWith(codec, (error) => engine.events.report(error))
+    this.#decoders = decodersFor(codec, (error) => engine.events.report(error))
     const near = engine.near.open(name, options.nearCache)
-    this.#place = { engine, target: this.#target, settings: this.#settings, near, readings: this.#readings }
+    this.#context = { engine, target: this.#target, settings: this.#settings, near, decoders: this.#decoders }
   }
 
   /** Returns the value of a key, or undefined on a miss. */
   get<T = Value>(key: string, options: CallOptions = noOptions): Promise<T | undefined> {
-    return this.#get(key, options, this.#readings.value as ResultDecoder<GetCommand, T | undefined>)
+    return this.#get(key, options, this.#decoders.value as ResultDecoder<GetCommand, T | undefined>)
   }
 
   /** Returns the value of a key with its version, remaining TTL, content type and tags, or undefined on a miss. */
   getEntry<T = Value>(key: string, options: EntryOptions = noOptions): Promise<Entry<T> | undefined> {
-    return this.#entry(key, options, this.#readings.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
+    return this.#entry(key, options, this.#decoders.entry as ResultDecoder<GetCommand, Entry<T> | undefined>)
   }
 
   /** Works like `getEntry`, but returns the stored bytes without decoding them. It bypasses the near cache. */
   getBytes(key: string, options: EntryOptions = noOptions): Promise<Entry<Uint8Array> | undefined> {
-    return this.#entry(key, options, bytesReading)
+    return this.#entry(key, options, bytesDecoder)
   }
 
   /** Works like `getEntry`, but also reports the reason for a miss if the node still remembers it. */
   lookup<T = Value>(key: string, options: CallOptions = noOptions): Promise<Lookup<T>> {
-    return this.#get(key, options, this.#readings.lookup as ResultDecoder<GetCommand, Lookup<T>>, getWithTagsCommand)
+    return this.#get(key, options, this.#decoders.lookup as ResultDecoder<GetCommand, Lookup<T>>, getWithTagsCommand)
   }
 
   /** Returns whether the key has a value. It transfers the value, so it costs as much as a `get`. */
   has(key: string, options: CallOptions = noOptions): Promise<boolean> {
-    return this.#get(key, options, presenceReading)
+    return this.#get(key, options, presenceDecoder)
   }
 
   /**
@@ -124,7 +124,7 @@ export class Cache<Value = unknown> {
   set(key: string, value: Value, options: SetOptions = noOptions): Promise<SetResult> {
     try {
       const settings = callSettingsOf(options, this.#settings)
-      return this.#write(setCommand(this.#target, key, value, options), settings, setReading)
+      return this.#write(setCommand(this.#target, key, value, options), settings, setDecoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -134,7 +134,7 @@ export class Cache<Value = unknown> {
   delete(key: string, options: DeleteOptions = noOptions): Promise<boolean> {
     try {
       const settings = callSettingsOf(options, this.#settings)
-      return this.#write(deleteCommand(this.#target, key, options), settings, deleteReading)
+      return this.#write(deleteCommand(this.#target, key, options), settings, deleteDecoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -150,7 +150,7 @@ export class Cache<Value = unknown> {
     compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
     options: UpdateOptions = noOptions,
   ): Promise<T | undefined> {
-    return update(this.#place, key, compute, options)
+    return update(this.#context, key, compute, options)
   }
 
   /**
@@ -162,7 +162,7 @@ export class Cache<Value = unknown> {
     try {
       checkCountOptions(options)
       const command = incrementCommand(this.#target, key, by, options)
-      return this.#write(command, givenSettings(options, this.#settings), countReading)
+      return this.#write(command, givenSettings(options, this.#settings), countDecoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -179,14 +179,14 @@ export class Cache<Value = unknown> {
    */
   async touch(key: string, options: TouchOptions = noOptions): Promise<boolean> {
     const settings = callSettingsOf(options, this.#settings)
-    return this.#write(touchCommand('touch', this.#target, key, options), settings, touchReading)
+    return this.#write(touchCommand('touch', this.#target, key, options), settings, touchDecoder)
   }
 
   /** Atomically returns the value and sets a new TTL, like Redis `GETEX`. Returns undefined on a miss. */
   async getAndTouch<T = Value>(key: string, options: TouchOptions = noOptions): Promise<T | undefined> {
     const settings = callSettingsOf(options, this.#settings)
     const command = touchCommand('get-and-touch', this.#target, key, options)
-    return this.#write(command, settings, this.#readings.changedValue) as Promise<T | undefined>
+    return this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
   }
 
   /**
@@ -197,7 +197,7 @@ export class Cache<Value = unknown> {
   async take<T = Value>(key: string, options: TakeOptions = noOptions): Promise<T | undefined> {
     const settings = callSettingsOf(options, this.#settings)
     const command = takeCommand(this.#target, key, options)
-    return this.#write(command, settings, this.#readings.changedValue) as Promise<T | undefined>
+    return this.#write(command, settings, this.#decoders.changedValue) as Promise<T | undefined>
   }
 
   /**
@@ -209,16 +209,16 @@ export class Cache<Value = unknown> {
     options: CallOptions & ManyOptions = noOptions,
   ): Promise<(T | undefined)[]> {
     const settings = callSettingsOf(options, this.#settings)
-    const asked = listOf(keys, 'keys')
-    const commands = asked.map((key) => getCommand(this.#target, key))
+    const requested = listOf(keys, 'keys')
+    const commands = requested.map((key) => getCommand(this.#target, key))
     const { onProgress } = options
-    const reading = this.#readings.value as ResultDecoder<GetCommand, T | undefined>
-    const { near } = this.#place
-    if (near === undefined) return this.#executeMany(asked, commands, { settings, onProgress, ...reading })
-    const given = new Map(commands.map(({ key }, at) => [key, asked[at] as string]))
-    return nearMany(near, commands, reading, (open, keeping) => {
-      const openKeys = open.map(({ key }) => given.get(key) as string)
-      return this.#executeMany(openKeys, open, { settings, onProgress, ...keeping })
+    const decoder = this.#decoders.value as ResultDecoder<GetCommand, T | undefined>
+    const { near } = this.#context
+    if (near === undefined) return this.#executeMany(requested, commands, { settings, onProgress, ...decoder })
+    const given = new Map(commands.map(({ key }, at) => [key, requested[at] as string]))
+    return getManyNear(near, commands, decoder, (missing, caching) => {
+      const missingKeys = missing.map(({ key }) => given.get(key) as string)
+      return this.#executeMany(missingKeys, missing, { settings, onProgress, ...caching })
     })
   }
 
@@ -241,19 +241,19 @@ export class Cache<Value = unknown> {
     return this.#executeMany(
       given.map(([key]) => key),
       commands,
-      { settings, ownSettings, onProgress: options.onProgress, ...setReading },
+      { settings, ownSettings, onProgress: options.onProgress, ...setDecoder },
     )
   }
 
   /** Deletes keys, and returns how many values this call removed. Rejects with RINGHOLD_PARTIAL if some keys failed. */
   async deleteMany(keys: Iterable<string>, options: DeleteOptions & ManyOptions = noOptions): Promise<number> {
     const settings = callSettingsOf(options, this.#settings)
-    const asked = [...new Set(listOf(keys, 'keys'))]
-    const commands = asked.map((key) => deleteCommand(this.#target, key, options))
-    const deleted = await this.#executeMany(asked, commands, {
+    const requested = [...new Set(listOf(keys, 'keys'))]
+    const commands = requested.map((key) => deleteCommand(this.#target, key, options))
+    const deleted = await this.#executeMany(requested, commands, {
       settings,
       onProgress: options.onProgress,
-      ...deleteReading,
+      ...deleteDecoder,
     })
     return deleted.filter((wasThere) => wasThere).length
   }
@@ -269,7 +269,7 @@ export class Cache<Value = unknown> {
     load: (context: LoadContext) => T | Promise<T>,
     options: LoadOptions = noOptions,
   ): Promise<T> {
-    return getOrSet(this.#place, key, load, options)
+    return getOrSet(this.#context, key, load, options)
   }
 
   /**
@@ -286,7 +286,7 @@ export class Cache<Value = unknown> {
         '`wrap` requires a function to cache, and a `key` option that derives the cache key from its arguments',
       )
     }
-    return async (...args) => getOrSet(this.#place, key(...args), () => load(...args), others)
+    return async (...args) => getOrSet(this.#context, key(...args), () => load(...args), others)
   }
 
   /**
@@ -294,24 +294,25 @@ export class Cache<Value = unknown> {
    * is returned exactly once. `timeoutMs` applies to each page.
    */
   async *keys(options: ListOptions = noOptions): AsyncGenerator<string> {
-    for await (const keys of pagesOf(this.#space, options)) yield* keys
+    for await (const keys of pagesOf(this.#listingContext, options)) yield* keys
   }
 
   /** Iterates over keys and their values, with the same options and guarantees as `keys`. */
   async *entries<T = Value>(options: ListOptions = noOptions): AsyncGenerator<[key: string, value: T]> {
     const { prefix, ...others } = options
-    for await (const keys of pagesOf(this.#space, options)) {
-      for (let at = 0; at < keys.length; at += entriesAtOnce) {
-        const asked = keys.slice(at, at + entriesAtOnce)
-        const values = await this.getMany<T>(asked, others)
-        for (const [index, value] of values.entries()) if (value !== undefined) yield [asked[index] as string, value]
+    for await (const keys of pagesOf(this.#listingContext, options)) {
+      for (let at = 0; at < keys.length; at += entriesPerBatch) {
+        const requested = keys.slice(at, at + entriesPerBatch)
+        const values = await this.getMany<T>(requested, others)
+        for (const [index, value] of values.entries())
+          if (value !== undefined) yield [requested[index] as string, value]
       }
     }
   }
 
   /** Returns the number of keys, or of keys with a prefix. `timeoutMs` defaults to 60,000. */
   count(options: ListOptions = noOptions): Promise<number> {
-    return countOf(this.#space, options)
+    return countOf(this.#listingContext, options)
   }
 
   /**
@@ -319,38 +320,38 @@ export class Cache<Value = unknown> {
    * RINGHOLD_BAD_OPTION if `prefix` is present but empty or undefined.
    */
   clear(options: ListOptions = noOptions): Promise<void> {
-    this.#engine.loads.overtakeAll(this.name)
-    return this.#engine.near.clearing(this.name, clear(this.#space, options))
+    this.#engine.loads.supersedeAll(this.name)
+    return this.#engine.near.clearing(this.name, clear(this.#listingContext, options))
   }
 
   /** Deletes every entry of this cache that has the tag, or any of the tags in an array. */
   async invalidateTag(tag: string | readonly string[], options: CallOptions = noOptions): Promise<void> {
     const tags = typeof tag === 'string' ? [tag] : listOf(tag, 'tags')
-    this.#engine.loads.overtakeAll(this.name, tags)
-    return this.#engine.near.clearing(this.name, invalidate(this.#space, tags, options))
+    this.#engine.loads.supersedeAll(this.name, tags)
+    return this.#engine.near.clearing(this.name, invalidate(this.#listingContext, tags, options))
   }
 
-  get #space(): ListingContext {
+  get #listingContext(): ListingContext {
     return { engine: this.#engine, cache: this.name, settings: this.#settings }
   }
 
   /** Runs a write, and prevents a `getOrSet` load that is in flight for the key from overwriting it. */
-  #write<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
-    this.#engine.loads.overtake(command)
-    return this.#engine.run(command, settings, reading)
+  #write<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
+    this.#engine.loads.supersede(command)
+    return this.#engine.run(command, settings, decoder)
   }
 
   async #entry<T>(
     key: string,
     options: EntryOptions,
-    reading: ResultDecoder<GetCommand, Entry<T> | undefined>,
+    decoder: ResultDecoder<GetCommand, Entry<T> | undefined>,
   ): Promise<Entry<T> | undefined> {
-    if (options === noOptions) return this.#get(key, options, reading, getWithTagsCommand)
+    if (options === noOptions) return this.#get(key, options, decoder, getWithTagsCommand)
     const { node, ...others } = options
-    if (node === undefined) return this.#get(key, others, reading, getWithTagsCommand)
+    if (node === undefined) return this.#get(key, others, decoder, getWithTagsCommand)
     const settings = strictSettingsOf(others, this.#settings)
     try {
-      return await ownCopy({ engine: this.#engine, node, settings }, getCommand(this.#target, key), reading)
+      return await ownCopy({ engine: this.#engine, node, settings }, getCommand(this.#target, key), decoder)
     } catch (error) {
       return this.#engine.failOpen(error, undefined, { ack: 'all', failOpen: settings.failOpen })
     }
@@ -359,17 +360,17 @@ export class Cache<Value = unknown> {
   #get<R>(
     key: string,
     options: CallOptions,
-    reading: ResultDecoder<GetCommand, R>,
+    decoder: ResultDecoder<GetCommand, R>,
     commandOf = getCommand,
   ): Promise<R> {
     try {
       const settings = callSettingsOf(options, this.#settings)
       const command = commandOf(this.#target, key)
-      const { near } = this.#place
+      const { near } = this.#context
       // The near cache holds decoded values, so a read of the raw bytes bypasses it.
-      if (near !== undefined && (reading as unknown) !== bytesReading)
-        return near.read(this.#engine, command, settings, reading)
-      return this.#engine.run(command, settings, reading)
+      if (near !== undefined && (decoder as unknown) !== bytesDecoder)
+        return near.read(this.#engine, command, settings, decoder)
+      return this.#engine.run(command, settings, decoder)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -382,7 +383,7 @@ export class Cache<Value = unknown> {
   ): Promise<R[]> {
     if (onProgress !== undefined && typeof onProgress !== 'function') throw badOption('`onProgress` must be a function')
     this.#engine.begin()
-    for (const command of commands) if (command.type !== 'get') this.#engine.loads.overtake(command)
+    for (const command of commands) if (command.type !== 'get') this.#engine.loads.supersede(command)
     const execute = () => executeMany(this.#engine, commands, { settings, ownSettings, read, onProgress })
     const { values, failures } = await (isTraced() ? traced(commands, execute) : execute())
     if (failures.size === 0) return values as R[]
@@ -407,25 +408,29 @@ export class Cache<Value = unknown> {
 }
 
 /** Sends a batch of gets to the fleet. */
-type Ask<R> = (commands: readonly GetCommand[], reading: ResultDecoder<GetCommand, R>) => Promise<readonly R[]>
+type FetchBatch<R> = (commands: readonly GetCommand[], decoder: ResultDecoder<GetCommand, R>) => Promise<readonly R[]>
 
 /** Serves gets from a near cache where possible, and fetches the remaining keys from the fleet in one batch. */
-export async function nearMany<R>(
+export async function getManyNear<R>(
   near: NearCache,
   commands: readonly GetCommand[],
-  reading: ResultDecoder<GetCommand, R>,
-  ask: Ask<R>,
+  decoder: ResultDecoder<GetCommand, R>,
+  fetchBatch: FetchBatch<R>,
 ): Promise<R[]> {
   const found = commands.map(({ key }) => near.find(key))
-  const open = commands.filter((_, at) => found[at] === undefined)
-  const whole = (answers: readonly unknown[]) => {
+  const missing = commands.filter((_, at) => found[at] === undefined)
+  const mergeResults = (answers: readonly unknown[]) => {
     const next = answers.values()
-    return found.map((kept, at) => (kept ? reading.read(kept, commands[at] as GetCommand) : next.next().value) as R)
+    return found.map(
+      (cached, at) => (cached ? decoder.read(cached, commands[at] as GetCommand) : next.next().value) as R,
+    )
   }
   try {
-    const questions = open.map((command) => near.question(command))
-    return whole(await ask(questions, near.keeping(reading)))
+    const requests = missing.map((command) => near.watchedGet(command))
+    return mergeResults(await fetchBatch(requests, near.caching(decoder)))
   } catch (error) {
-    throw error instanceof RingholdPartialError ? new RingholdPartialError(error.failures, whole(error.values)) : error
+    throw error instanceof RingholdPartialError
+      ? new RingholdPartialError(error.failures, mergeResults(error.values))
+      : error
   }
 }

@@ -91,16 +91,16 @@ const countNames = new Set(['timeoutMs', 'signal', 'failOpen', 'ttlMs', 'ack', '
 const cacheNames = new Set(['timeoutMs', 'failOpen', 'ttlMs', 'nearCache', 'codec'])
 
 /** Validates the options of a call and applies the defaults. Throws RINGHOLD_BAD_OPTION. */
-export function callSettingsOf(options: CallOptions, usual: CallSettings): CallSettings {
-  if (options === noOptions) return usual
+export function callSettingsOf(options: CallOptions, defaults: CallSettings): CallSettings {
+  if (options === noOptions) return defaults
   checkCallOptions(options)
-  return givenSettings(options, usual)
+  return givenSettings(options, defaults)
 }
 
 /** Works like `callSettingsOf`, for options whose names have already been validated. */
-export function givenSettings(options: CallOptions, usual: CallSettings): CallSettings {
-  const { timeoutMs = usual.timeoutMs, failOpen = usual.failOpen, signal } = options
-  if (timeoutMs !== usual.timeoutMs) checkTimeoutMs(timeoutMs)
+export function givenSettings(options: CallOptions, defaults: CallSettings): CallSettings {
+  const { timeoutMs = defaults.timeoutMs, failOpen = defaults.failOpen, signal } = options
+  if (timeoutMs !== defaults.timeoutMs) checkTimeoutMs(timeoutMs)
   checkFailOpen(failOpen)
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw badOption('`signal` must be an AbortSignal')
   return { timeoutMs, failOpen, signal }
@@ -176,12 +176,12 @@ export function checkFailOpen(failOpen: unknown): asserts failOpen is boolean {
 }
 
 /** Throws RINGHOLD_BAD_OPTION if `options` is not an object, or has a property that is not in `names`. */
-export function checkNames(options: unknown, names: ReadonlySet<string>, whose: string): void {
+export function checkNames(options: unknown, names: ReadonlySet<string>, subject: string): void {
   if (typeof options !== 'object' || options === null) {
-    throw badOption(`the options of ${whose} must be an object like { ttlMs: 60000 }, not ${String(options)}`)
+    throw badOption(`the options of ${subject} must be an object like { ttlMs: 60000 }, not ${String(options)}`)
   }
   for (const name in options) {
     if (!names.has(name))
-      throw badOption(`unknown option \`${name}\` for ${whose}; valid options are ${[...names].join(', ')}`)
+      throw badOption(`unknown option \`${name}\` for ${subject}; valid options are ${[...names].join(', ')}`)
   }
 }

@@ -27,7 +27,7 @@ import {
   utf8BytesPerUnit,
   type Version,
 } from './protocol/index.ts'
-import type { ValueDecoders } from './readings.ts'
+import type { ValueDecoders } from './results.ts'
 
 /** The options that every write accepts. */
 export interface WriteOptions extends CallOptions {
@@ -135,7 +135,7 @@ export interface CacheContext {
   readonly target: Target
   readonly settings: CacheSettings
   readonly near: NearCache | undefined
-  readonly readings: ValueDecoders
+  readonly decoders: ValueDecoders
 }
 
 export function getCommand({ cache, limits }: Target, key: unknown): GetCommand {

@@ -91,10 +91,10 @@ export class Engine implements CallDependencies {
   readonly busyWait: BusyWait
   readonly loads = new Loads()
   readonly near: NearCaches
-  readonly turns = new KeyedMutex()
+  readonly updateMutex = new KeyedMutex()
   readonly #watch: TopologyWatch
   /** A random client ID, which lets a node recognize that several connections belong to the same client. */
-  readonly #number = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
+  readonly #clientId = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
   readonly #credentials: Credentials
   #status: ClientStatus = 'idle'
   #failedOpen = 0
@@ -127,7 +127,7 @@ export class Engine implements CallDependencies {
     const { fleet, budget, counters, lateDeletes } = this
     this.recovery = new Recovery({ fleet, watch: this.#watch, budget, counters, lateDeletes })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
-    this.busyWait = new BusyWait({ awakeMs, underWay: this.admission, now })
+    this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, now })
   }
 
   get status(): ClientStatus {
@@ -147,7 +147,7 @@ export class Engine implements CallDependencies {
     if (this.fleet.routes) return
     await this.#watch.refresh()
     if (this.fleet.routes) return
-    if (this.#isOver()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
+    if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
     if (!this.settings.failOpen) throw this.#watch.lastError
   }
 
@@ -160,18 +160,18 @@ export class Engine implements CallDependencies {
    * Executes one command, including retries, and returns its decoded result. Throws RINGHOLD_CLOSED if the client is
    * closed.
    */
-  run<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
+  run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     this.begin()
     return isTraced()
-      ? traced([command], () => this.#run(command, settings, reading))
-      : this.#run(command, settings, reading)
+      ? traced([command], () => this.#run(command, settings, decoder))
+      : this.#run(command, settings, decoder)
   }
 
-  #run<C extends Command, R>(command: C, settings: CallSettings, reading: ResultDecoder<C, R>): Promise<R> {
+  #run<C extends Command, R>(command: C, settings: CallSettings, decoder: ResultDecoder<C, R>): Promise<R> {
     return new Promise((resolve, reject) => {
-      new Call(this, command, reading.read).begin(settings, resolve, (error) => {
+      new Call(this, command, decoder.read).begin(settings, resolve, (error) => {
         try {
-          resolve(this.failOpen(error, reading.whenUnreachable, { ack: ackOf(command), failOpen: settings.failOpen }))
+          resolve(this.failOpen(error, decoder.whenUnreachable, { ack: ackOf(command), failOpen: settings.failOpen }))
         } catch (reason) {
           reject(reason)
         }
@@ -185,8 +185,8 @@ export class Engine implements CallDependencies {
    */
   begin(): void {
     if (this.#status === 'ready') return
-    if (this.#isOver()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
-    if (this.#status === 'idle') this.#become('connecting')
+    if (this.#isClosingOrClosed()) throw new RingholdError('RINGHOLD_CLOSED', { executed: 'no' })
+    if (this.#status === 'idle') this.#setStatus('connecting')
   }
 
   /**
@@ -194,9 +194,9 @@ export class Engine implements CallDependencies {
    * the write used `ack: 'none'`. A suppressed error is reported as an `error` event. Every other error is rethrown.
    */
   failOpen<T>(error: unknown, answer: T, { ack, failOpen }: { readonly ack: Ack; readonly failOpen: boolean }): T {
-    const nobodyWaits = ack === 'none'
-    if (!(error instanceof RingholdError) || (!nobodyWaits && !(failOpen && error.retryable))) throw error
-    if (!nobodyWaits) this.#failedOpen++
+    const isFireAndForget = ack === 'none'
+    if (!(error instanceof RingholdError) || (!isFireAndForget && !(failOpen && error.retryable))) throw error
+    if (!isFireAndForget) this.#failedOpen++
     this.events.report(error)
     return answer
   }
@@ -220,8 +220,8 @@ export class Engine implements CallDependencies {
 
   /** Waits up to `timeoutMs` for the calls in flight to finish, and then destroys the client. */
   close(timeoutMs: number): Promise<void> {
-    if (this.#isOver()) return this.#closing ?? Promise.resolve()
-    this.#become('closing')
+    if (this.#isClosingOrClosed()) return this.#closing ?? Promise.resolve()
+    this.#setStatus('closing')
     this.#closing = this.#drain(timeoutMs)
     return this.#closing
   }
@@ -229,7 +229,7 @@ export class Engine implements CallDependencies {
   /** Closes all connections immediately. Calls in flight reject with RINGHOLD_CLOSED. */
   async destroy(): Promise<void> {
     if (this.#status === 'closed') return
-    this.#become('closed')
+    this.#setStatus('closed')
     this.#watch.stop()
     this.lateDeletes.giveUp()
     this.deadlines.expireAll()
@@ -247,38 +247,38 @@ export class Engine implements CallDependencies {
 
   async #drain(timeoutMs: number): Promise<void> {
     const endMs = now() + timeoutMs
-    for (const underWay of [this.admission, this.plainCalls]) {
-      while (underWay.calls > 0 && now() < endMs) await underWay.whenIdle(endMs - now())
+    for (const inFlight of [this.admission, this.plainCalls]) {
+      while (inFlight.calls > 0 && now() < endMs) await inFlight.whenIdle(endMs - now())
     }
     await this.destroy()
   }
 
-  #isOver(): boolean {
+  #isClosingOrClosed(): boolean {
     return this.#status === 'closing' || this.#status === 'closed'
   }
 
   #open(url: string): Connection {
     const { transport, streams, connectionsMax, connectTimeoutMs, tls } = this.settings
     const onRing = (ring: string) => this.#watch.noteRing(ring, url)
-    const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#number }
+    const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
     const access = { credentials: this.#credentials, tls }
     return openConnection({ url, transport, ...limits, ...access, near: this.near, underWay: this.admission, onRing })
   }
 
-  #become(status: ClientStatus): void {
+  #setStatus(status: ClientStatus): void {
     const before = this.#status
     this.#status = status
     this.events.emit('status', { status, before })
   }
 
   #onAway(isAway: boolean): void {
-    if (this.#status === (isAway ? 'ready' : 'away')) this.#become(isAway ? 'away' : 'ready')
+    if (this.#status === (isAway ? 'ready' : 'away')) this.#setStatus(isAway ? 'away' : 'ready')
   }
 
   #onRing({ ring: { checksum, members } }: Routes, before: Routes | undefined): void {
-    if (this.#isOver()) return
+    if (this.#isClosingOrClosed()) return
     if (this.#status === 'connecting') {
-      this.#become('ready')
+      this.#setStatus('ready')
       this.events.emit('ready')
     }
     const names = members.map(({ name }) => name)

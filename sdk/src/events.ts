@@ -35,7 +35,7 @@ const failuresMax = 1_000
 export class Events {
   readonly #emitter = new EventEmitter()
   /** When each failure was last emitted. */
-  readonly #toldMs = new Map<string, number>()
+  readonly #emittedMs = new Map<string, number>()
 
   on<E extends keyof RingholdEvents>(event: E, listener: (...args: RingholdEvents[E]) => void): void {
     this.#emitter.on(event, listener as (...args: unknown[]) => void)
@@ -53,10 +53,10 @@ export class Events {
   report(error: RingholdError): void {
     const failure = `${error.code} ${error.facts.node}`
     const nowMs = now()
-    if (nowMs - (this.#toldMs.get(failure) ?? Number.NEGATIVE_INFINITY) < quietMs) return
-    if (this.#toldMs.size >= failuresMax) this.#toldMs.clear()
+    if (nowMs - (this.#emittedMs.get(failure) ?? Number.NEGATIVE_INFINITY) < quietMs) return
+    if (this.#emittedMs.size >= failuresMax) this.#emittedMs.clear()
     // An error without a listener does not count as emitted, so a listener that is added later gets the next one.
-    if (this.#emitter.listenerCount('error') > 0) this.#toldMs.set(failure, nowMs)
+    if (this.#emitter.listenerCount('error') > 0) this.#emittedMs.set(failure, nowMs)
     this.emit('error', error)
   }
 

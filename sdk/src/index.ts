@@ -31,8 +31,8 @@ export {
   type TopologyMember,
   type Version,
 } from './protocol/index.ts'
-export type { Count, Entry, Lookup, SetResult } from './readings.ts'
-export { RingholdPartialError } from './readings.ts'
+export type { Count, Entry, Lookup, SetResult } from './results.ts'
+export { RingholdPartialError } from './results.ts'
 export type { Token } from './transport/credentials.ts'
 export type { TlsOptions } from './transport/upgrade.ts'
 export type { UpdateOptions } from './update.ts'

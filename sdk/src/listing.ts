@@ -26,19 +26,19 @@ export interface ListingContext {
 const pageKeys = 5_000
 /** The maximum length of the tag list in one request path. Nodes accept request heads of up to 16 KiB. */
 const pathCharsMax = 8_000
-const pauseMs = 50
+const backoffMs = 50
 /** How often the client refreshes the topology while it waits for a node's reply, in milliseconds. */
-const ringLookMs = 250
+const ringPollMs = 250
 /** The default timeout of `count` and `clear`. It is long because their duration grows with the size of the cache. */
-const wholeTimeoutMs = 60_000
+const bulkTimeoutMs = 60_000
 
 /** Yields the keys of a cache page by page, each key once. The timeout applies to each page separately. */
-export async function* pagesOf(space: ListingContext, options: ListOptions): AsyncGenerator<string[]> {
-  const { prefix, settings } = selectionOf(space, options)
+export async function* pagesOf(context: ListingContext, options: ListOptions): AsyncGenerator<string[]> {
+  const { prefix, settings } = selectionOf(context, options)
   let cursor: string | undefined
   do {
-    const path = pathOf(space, 'keys', { prefix, cursor, limit: String(pageKeys) })
-    const page = (await ask(space, { method: 'GET', path, settings })) as
+    const path = pathOf(context, 'keys', { prefix, cursor, limit: String(pageKeys) })
+    const page = (await send(context, { method: 'GET', path, settings })) as
       | { keys: string[]; cursor?: string }
       | undefined
     if (page === undefined) return
@@ -47,9 +47,9 @@ export async function* pagesOf(space: ListingContext, options: ListOptions): Asy
   } while (cursor !== undefined)
 }
 
-export async function countOf(space: ListingContext, options: ListOptions): Promise<number> {
-  const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
-  const answer = await ask(space, { method: 'GET', path: pathOf(space, 'count', { prefix }), settings })
+export async function countOf(context: ListingContext, options: ListOptions): Promise<number> {
+  const { prefix, settings } = selectionOf(context, withBulkTimeout(options))
+  const answer = await send(context, { method: 'GET', path: pathOf(context, 'count', { prefix }), settings })
   return (answer as { count: number } | undefined)?.count ?? 0
 }
 
@@ -57,16 +57,20 @@ export async function countOf(space: ListingContext, options: ListOptions): Prom
  * Deletes all keys, or those with a prefix. A `prefix` that is present but empty or undefined is rejected, because it
  * probably comes from an unset variable.
  */
-export async function clear(space: ListingContext, options: ListOptions): Promise<void> {
-  const { prefix, settings } = selectionOf(space, withWholeTimeout(options))
+export async function clear(context: ListingContext, options: ListOptions): Promise<void> {
+  const { prefix, settings } = selectionOf(context, withBulkTimeout(options))
   if ('prefix' in options && !prefix)
     throw badOption('`prefix` must not be empty or undefined; omit it to clear the whole cache')
-  await ask(space, { method: 'DELETE', path: pathOf(space, 'keys', { prefix }), settings })
+  await send(context, { method: 'DELETE', path: pathOf(context, 'keys', { prefix }), settings })
 }
 
 /** Deletes every entry that has one of the tags. A long list of tags is split across several requests. */
-export async function invalidate(space: ListingContext, tags: readonly string[], options: CallOptions): Promise<void> {
-  const settings = strictSettingsOf(options, space.settings)
+export async function invalidate(
+  context: ListingContext,
+  tags: readonly string[],
+  options: CallOptions,
+): Promise<void> {
+  const settings = strictSettingsOf(options, context.settings)
   const paths: string[] = []
   for (const tag of tags) {
     encodeTag(tag)
@@ -76,12 +80,12 @@ export async function invalidate(space: ListingContext, tags: readonly string[],
     else paths[paths.length - 1] = `${last},${encoded}`
   }
   for (const path of paths) {
-    await ask(space, { method: 'POST', path: `/v1/caches/${space.cache}/tags/${path}/invalidate`, settings })
+    await send(context, { method: 'POST', path: `/v1/caches/${context.cache}/tags/${path}/invalidate`, settings })
   }
 }
 
-function withWholeTimeout(options: ListOptions): ListOptions {
-  const { timeoutMs = wholeTimeoutMs } = { ...options }
+function withBulkTimeout(options: ListOptions): ListOptions {
+  const { timeoutMs = bulkTimeoutMs } = { ...options }
   return { ...options, timeoutMs }
 }
 
@@ -103,28 +107,28 @@ interface ListingRequest {
 }
 
 /** Returns the JSON body of the reply, or undefined if it has none or the call fails open. */
-async function ask({ engine }: ListingContext, question: ListingRequest): Promise<unknown> {
+async function send({ engine }: ListingContext, request: ListingRequest): Promise<unknown> {
   try {
-    return await engine.plainCalls.run(question.settings, (over) => askInTurn(engine, question, over))
+    return await engine.plainCalls.run(request.settings, (signal) => sendToAnyNode(engine, request, signal))
   } catch (error) {
-    return engine.failOpen(error, undefined, { ack: 'all', failOpen: question.settings.failOpen })
+    return engine.failOpen(error, undefined, { ack: 'all', failOpen: request.settings.failOpen })
   }
 }
 
 /** Sends the request to one node after another, until a node answers it or the call is aborted. */
-async function askInTurn(engine: Engine, question: ListingRequest, over: AbortSignal): Promise<unknown> {
+async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: AbortSignal): Promise<unknown> {
   let failure = new RingholdError('RINGHOLD_NO_NODES')
-  while (!over.aborted) {
+  while (!signal.aborted) {
     for (const node of engine.fleet.urls.keys()) {
-      const answer = await askMember(engine, node, question, over)
+      const answer = await sendToNode(engine, node, request, signal)
       if (answer.type === 'aborted') continue
       if (answer.type !== 'answered') failure = answer.error
       else if (answer.reply.status < 300) return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
-      else failure = refusalOf(errorOf(answer.reply))
+      else failure = translateError(errorOf(answer.reply))
       if (answer.type === 'answered' && !failure.retryable) throw failure
     }
-    if (question.settings.failOpen && !over.aborted) throw failure
-    if (!over.aborted) await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    if (request.settings.failOpen && !signal.aborted) throw failure
+    if (!signal.aborted) await new Promise((resolve) => setTimeout(resolve, backoffMs))
   }
   throw new RingholdError('RINGHOLD_TIMEOUT', { cause: failure })
 }
@@ -133,33 +137,33 @@ async function askInTurn(engine: Engine, question: ListingRequest, over: AbortSi
  * Sends the request to one node, and waits for the reply as long as the node stays on the ring. The client cannot tell
  * a busy node from a frozen one, so it relies on the fleet's failure detection.
  */
-async function askMember(
+async function sendToNode(
   engine: Engine,
   node: string,
   { method, path }: ListingRequest,
-  over: AbortSignal,
+  signal: AbortSignal,
 ): ReturnType<Connection['exchange']> {
   const peer = engine.fleet.node(node)
-  if (peer === undefined || over.aborted) return { type: 'aborted' }
+  if (peer === undefined || signal.aborted) return { type: 'aborted' }
   const attempt = new AbortController()
   const hangUp = () => attempt.abort()
-  const looking = setInterval(async () => {
+  const ringPoll = setInterval(async () => {
     await engine.refresh()
     if (engine.fleet.urls.get(node) !== peer.url) hangUp()
-  }, ringLookMs)
-  onAbort(over, hangUp)
+  }, ringPollMs)
+  onAbort(signal, hangUp)
   try {
     return await peer.connection.exchange({ method, path, headers: {} }, attempt.signal)
   } finally {
-    clearInterval(looking)
-    offAbort(over, hangUp)
+    clearInterval(ringPoll)
+    offAbort(signal, hangUp)
   }
 }
 
 /**
  * Converts "no such route" errors to RINGHOLD_UNSUPPORTED, because older node versions do not have the listing routes.
  */
-function refusalOf(error: RingholdError): RingholdError {
+function translateError(error: RingholdError): RingholdError {
   const isUnknown = error.code === 'RINGHOLD_ROUTE_NOT_FOUND' || error.code === 'RINGHOLD_METHOD_NOT_ALLOWED'
   return isUnknown ? new RingholdError('RINGHOLD_UNSUPPORTED', { cause: error }) : error
 }

@@ -221,8 +221,8 @@ function seedsOf(nodes: unknown): string[] {
 }
 
 function numberOf(options: RingholdOptions, name: NumberName): number {
-  const { default: usual, min = 1, max } = numbers[name]
-  const value = options[name] === undefined ? usual : options[name]
+  const { default: defaultValue, min = 1, max } = numbers[name]
+  const value = options[name] === undefined ? defaultValue : options[name]
   if (!Number.isInteger(value) || value < min || value > max) {
     throw badOption(`\`${name}\` must be an integer from ${min} to ${max}, not ${String(value)}`)
   }

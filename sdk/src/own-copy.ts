@@ -10,7 +10,7 @@ import { errorOf, type GetCommand, type Hit, headerNames, keyPath, RingholdError
 /** A node's role for a key. 'stray' means that the node no longer owns the key and will drop its copy. */
 export type CopyRole = 'coordinator' | 'replica' | 'stray'
 
-export interface Whose {
+export interface OwnCopyRequest {
   readonly engine: Engine
   /** The name of the node to read from. */
   readonly node: string
@@ -22,22 +22,22 @@ export interface Whose {
  * copy.
  */
 export async function ownCopy<T extends object>(
-  { engine, node, settings }: Whose,
+  { engine, node, settings }: OwnCopyRequest,
   { cache, key }: GetCommand,
   { read }: ResultDecoder<GetCommand, T | undefined>,
 ): Promise<(T & { readonly role: CopyRole }) | undefined> {
   const request = { method: 'GET', path: `${keyPath(cache, key)}?copy=own`, headers: {} } as const
-  const reply = await engine.plainCalls.run(settings, async (over) => {
+  const reply = await engine.plainCalls.run(settings, async (signal) => {
     const peer = engine.fleet.node(node)
     if (peer === undefined) throw badOption(`the fleet has no node named ${JSON.stringify(node)}`)
-    const answer = await peer.connection.exchange(request, over)
+    const answer = await peer.connection.exchange(request, signal)
     if (answer.type === 'aborted') throw new RingholdError('RINGHOLD_TIMEOUT', { node, executed: 'no' })
     if (answer.type !== 'answered') throw answer.error
     return answer.reply
   })
   const { status, headers, body } = reply
   if (status === 404) return undefined
-  if (status !== 200) throw refusalOf(errorOf(reply), node)
+  if (status !== 200) throw translateError(errorOf(reply), node)
   const ttl = headers[headerNames.ttl]
   const hit: Hit = {
     type: 'hit',
@@ -56,7 +56,7 @@ export async function ownCopy<T extends object>(
  * Converts RINGHOLD_BAD_REQUEST to RINGHOLD_UNSUPPORTED, because that is how the oldest node version rejects
  * `?copy=own`. An invalid key or cache name has a different error code.
  */
-function refusalOf(error: RingholdError, node: string): RingholdError {
+function translateError(error: RingholdError, node: string): RingholdError {
   return error.code === 'RINGHOLD_BAD_REQUEST'
     ? new RingholdError('RINGHOLD_UNSUPPORTED', { node, cause: error })
     : error

@@ -10,14 +10,14 @@
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
 import { badOption } from './fleet/fleet.ts'
-import { setReading } from './readings.ts'
-import { withinTime } from './time/aborts.ts'
+import { setDecoder } from './results.ts'
+import { withTimeout } from './time/aborts.ts'
 import { setTimeout } from './time/timers.ts'
 
-const ownNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
+const reservedNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
 
 /** The options of `update`. `timeoutMs` covers all attempts, including the time spent in `compute`. */
-export interface UpdateOptions extends Omit<SetOptions, (typeof ownNames)[number]> {
+export interface UpdateOptions extends Omit<SetOptions, (typeof reservedNames)[number]> {
   /** The TTL in milliseconds. Default: the entry's remaining TTL, or `ttlMs` of the cache for a new entry. */
   readonly ttlMs?: number | undefined
   /** The tags of the new value. Default: the entry's current tags. */
@@ -28,23 +28,23 @@ export interface UpdateOptions extends Omit<SetOptions, (typeof ownNames)[number
  * The longest backoff after a write conflict, in milliseconds. The backoff starts at 1 ms and doubles, with full
  * jitter.
  */
-const pauseMsMax = 100
+const backoffMsMax = 100
 
 /**
  * Atomically replaces a key's value with the result of `compute`, and returns that result. If it is undefined, nothing
  * is written.
  */
 export async function update<T>(
-  place: CacheContext,
+  context: CacheContext,
   key: string,
   compute: (value: T | undefined) => T | undefined | Promise<T | undefined>,
   options: UpdateOptions,
 ): Promise<T | undefined> {
   if (typeof compute !== 'function')
     throw badOption('`update` requires a function that computes the new value from the current one')
-  const { engine, settings, target } = place
+  const { engine, settings, target } = context
   const call = callSettingsOf(options, settings)
-  for (const name of ownNames) {
+  for (const name of reservedNames) {
     if ((options as SetOptions)[name] === undefined) continue
     throw badOption(`\`update\` does not accept \`${name}\`; it always uses compare-and-set and \`ack: 'all'\``)
   }
@@ -54,9 +54,9 @@ export async function update<T>(
     `the update timed out after ${call.timeoutMs} ms and ${round.number} conflicts with other writes to the key`
   const limit = { timeoutMs: call.timeoutMs, signal: call.signal, late, executed: 'unknown' } as const
   const work = (signal: AbortSignal) =>
-    engine.turns.take(`${cache}/${id}`, () => repeat(place, round, { ...call, signal, failOpen: false }))
+    engine.updateMutex.take(`${cache}/${id}`, () => repeat(context, round, { ...call, signal, failOpen: false }))
   try {
-    return await withinTime(engine, work, limit)
+    return await withTimeout(engine, work, limit)
   } catch (error) {
     if (round.isComputing) throw error
     engine.failOpen(error, undefined, { ack: 'all', failOpen: call.failOpen })
@@ -76,21 +76,21 @@ interface Round<T> {
   number: number
 }
 
-async function repeat<T>(place: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
+async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSettings): Promise<T | undefined> {
   for (; ; round.number++) {
-    const value = await tryOnce(place, round, call)
-    if (value !== taken) return value
-    await pause(Math.random() * Math.min(pauseMsMax, 2 ** round.number))
+    const value = await tryOnce(context, round, call)
+    if (value !== conflict) return value
+    await sleep(Math.random() * Math.min(backoffMsMax, 2 ** round.number))
   }
 }
 
-const taken = Symbol('write conflict')
+const conflict = Symbol('write conflict')
 
 async function tryOnce<T>(
-  { engine, target, readings }: CacheContext,
+  { engine, target, decoders: readings }: CacheContext,
   round: Round<T>,
   call: CallSettings,
-): Promise<T | undefined | typeof taken> {
+): Promise<T | undefined | typeof conflict> {
   call.signal?.throwIfAborted()
   const { key, compute, options } = round
   const { entry, version } = await engine.run(getWithTagsCommand(target, key), call, readings.present)
@@ -102,11 +102,11 @@ async function tryOnce<T>(
   const condition = version === undefined ? { ifAbsent: true } : { ifVersion: version }
   const { tags = entry?.tags } = options
   const command = setCommand({ ...target, ttlMs }, key, value, { ...options, tags, ...condition })
-  engine.loads.overtake(command)
-  return (await engine.run(command, call, setReading)).stored ? value : taken
+  engine.loads.supersede(command)
+  return (await engine.run(command, call, setDecoder)).stored ? value : conflict
 }
 
-function pause(ms: number): Promise<void> {
+function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 

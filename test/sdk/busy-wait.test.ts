@@ -1,12 +1,12 @@
 import { test } from 'tap'
-import { BusyWait, countedMsMax, roundCalls, usualRoundsMax } from '#sdk/tuning/busy-wait.js'
+import { BusyWait, countedMsMax, roundCalls, trialIntervalMax } from '#sdk/tuning/busy-wait.js'
 
 /** Returns a BusyWait with a fake clock that advances by `stepMs` each time it is read. */
 function busyWaitOf({ awakeMs = 10, stepMs = 1 } = {}) {
   const state = { now: 0, looks: 0, isLone: true }
   const busyWait = new BusyWait({
     awakeMs,
-    underWay: {
+    inFlight: {
       get calls() {
         return state.isLone ? 1 : 2
       },
@@ -118,7 +118,7 @@ test('the other mode is tried after 1 round, and after 2, 4, … up to 32 rounds
   const { busyWait } = busyWaitOf()
   const lengths = stretches(busyWait, 14, always(0.03, 0.06))
   const usual = lengths.filter((_, index) => index % 2 === 0).map((calls) => calls / roundCalls)
-  t.strictSame(usual, [1, 2, 4, 8, 16, usualRoundsMax, usualRoundsMax])
+  t.strictSame(usual, [1, 2, 4, 8, 16, trialIntervalMax, trialIntervalMax])
   const trials = lengths.filter((_, index) => index % 2 === 1)
   for (const calls of trials) t.ok(calls < roundCalls * 0.6, `the trial ended after ${calls} calls`)
   t.end()
@@ -129,7 +129,7 @@ test('one extremely slow call does not trigger a trial', (t) => {
   stretches(busyWait, 12, always(0.03, 0.06))
   t.strictSame(
     stretches(busyWait, 1, (_, call) => (call === 100 ? 5_000 : 0.03)),
-    [usualRoundsMax * roundCalls],
+    [trialIntervalMax * roundCalls],
   )
   t.ok(countedMsMax < 5_000)
   t.end()
@@ -143,7 +143,7 @@ test('under CPU contention the client sleeps within three rounds, and busy-waits
   t.ok(busyWait.isAwake)
   awakeShare(busyWait, 3, crowded)
   t.ok(awakeShare(busyWait, 50, crowded) < 0.1)
-  awakeShare(busyWait, usualRoundsMax + 1, idle)
+  awakeShare(busyWait, trialIntervalMax + 1, idle)
   t.ok(awakeShare(busyWait, 50, idle) > 0.9)
   t.end()
 })

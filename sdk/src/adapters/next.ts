@@ -19,7 +19,7 @@ import { tagBytesMax, tagsMax, ttlMsMax } from '../protocol/limits.ts'
 /** A response as Next.js caches it, or null if there was no response. */
 type Page = { readonly kind: string; readonly headers?: Record<string, unknown> | undefined } | null
 
-interface KeptPage {
+interface CachedPage {
   readonly lastModified: number
   readonly value: Page
   readonly cacheControl?: Lifetime | undefined
@@ -40,10 +40,10 @@ interface PageContext {
 /** Returns the class for the `cacheHandler` option of Next.js. */
 export function cacheHandler(cache: Cache) {
   return class RingholdCacheHandler {
-    async get(key: string, { tags = [], softTags = [] }: PageContext = {}): Promise<KeptPage | null> {
-      const page = await read<KeptPage>(cache, key)
+    async get(key: string, { tags = [], softTags = [] }: PageContext = {}): Promise<CachedPage | null> {
+      const page = await read<CachedPage>(cache, key)
       if (page === undefined) return null
-      const { stale, expired } = await marksOf(cache, [...tagsOf(page.value), ...tags, ...softTags])
+      const { stale, expired } = await latestMarkerOf(cache, [...tagsOf(page.value), ...tags, ...softTags])
       if (expired >= page.lastModified) return null
       if (stale < page.lastModified) return page
       // Make Next.js treat the entry as stale: backdate fetched data, and give a page a lifetime of one second.
@@ -52,7 +52,7 @@ export function cacheHandler(cache: Cache) {
     }
 
     async set(key: string, value: Page, { tags = [], cacheControl }: PageContext = {}): Promise<void> {
-      const page: KeptPage = { lastModified: Date.now(), value, cacheControl }
+      const page: CachedPage = { lastModified: Date.now(), value, cacheControl }
       await write(cache, key, page, [...tagsOf(value), ...tags], cacheControl?.expire)
     }
 
@@ -95,7 +95,7 @@ export function cacheComponentsHandler(cache: Cache) {
       const kept = await read<ComponentEntry & { readonly bytes: Uint8Array<ArrayBuffer> }>(cache, key)
       if (kept === undefined) return undefined
       const { bytes, ...entry } = kept
-      const { stale, expired } = await marksOf(cache, entry.tags)
+      const { stale, expired } = await latestMarkerOf(cache, entry.tags)
       if (expired >= entry.timestamp) return undefined
       const revalidate = stale < entry.timestamp ? entry.revalidate : -1
       return { ...entry, revalidate, value: new Blob([bytes]).stream() }
@@ -108,7 +108,7 @@ export function cacheComponentsHandler(cache: Cache) {
       if (writing.get(key) === written) writing.delete(key)
     },
     async refreshTags(): Promise<void> {},
-    getExpiration: async (tags: string[]): Promise<number> => (await marksOf(cache, tags)).expired,
+    getExpiration: async (tags: string[]): Promise<number> => (await latestMarkerOf(cache, tags)).expired,
     updateTags: (tags: string[], durations?: Durations): Promise<void> => invalidate(cache, tags, durations),
   }
 }
@@ -141,20 +141,20 @@ interface Durations {
 }
 
 /** A tag's marker entry: the times at which entries with the tag became stale and expired, in Unix milliseconds. */
-interface Mark {
+interface TagMarker {
   readonly stale: number
   readonly expired: number
 }
 
-const keyOfMark = (tag: string) => `tag:${tag}`
+const markerKeyOf = (tag: string) => `tag:${tag}`
 
 async function invalidate(cache: Cache, tags: string[], durations: Durations | undefined): Promise<void> {
   const now = Date.now()
   const { expire = Number.POSITIVE_INFINITY } = durations ?? { expire: 0 }
-  const mark: Mark = { stale: now, expired: Math.min(now + expire * 1000, Number.MAX_SAFE_INTEGER) }
+  const mark: TagMarker = { stale: now, expired: Math.min(now + expire * 1000, Number.MAX_SAFE_INTEGER) }
   // Write the tag markers first, because Next.js may respond before this function ends. Each marker is a single write,
   // and this client's next read is ordered after it.
-  const marked = tags.map((tag) => cache.set(keyOfMark(tag), mark, { failOpen }))
+  const marked = tags.map((tag) => cache.set(markerKeyOf(tag), mark, { failOpen }))
   // Also delete the tagged entries, because a marker can be evicted. If that fails, only warn, so that the calling page
   // still renders.
   const deleted = expire === 0 && cache.invalidateTag(tags.filter(isTag)).catch((error) => process.emitWarning(error))
@@ -164,11 +164,11 @@ async function invalidate(cache: Cache, tags: string[], durations: Durations | u
 /**
  * Returns the latest stale and expiry times among the markers of the tags, ignoring times that are still in the future.
  */
-async function marksOf(cache: Cache, tags: string[]): Promise<Mark> {
+async function latestMarkerOf(cache: Cache, tags: string[]): Promise<TagMarker> {
   const now = Date.now()
-  const keys = [...new Set(tags)].map(keyOfMark)
-  const marks = await cache.getMany<Mark>(keys, { failOpen }).catch(() => [])
-  const latest = (name: keyof Mark) =>
+  const keys = [...new Set(tags)].map(markerKeyOf)
+  const marks = await cache.getMany<TagMarker>(keys, { failOpen }).catch(() => [])
+  const latest = (name: keyof TagMarker) =>
     marks.map((mark) => mark?.[name] ?? 0).reduce((highest, at) => (at <= now ? Math.max(highest, at) : highest), 0)
   return { stale: latest('stale'), expired: latest('expired') }
 }

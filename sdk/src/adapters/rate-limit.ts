@@ -23,7 +23,7 @@ async function count(cache: Cache, key: string, { by = 1, windowMs }: { by?: num
   return { current: Number(value), ttl: ttlMs ?? -1 }
 }
 
-async function look(cache: Cache, key: string): Promise<WindowCount | undefined> {
+async function readCount(cache: Cache, key: string): Promise<WindowCount | undefined> {
   const entry = await cache.getEntry<number>(key)
   return entry && { current: Number(entry.value), ttl: entry.ttlMs ?? -1 }
 }
@@ -61,7 +61,7 @@ export function expressRateLimitStore(cache: Cache, { prefix = 'rate-limit:' } =
       windowMs = options.windowMs
     },
     async get(key) {
-      const counted = await look(cache, prefix + key)
+      const counted = await readCount(cache, prefix + key)
       return counted && info(counted)
     },
     async increment(key) {
@@ -117,7 +117,7 @@ export function fastifyRateLimitStore(
 
     read(key: string, done: CountCallback): void {
       answer(
-        look(cache, this.#prefix + key).then((counted) => counted ?? { current: 0, ttl: 0 }),
+        readCount(cache, this.#prefix + key).then((counted) => counted ?? { current: 0, ttl: 0 }),
         done,
       )
     }
@@ -200,7 +200,7 @@ export function flexibleRateLimiter<Limiter extends object>(
     }
 
     async _get(key: string): Promise<WindowCount | null> {
-      return (await look(cache, key)) ?? null
+      return (await readCount(cache, key)) ?? null
     }
 
     _delete(key: string): Promise<boolean> {

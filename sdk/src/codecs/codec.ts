@@ -162,7 +162,7 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     const type = (semicolon < 0 ? contentType : contentType.slice(0, semicolon)).trim().toLowerCase()
     if (type === jsonType || type.endsWith('+json')) return JSON.parse(textOf(stored))
     if (type.startsWith('text/') && isUtf8Type(contentType)) return textOf(stored)
-    if (type === formType && isUtf8(stored.bytes, stored.at, stored.end)) return meantBy(textOf(stored))
+    if (type === formType && isUtf8(stored.bytes, stored.at, stored.end)) return parseIfJson(textOf(stored))
   } catch (cause) {
     throw new RingholdError('RINGHOLD_BAD_REPLY', {
       detail: `the stored value cannot be decoded as ${contentType}`,
@@ -187,7 +187,7 @@ export function copyOf(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
 /**
  * Guesses the type of an untyped string: returns it parsed if it is a JSON object or array, and unchanged otherwise.
  */
-function meantBy(text: string): unknown {
+function parseIfJson(text: string): unknown {
   if (!/^\s*[[{]/.test(text)) return text
   try {
     return JSON.parse(text)

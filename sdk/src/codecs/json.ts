@@ -140,8 +140,8 @@ function nameOf(value: unknown): string {
  */
 export const typedJson: Codec = {
   contentType: 'application/vnd.ringhold+json',
-  encode: (value) => jsonOf(marked(value)),
-  decode: (bytes) => unmarked(JSON.parse(utf8.decode(bytes))),
+  encode: (value) => jsonOf(toTyped(value)),
+  decode: (bytes) => fromTyped(JSON.parse(utf8.decode(bytes))),
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
@@ -149,7 +149,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true })
 /**
  * Converts a value to its typed JSON form. Like JSON.stringify, it calls `toJSON` once, and not again on the result.
  */
-function marked(value: unknown): unknown {
+function toTyped(value: unknown): unknown {
   const { toJSON } = Object(value) as { readonly toJSON?: unknown }
   const hasForm = typeof value === 'object' && typeof toJSON === 'function' && !types.isDate(value)
   return formOf(hasForm ? toJSON.call(value, '') : value)
@@ -160,29 +160,29 @@ function formOf(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   // An invalid date becomes null, as in plain JSON.
   if (types.isDate(value)) return { $date: value.toJSON() }
-  if (types.isMap(value)) return { $map: Array.from(value, (pair) => pair.map(marked)) }
-  if (types.isSet(value)) return { $set: Array.from(value, marked) }
-  if (Array.isArray(value)) return value.map(marked)
+  if (types.isMap(value)) return { $map: Array.from(value, (pair) => pair.map(toTyped)) }
+  if (types.isSet(value)) return { $set: Array.from(value, toTyped) }
+  if (Array.isArray(value)) return value.map(toTyped)
   const members = Object.entries(value).filter(([, member]) => typeof member !== 'function')
   // Leave these values to `jsonOf`, which either serializes them or explains why it cannot.
   if (members.length === 0 || ArrayBuffer.isView(value) || types.isBoxedPrimitive(value)) return value
-  const copy = Object.fromEntries(members.map(([name, member]) => [name, marked(member)]))
-  return nameOfMark(copy) === undefined ? copy : { $object: copy }
+  const copy = Object.fromEntries(members.map(([name, member]) => [name, toTyped(member)]))
+  return typeTagOf(copy) === undefined ? copy : { $object: copy }
 }
 
 /**
  * Restores Date, Map, Set and BigInt in freshly parsed JSON. The value is not shared yet, so it is modified in place.
  */
-function unmarked(value: unknown): unknown {
+function fromTyped(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   const fields = value as Record<string, unknown>
-  const name = nameOfMark(fields)
+  const name = typeTagOf(fields)
   const read = name === undefined ? undefined : readers[name]
   return read === undefined ? withMembers(fields) : read(fields[name as string])
 }
 
 function withMembers(fields: Record<string, unknown>): unknown {
-  for (const name of Object.keys(fields)) fields[name] = unmarked(fields[name])
+  for (const name of Object.keys(fields)) fields[name] = fromTyped(fields[name])
   return fields
 }
 
@@ -195,7 +195,7 @@ const readers: Readonly<Record<string, (content: unknown) => unknown>> = {
 }
 
 /** Returns the name of an object's only property, if that name starts with `$`. */
-function nameOfMark(fields: object): string | undefined {
+function typeTagOf(fields: object): string | undefined {
   const [name, ...others] = Object.keys(fields)
   return name?.startsWith('$') && others.length === 0 ? name : undefined
 }

@@ -35,8 +35,8 @@ import {
   ttlMsMax,
   type Version,
 } from '../protocol/index.ts'
-import { deleteReading, setReading, type ValueDecoders } from '../readings.ts'
-import { untilAborted, withinTime } from '../time/aborts.ts'
+import { deleteDecoder, setDecoder, type ValueDecoders } from '../results.ts'
+import { untilAborted, withTimeout } from '../time/aborts.ts'
 import { now } from '../time/timers.ts'
 import { Lease } from './lease.ts'
 import type { Progress } from './singleflight.ts'
@@ -82,7 +82,7 @@ export interface LoadContext {
   readonly signal: AbortSignal
 }
 
-const loadTimeoutMsUsual = 30_000
+const defaultLoadTimeoutMs = 30_000
 const loadNames = new Set([
   'ttlMs',
   'staleMs',
@@ -117,26 +117,26 @@ interface CachedValue {
 
 /** Returns the cached value of a key. On a miss, it loads the value, stores it and returns it. */
 export async function getOrSet<T>(
-  place: CacheContext,
+  context: CacheContext,
   key: string,
   load: (context: LoadContext) => T | Promise<T>,
   options: LoadOptions,
 ): Promise<T> {
   if (typeof load !== 'function') throw badOption('`getOrSet` requires a function that loads the value')
-  const settings = loadSettingsOf(options, place.settings)
-  const search = { place, key, command: getWithTagsCommand(place.target, key), load, settings }
+  const settings = loadSettingsOf(options, context.settings)
+  const request: LoadRequest<T> = { context, key, command: getWithTagsCommand(context.target, key), load, settings }
   const untilMs = now() + settings.loadTimeoutMs
   for (;;) {
-    const found = await lookOnce(search, untilMs)
-    if (found !== elsewhere) return found
+    const found = await readOrLoad(request, untilMs)
+    if (found !== readAgain) return found
   }
 }
 
 /** Signals that the key must be read again, because another client stored or deleted its value. */
-const elsewhere = Symbol('elsewhere')
+const readAgain = Symbol('elsewhere')
 
-interface Search<T> {
-  readonly place: CacheContext
+interface LoadRequest<T> {
+  readonly context: CacheContext
   readonly key: string
   readonly command: GetCommand
   readonly load: (context: LoadContext) => T | Promise<T>
@@ -147,22 +147,22 @@ interface Search<T> {
  * Reads the key once, and loads it on a miss. It waits for another client's load until `untilMs`, and then loads the
  * value itself.
  */
-async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | typeof elsewhere> {
-  const { place, command, settings } = search
+async function readOrLoad<T>(request: LoadRequest<T>, untilMs: number): Promise<T | typeof readAgain> {
+  const { context: place, command, settings } = request
   const { loads } = place.engine
   const reader = loads.enter(command)
   try {
-    const held = await read(place, command, settings.call)
-    const value = held === 'unreachable' ? undefined : held?.value
-    const freshMs = (held as CachedValue | undefined)?.freshMs ?? 0
+    const cached = await read(place, command, settings.call)
+    const value = cached === 'unreachable' ? undefined : cached?.value
+    const freshMs = (cached as CachedValue | undefined)?.freshMs ?? 0
     if (value !== undefined && freshMs > 0) return value.is as T
-    const isSpare = value !== undefined && freshMs > -Math.max(settings.staleMs, settings.staleIfErrorMs)
-    const begin = (progress: Progress) => loadOnce(search, { held, isSpare, progress, untilMs })
+    const canServeStale = value !== undefined && freshMs > -Math.max(settings.staleMs, settings.staleIfErrorMs)
+    const begin = (progress: Progress) => loadOnce(request, { cached, canServeStale, progress, untilMs })
     const result = loads.load(reader, begin, settings.tags)
     if (value !== undefined && freshMs > -settings.staleMs) return value.is as T
     try {
       const loaded = await untilAborted(result, settings.call.signal)
-      return loaded === elsewhere ? elsewhere : ((loaded && copyOfEncoded(loaded, place.target.codec)) as T)
+      return loaded === readAgain ? readAgain : ((loaded && copyOfEncoded(loaded, place.target.codec)) as T)
     } catch (error) {
       const isServed = value !== undefined && freshMs > -settings.staleIfErrorMs
       if (!isServed || settings.call.signal?.aborted) throw error
@@ -173,10 +173,10 @@ async function lookOnce<T>(search: Search<T>, untilMs: number): Promise<T | type
   }
 }
 
-interface Beginning {
-  readonly held: CachedValue | undefined | 'unreachable'
+interface LoadStart {
+  readonly cached: CachedValue | undefined | 'unreachable'
   /** Whether the stale value can be served if the load fails. */
-  readonly isSpare: boolean
+  readonly canServeStale: boolean
   readonly progress: Progress
   readonly untilMs: number
 }
@@ -185,30 +185,30 @@ interface Beginning {
  * Acquires a lease, loads the value and stores it, on behalf of all callers in this process that are waiting for it.
  */
 async function loadOnce<T>(
-  { place, key, command, load, settings }: Search<T>,
-  { held, isSpare, progress, untilMs }: Beginning,
-): Promise<Encoded | undefined | typeof elsewhere> {
+  { context: place, key, command, load, settings }: LoadRequest<T>,
+  { cached: held, canServeStale, progress, untilMs }: LoadStart,
+): Promise<Encoded | undefined | typeof readAgain> {
   const { engine } = place
   const seen: Condition = held instanceof Object ? { type: 'version', versions: [held.version] } : { type: 'absent' }
   const lease =
     held === 'unreachable'
       ? 'none'
-      : await Lease.ask(engine, { command, seen, timeoutMs: settings.call.timeoutMs }, untilMs)
-  if (lease === 'changed') return elsewhere
+      : await Lease.acquire(engine, { command, seen, timeoutMs: settings.call.timeoutMs }, untilMs)
+  if (lease === 'changed') return readAgain
   const own = lease === 'none' ? undefined : lease
   let isStored = false
   try {
     const loaded = encodedOf(await loadInTime(engine, load, settings.loadTimeoutMs), place.target.codec)
-    if (held !== 'unreachable' && !progress.isOvertaken) {
-      isStored = await store(place, { command, loaded, held, settings, condition: own?.condition ?? seen })
+    if (held !== 'unreachable' && !progress.isSuperseded) {
+      isStored = await store(place, { command, loaded, cached: held, settings, condition: own?.condition ?? seen })
     }
     return loaded
   } catch (cause) {
-    if (isSpare) tell(engine, loadFailed(key, cause))
+    if (canServeStale) emitError(engine, loadFailed(key, cause))
     throw cause
   } finally {
     if (isStored) own?.stored()
-    else own?.end()
+    else own?.release()
   }
 }
 
@@ -217,21 +217,23 @@ async function loadOnce<T>(
  * can still be loaded from its source.
  */
 async function read(
-  { engine, near, readings }: CacheContext,
+  { engine, near, decoders: readings }: CacheContext,
   command: GetCommand,
   call: CallSettings,
 ): Promise<CachedValue | undefined | 'unreachable'> {
-  const reading = heldReading(readings)
+  const decoder = cachedValueDecoder(readings)
   try {
-    return await (near?.read(engine, command, call, reading) ?? engine.run(command, call, reading))
+    return await (near?.read(engine, command, call, decoder) ?? engine.run(command, call, decoder))
   } catch (error) {
     if (!(error instanceof RingholdError) || error.code === 'RINGHOLD_CLOSED') throw error
-    tell(engine, error)
+    emitError(engine, error)
     return 'unreachable'
   }
 }
 
-function heldReading({ decode }: ValueDecoders): ResultDecoder<GetCommand, CachedValue | undefined | 'unreachable'> {
+function cachedValueDecoder({
+  decode,
+}: ValueDecoders): ResultDecoder<GetCommand, CachedValue | undefined | 'unreachable'> {
   const read = (outcome: OutcomeOf<GetCommand>) => {
     if (outcome.type === 'miss') return undefined
     const { hit, isMissing } = keptOf(outcome)
@@ -247,10 +249,10 @@ function heldReading({ decode }: ValueDecoders): ResultDecoder<GetCommand, Cache
   return { read, whenUnreachable: 'unreachable' }
 }
 
-interface Filling {
+interface StoreRequest {
   readonly command: GetCommand
   readonly loaded: Encoded | undefined
-  readonly held: CachedValue | undefined
+  readonly cached: CachedValue | undefined
   readonly settings: LoadSettings
   readonly condition: Condition
 }
@@ -261,7 +263,7 @@ interface Filling {
  */
 async function store(
   { engine, target }: CacheContext,
-  { command, loaded, held, settings, condition }: Filling,
+  { command, loaded, cached: held, settings, condition }: StoreRequest,
 ): Promise<boolean> {
   const { cache, key } = command
   const call: CallSettings = { ...settings.call, signal: undefined }
@@ -272,14 +274,14 @@ async function store(
   try {
     if (loaded !== undefined) checkSize(loaded, target.limits)
     if (loaded === undefined && settings.missingTtlMs === undefined) {
-      return held !== undefined && (await engine.run({ type: 'delete', cache, key, condition }, call, deleteReading))
+      return held !== undefined && (await engine.run({ type: 'delete', cache, key, condition }, call, deleteDecoder))
     }
     const { value, contentType } = loaded ?? { value: 'null', contentType: missingType }
     const tags = settings.tags && packTags(settings.tags)
     const kept = { value, contentType: keptType(contentType, staleMs), ttlMs: keptMs, tags }
-    return (await engine.run({ type: 'set', cache, key, ...kept, condition }, call, setReading)).stored
+    return (await engine.run({ type: 'set', cache, key, ...kept, condition }, call, setDecoder)).stored
   } catch (error) {
-    tell(engine, error as RingholdError)
+    emitError(engine, error as RingholdError)
     return false
   }
 }
@@ -295,7 +297,7 @@ const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 
 function loadInTime<T>(engine: Engine, load: (context: LoadContext) => T | Promise<T>, timeoutMs: number): Promise<T> {
   const late = () => `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
-  return withinTime(engine, async (signal) => load({ signal }), { timeoutMs, executed: 'no', late })
+  return withTimeout(engine, async (signal) => load({ signal }), { timeoutMs, executed: 'no', late })
 }
 
 function loadFailed(key: string, cause: unknown): RingholdError {
@@ -305,14 +307,14 @@ function loadFailed(key: string, cause: unknown): RingholdError {
   })
 }
 
-function tell(engine: Engine, error: RingholdError): void {
+function emitError(engine: Engine, error: RingholdError): void {
   engine.events.emit('error', error)
 }
 
-function loadSettingsOf(options: LoadOptions, usual: CacheSettings): LoadSettings {
+function loadSettingsOf(options: LoadOptions, defaults: CacheSettings): LoadSettings {
   checkNames(options, loadNames, 'getOrSet')
-  const { timeoutMs, signal, ttlMs = usual.ttlMs, missingTtlMs, tags } = options
-  const { staleMs = 0, staleIfErrorMs = 0, loadTimeoutMs = loadTimeoutMsUsual, jitter = 0 } = options
+  const { timeoutMs, signal, ttlMs = defaults.ttlMs, missingTtlMs, tags } = options
+  const { staleMs = 0, staleIfErrorMs = 0, loadTimeoutMs = defaultLoadTimeoutMs, jitter = 0 } = options
   for (const each of [ttlMs, missingTtlMs]) if (each !== undefined) checkTtlMs(each)
   for (const each of [staleMs, staleIfErrorMs]) if (each !== 0) checkTtlMs(each)
   if (ttlMs === undefined && (staleMs > 0 || staleIfErrorMs > 0)) {
@@ -322,6 +324,6 @@ function loadSettingsOf(options: LoadOptions, usual: CacheSettings): LoadSetting
   if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1))
     throw badOption('`jitter` must be a number from 0 to 1')
   if (tags !== undefined) packTags(tags)
-  const call = callSettingsOf({ timeoutMs, signal, failOpen: true }, usual)
+  const call = callSettingsOf({ timeoutMs, signal, failOpen: true }, defaults)
   return { call, ttlMs, staleMs, staleIfErrorMs, loadTimeoutMs, missingTtlMs, jitter, tags }
 }

@@ -15,18 +15,18 @@ import type { Condition, GetCommand, LeaseCommand } from '../protocol/index.ts'
 import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
 
 const leaseMs = 2_000
-const prolongEveryMs = 500
+const renewEveryMs = 500
 /**
  * How long a node holds a lease request while another client has the lease, and the backoff if the node answers at
  * once.
  */
 const waitMs = 500
-const pauseMs = 50
+const backoffMs = 50
 
 type Answer = 'given' | 'held' | 'changed' | 'none'
 
 const answers: Partial<Record<string, Answer>> = { accepted: 'given', held: 'held', 'condition-failed': 'changed' }
-const reading: ResultDecoder<LeaseCommand, Answer> = {
+const decoder: ResultDecoder<LeaseCommand, Answer> = {
   read: ({ type }) => answers[type] ?? 'none',
   whenUnreachable: 'none',
 }
@@ -51,26 +51,26 @@ export class Lease {
     this.#engine = engine
     this.#command = { ...command, condition: this.condition, waitMs: 0 }
     this.#timeoutMs = timeoutMs
-    this.#timer = setInterval(() => void this.#prolong(), prolongEveryMs).unref()
+    this.#timer = setInterval(() => void this.#renew(), renewEveryMs).unref()
   }
 
   /**
    * Acquires the lease for a key, waiting until `untilMs` at the latest. Returns 'changed' if the key changed
    * meanwhile, and 'none' if the caller must load without a lease.
    */
-  static async ask(
+  static async acquire(
     engine: Engine,
     { command, seen, timeoutMs }: LeaseRequest,
     untilMs: number,
   ): Promise<Lease | 'changed' | 'none'> {
     const lease = 1 + Math.floor(Math.random() * (Number.MAX_SAFE_INTEGER - 1))
     const { cache, key } = command
-    const ask: LeaseCommand = { type: 'lease', cache, key, lease, condition: seen, ttlMs: leaseMs, waitMs }
-    for (let askedMs = now(); askedMs < untilMs; askedMs = now()) {
-      const answer = await tell(engine, ask, timeoutMs)
-      if (answer === 'given') return new Lease(engine, ask, timeoutMs)
+    const acquire: LeaseCommand = { type: 'lease', cache, key, lease, condition: seen, ttlMs: leaseMs, waitMs }
+    for (let sentMs = now(); sentMs < untilMs; sentMs = now()) {
+      const answer = await send(engine, acquire, timeoutMs)
+      if (answer === 'given') return new Lease(engine, acquire, timeoutMs)
       if (answer !== 'held') return answer
-      if (now() - askedMs < pauseMs) await new Promise((resolve) => setTimeout(resolve, pauseMs))
+      if (now() - sentMs < backoffMs) await new Promise((resolve) => setTimeout(resolve, backoffMs))
     }
     return 'none'
   }
@@ -81,19 +81,19 @@ export class Lease {
   }
 
   /** Releases the lease without storing a value, so that a waiting client can load it. */
-  end(): void {
+  release(): void {
     clearInterval(this.#timer)
-    void tell(this.#engine, { ...this.#command, ttlMs: undefined }, this.#timeoutMs)
+    void send(this.#engine, { ...this.#command, ttlMs: undefined }, this.#timeoutMs)
   }
 
-  async #prolong(): Promise<void> {
-    const answer = await tell(this.#engine, { ...this.#command, ttlMs: leaseMs }, this.#timeoutMs)
+  async #renew(): Promise<void> {
+    const answer = await send(this.#engine, { ...this.#command, ttlMs: leaseMs }, this.#timeoutMs)
     if (answer === 'changed') clearInterval(this.#timer)
   }
 }
 
 /** Sends a lease command. Any failure, such as an unreachable fleet or a node without lease support, yields 'none'. */
-function tell(engine: Engine, command: LeaseCommand, timeoutMs: number): Promise<Answer> {
+function send(engine: Engine, command: LeaseCommand, timeoutMs: number): Promise<Answer> {
   const call: CallSettings = { timeoutMs, signal: undefined, failOpen: false }
-  return new Promise<Answer>((resolve) => resolve(engine.run(command, call, reading))).catch(() => 'none')
+  return new Promise<Answer>((resolve) => resolve(engine.run(command, call, decoder))).catch(() => 'none')
 }

@@ -13,7 +13,7 @@ import type { GetCommand } from '../protocol/index.ts'
 /** The state of a load, which the loading code checks before it stores the result. */
 export interface Progress {
   /** Whether the key has been written since the load began. */
-  isOvertaken: boolean
+  isSuperseded: boolean
 }
 
 interface Load extends Progress {
@@ -65,7 +65,7 @@ export class Loads {
   ): Promise<T> {
     const present = readers.load
     if (present !== undefined && present.endedAt > begunAt) return present.result as Promise<T>
-    const progress = { isOvertaken: false, endedAt: Number.POSITIVE_INFINITY }
+    const progress = { isSuperseded: false, endedAt: Number.POSITIVE_INFINITY }
     readers.count++
     // Start the load in a microtask, after it has been registered, because the load function may itself write to the
     // key.
@@ -83,21 +83,21 @@ export class Loads {
    * Prevents the loads in flight for a cache from being stored, because it is being cleared. With `tags`, only loads
    * that have one of those tags are affected.
    */
-  overtakeAll(cache: string, tags?: readonly string[]): void {
+  supersedeAll(cache: string, tags?: readonly string[]): void {
     for (const readers of this.#keys.values()) {
       if (!readers.id.startsWith(`${cache}/`) || readers.load === undefined) continue
       if (tags !== undefined && !readers.load.tags.some((tag) => tags.includes(tag))) continue
-      readers.load.isOvertaken = true
+      readers.load.isSuperseded = true
       readers.load = undefined
     }
   }
 
   /** Prevents the load in flight for a key from being stored, because the key is being written or deleted. */
-  overtake(key: KeyOfCache): void {
+  supersede(key: KeyOfCache): void {
     // Fast path: usually no load is in flight, so avoid building the ID.
     const readers = this.#keys.size === 0 ? undefined : this.#keys.get(idOf(key))
     if (readers?.load === undefined) return
-    readers.load.isOvertaken = true
+    readers.load.isSuperseded = true
     readers.load = undefined
   }
 }

@@ -45,7 +45,7 @@ const expired: Miss = { type: 'miss', reason: 'expired' }
 /** The part of the engine that a near cache uses to send gets to the fleet. */
 interface Runner {
   begin(): void
-  run<R>(command: GetCommand, settings: CallSettings, reading: ResultDecoder<GetCommand, R>): Promise<R>
+  run<R>(command: GetCommand, settings: CallSettings, decoder: ResultDecoder<GetCommand, R>): Promise<R>
 }
 
 export interface NearCacheDependencies {
@@ -56,13 +56,13 @@ export interface NearCacheDependencies {
 export class NearCache {
   readonly settings: NearCacheSettings
   /** The logical time at which the cache was last cleared. Entries that were requested earlier must be revalidated. */
-  doubtedAt = 0
+  clearedAt = 0
   hits = 0
   misses = 0
   /** The number of misses that transferred no value, because the node confirmed the cached version. */
   unchanged = 0
   readonly #dependencies: NearCacheDependencies
-  readonly #entries: LRUCache<string, KeptHit>
+  readonly #entries: LRUCache<string, NearEntry>
 
   constructor(settings: NearCacheSettings, dependencies: NearCacheDependencies) {
     this.settings = settings
@@ -79,9 +79,9 @@ export class NearCache {
   }
 
   /** Returns the cached entry for a key, if it can be served without revalidation. */
-  find(key: string): KeptHit | undefined {
+  find(key: string): NearEntry | undefined {
     const kept = this.#entries.get(key)
-    if (kept === undefined || !this.#isRight(kept, now())) return undefined
+    if (kept === undefined || !this.#isValid(kept, now())) return undefined
     this.hits++
     return kept
   }
@@ -91,65 +91,65 @@ export class NearCache {
     runner: Runner,
     command: GetCommand,
     settings: CallSettings,
-    reading: ResultDecoder<GetCommand, R>,
+    decoder: ResultDecoder<GetCommand, R>,
   ): Promise<R> {
     const kept = settings.signal === undefined ? this.find(command.key) : undefined
-    if (kept === undefined) return this.#ask(runner, command, settings, reading)
+    if (kept === undefined) return this.#fetch(runner, command, settings, decoder)
     runner.begin()
     if (nearCacheChannel.hasSubscribers) nearCacheChannel.publish({ cache: command.cache, key: command.key })
-    return Promise.resolve(reading.read(kept, command))
+    return Promise.resolve(decoder.read(kept, command))
   }
 
   /** Fetches a key from the fleet and caches the reply. */
-  #ask<R>(
+  #fetch<R>(
     runner: Runner,
     command: GetCommand,
     settings: CallSettings,
-    reading: ResultDecoder<GetCommand, R>,
+    decoder: ResultDecoder<GetCommand, R>,
   ): Promise<R> {
-    return runner.run(this.question(command), settings, this.keeping(reading))
+    return runner.run(this.watchedGet(command), settings, this.caching(decoder))
   }
 
   /**
    * Returns a get command that also subscribes to invalidations of the key, and carries the cached version if there is
    * one.
    */
-  question(command: GetCommand): GetCommand {
-    const askedMs = now()
+  watchedGet(command: GetCommand): GetCommand {
+    const requestedMs = now()
     const kept = this.#entries.peek(command.key)
-    const isKnown = kept !== undefined && kept.expiresMs > askedMs
+    const isKnown = kept !== undefined && kept.expiresMs > requestedMs
     this.misses++
-    const watch = new Question(isKnown ? kept : undefined, { askedMs, order: this.#dependencies.all.order })
+    const watch = new PendingGet(isKnown ? kept : undefined, { requestedMs, order: this.#dependencies.all.order })
     return { ...command, isWhole: true, watch }
   }
 
   /** Wraps a result decoder so that each reply updates the near cache before it is decoded. */
-  keeping<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
+  caching<R>({ read, whenUnreachable }: ResultDecoder<GetCommand, R>): ResultDecoder<GetCommand, R> {
     return {
-      read: (outcome, command) => read(this.#taken(outcome, command.key, command.watch as Question), command),
+      read: (outcome, command) => read(this.#applyReply(outcome, command.key, command.watch as PendingGet), command),
       whenUnreachable,
     }
   }
 
-  #isRight({ order, place, feed, checkMs }: KeptHit, nowMs: number): boolean {
+  #isValid({ order, slot, stream, checkMs }: NearEntry, nowMs: number): boolean {
     return (
       nowMs < checkMs &&
-      order >= this.doubtedAt &&
-      order >= (feed as InvalidationStream).doubtedAt &&
-      order >= this.#dependencies.all.heardAt(place) &&
-      (feed as InvalidationStream).isTrusted(nowMs)
+      order >= this.clearedAt &&
+      order >= (stream as InvalidationStream).doubtedAt &&
+      order >= this.#dependencies.all.changedAt(slot) &&
+      (stream as InvalidationStream).isTrusted(nowMs)
     )
   }
 
   /** Updates the near cache from a node's reply, and returns the hit or miss that the caller should see. */
-  #taken(outcome: Hit | Miss, key: string, { kept, heardBy, asked }: Question): Hit | Miss {
+  #applyReply(outcome: Hit | Miss, key: string, { kept, heardBy, requested }: PendingGet): Hit | Miss {
     if (!(outcome instanceof ReceivedHit)) {
       this.#entries.delete(key)
       return outcome
     }
     const { hit, isMissing } = keptOf(outcome)
     const isFresh = !isMissing && (hit.ttlMs === undefined || hit.ttlMs > 0)
-    const present = outcome.isKnown ? kept : isFresh ? this.#keptOf(hit, key) : undefined
+    const present = outcome.isKnown ? kept : isFresh ? this.#entryOf(hit, key) : undefined
     // The value has gone stale. Drop it, so that a caller that accepts stale values fetches it in full.
     if (outcome.isKnown && !isFresh) this.#entries.delete(key)
     if (present === undefined) return outcome
@@ -157,11 +157,11 @@ export class NearCache {
     if (outcome.isKnown) this.unchanged++
     if (!outcome.isWatched || heardBy === undefined) {
       // The node will not send invalidations for this reply, so it is not cached. The caller still needs its TTL.
-      if (!outcome.isKnown) present.expiresMs = asked.askedMs + (hit.ttlMs ?? Number.POSITIVE_INFINITY)
+      if (!outcome.isKnown) present.expiresMs = requested.requestedMs + (hit.ttlMs ?? Number.POSITIVE_INFINITY)
       return present
     }
-    heardBy.confirm(asked.askedMs)
-    present.renew({ ...asked, feed: heardBy }, hit.ttlMs, this.settings.ttlMs)
+    heardBy.confirm(requested.requestedMs)
+    present.renew({ ...requested, stream: heardBy }, hit.ttlMs, this.settings.ttlMs)
     if (!outcome.isKnown) {
       const bytes = outcome.end - outcome.at
       this.#entries.set(key, present, { size: entryBytes + key.length + bytes })
@@ -173,10 +173,10 @@ export class NearCache {
    * Creates a near cache entry from a hit. Returns undefined if the value cannot be decoded; the caller's own decoder
    * then reports the error.
    */
-  #keptOf(hit: Hit, key: string): KeptHit | undefined {
+  #entryOf(hit: Hit, key: string): NearEntry | undefined {
     const { decode, all } = this.#dependencies
     try {
-      return new KeptHit(hit, decode(hit), all.placeOf(key))
+      return new NearEntry(hit, decode(hit), all.slotOf(key))
     } catch {
       return undefined
     }
@@ -184,14 +184,14 @@ export class NearCache {
 }
 
 /** The state of a near cache get in flight: the entry that is being revalidated, and when the request was sent. */
-class Question implements Watching {
-  readonly kept: KeptHit | undefined
-  readonly asked: { readonly askedMs: number; readonly order: number }
+class PendingGet implements Watching {
+  readonly kept: NearEntry | undefined
+  readonly requested: { readonly requestedMs: number; readonly order: number }
   heardBy: InvalidationStream | undefined = undefined
 
-  constructor(kept: KeptHit | undefined, asked: Question['asked']) {
+  constructor(kept: NearEntry | undefined, requested: PendingGet['requested']) {
     this.kept = kept
-    this.asked = asked
+    this.requested = requested
   }
 
   get version(): Version {
@@ -206,16 +206,16 @@ const nothing = new Uint8Array(0)
  * changes to it.
  */
 export interface FetchOrigin {
-  readonly askedMs: number
+  readonly requestedMs: number
   readonly order: number
-  readonly feed: InvalidationStream
+  readonly stream: InvalidationStream
 }
 
 /**
  * An entry of the near cache. All readers share its decoded value, which is frozen; if the value is bytes, each reader
  * gets a copy.
  */
-export class KeptHit implements Hit {
+export class NearEntry implements Hit {
   readonly type = 'hit'
   readonly contentType: string
   readonly version: Version
@@ -224,21 +224,21 @@ export class KeptHit implements Hit {
   readonly decoded: unknown
   readonly value: Uint8Array
   /** The slot of the change table in which changes to this key are recorded. */
-  readonly place: number
+  readonly slot: number
   /** When the entry expires, and when it must be revalidated at the latest. */
   expiresMs = 0
   checkMs = 0
   order = 0
-  feed: InvalidationStream | undefined = undefined
+  stream: InvalidationStream | undefined = undefined
 
-  constructor({ contentType, version, tags }: Hit, decoded: unknown, place: number) {
+  constructor({ contentType, version, tags }: Hit, decoded: unknown, slot: number) {
     const isBytes = decoded instanceof Uint8Array
     this.contentType = contentType
     this.version = version
     this.tags = tags && new Uint8Array(tags)
     this.decoded = isBytes ? undefined : frozen(decoded)
     this.value = isBytes ? decoded : nothing
-    this.place = place
+    this.slot = slot
   }
 
   get ttlMs(): number | undefined {
@@ -246,11 +246,15 @@ export class KeptHit implements Hit {
   }
 
   /** Records that the value was current when it was requested, and had the given TTL. */
-  renew({ askedMs, order, feed }: FetchOrigin, ttlMs = Number.POSITIVE_INFINITY, checkAfterMs = ttlMs): void {
+  renew(
+    { requestedMs: askedMs, order, stream: feed }: FetchOrigin,
+    ttlMs = Number.POSITIVE_INFINITY,
+    checkAfterMs = ttlMs,
+  ): void {
     this.expiresMs = askedMs + ttlMs
     this.checkMs = askedMs + Math.min(ttlMs, checkAfterMs)
     this.order = order
-    this.feed = feed
+    this.stream = feed
   }
 }
 

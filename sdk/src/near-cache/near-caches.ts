@@ -23,10 +23,10 @@ export interface NearCacheStats {
  * The number of slots in the change table. Keys share slots by hash, so a change to one key makes the others in its
  * slot revalidate.
  */
-const places = 65_536
-const bytesMaxUsual = 67_108_864
+const slots = 65_536
+const defaultBytesMax = 67_108_864
 const bytesMaxMax = 2 ** 40
-const ttlMsUsual = 60_000
+const defaultTtlMs = 60_000
 
 export class NearCaches {
   /** The logical clock, which advances with every invalidation. */
@@ -35,7 +35,7 @@ export class NearCaches {
    * The change table: the logical time of the last invalidation in each slot. It is allocated with the first near
    * cache.
    */
-  #heard: Float64Array | undefined
+  #changeTable: Float64Array | undefined
   readonly #caches = new Map<string, NearCache>()
   readonly #hashOf: (key: string) => number
   readonly #dependencies: NearCacheDependencies
@@ -59,7 +59,7 @@ export class NearCaches {
       if (bytesMax === settings.bytesMax && ttlMs === settings.ttlMs) return present
       throw badOption(`the cache ${name} already has a \`nearCache\` with bytesMax ${bytesMax} and ttlMs ${ttlMs}`)
     }
-    this.#heard ??= new Float64Array(places)
+    this.#changeTable ??= new Float64Array(slots)
     const near = new NearCache(settings, this.#dependencies)
     this.#caches.set(name, near)
     return near
@@ -72,28 +72,28 @@ export class NearCaches {
 
   /** Invalidates a key that this client is writing or has just written. */
   wrote(key: string): void {
-    if (this.#heard !== undefined) this.#heard[this.placeOf(key)] = this.next()
+    if (this.#changeTable !== undefined) this.#changeTable[this.slotOf(key)] = this.next()
   }
 
   /** Invalidates the keys with this hash, after a node has reported a change. */
   changed(hash: number): void {
-    if (this.#heard !== undefined) this.#heard[hash & (places - 1)] = this.next()
+    if (this.#changeTable !== undefined) this.#changeTable[hash & (slots - 1)] = this.next()
   }
 
   /** Returns a key's slot in the change table. */
-  placeOf(key: string): number {
-    return this.#hashOf(key) & (places - 1)
+  slotOf(key: string): number {
+    return this.#hashOf(key) & (slots - 1)
   }
 
   /** Returns the logical time of the last invalidation in a slot of the change table. */
-  heardAt(place: number): number {
-    return (this.#heard as Float64Array)[place] as number
+  changedAt(slot: number): number {
+    return (this.#changeTable as Float64Array)[slot] as number
   }
 
   /** Invalidates the whole near cache of a named cache, after a clear or a tag invalidation. */
   cleared(name: string): void {
     const near = this.#caches.get(name)
-    if (near !== undefined) near.doubtedAt = this.next()
+    if (near !== undefined) near.clearedAt = this.next()
   }
 
   /**
@@ -120,13 +120,13 @@ export class NearCaches {
 
 function nearCacheSettingsOf(options: NearCacheOptions): NearCacheSettings {
   if (typeof options !== 'object' || options === null) {
-    throw badOption(`\`nearCache\` must be an object like { bytesMax: ${bytesMaxUsual}, ttlMs: ${ttlMsUsual} }`)
+    throw badOption(`\`nearCache\` must be an object like { bytesMax: ${defaultBytesMax}, ttlMs: ${defaultTtlMs} }`)
   }
   for (const name of Object.keys(options)) {
     if (name !== 'bytesMax' && name !== 'ttlMs')
       throw badOption(`unknown option \`${name}\` for \`nearCache\`; valid options are bytesMax, ttlMs`)
   }
-  const { bytesMax = bytesMaxUsual, ttlMs = ttlMsUsual } = options
+  const { bytesMax = defaultBytesMax, ttlMs = defaultTtlMs } = options
   if (!Number.isInteger(bytesMax) || bytesMax < 1 || bytesMax > bytesMaxMax) {
     throw badOption(`\`nearCache.bytesMax\` must be an integer from 1 to ${bytesMaxMax}, not ${String(bytesMax)}`)
   }

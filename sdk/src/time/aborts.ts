@@ -8,32 +8,32 @@ import { now } from './timers.ts'
  * The callbacks for each AbortSignal, which share a single event listener. Hundreds of calls may use the same signal,
  * and Node.js prints a leak warning for more than ten listeners.
  */
-const audiences = new WeakMap<AbortSignal, Audience>()
+const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>()
 
-class Audience extends Set<() => void> {
+class AbortListeners extends Set<() => void> {
   handleEvent(): void {
-    for (const hear of [...this]) hear()
+    for (const listener of [...this]) listener()
   }
 }
 
 /** Registers a callback for a signal's abort. The callback is not called if the signal is already aborted. */
-export function onAbort(signal: AbortSignal, hear: () => void): void {
-  const present = audiences.get(signal)
+export function onAbort(signal: AbortSignal, listener: () => void): void {
+  const present = listenersBySignal.get(signal)
   if (present) {
-    present.add(hear)
+    present.add(listener)
     return
   }
-  const audience = new Audience([hear])
-  audiences.set(signal, audience)
-  signal.addEventListener('abort', audience)
+  const listeners = new AbortListeners([listener])
+  listenersBySignal.set(signal, listeners)
+  signal.addEventListener('abort', listeners)
 }
 
 /** Removes a callback that `onAbort` registered. The signal's event listener is removed with the last callback. */
-export function offAbort(signal: AbortSignal, hear: () => void): void {
-  const audience = audiences.get(signal)
-  if (!audience?.delete(hear) || audience.size > 0) return
-  audiences.delete(signal)
-  signal.removeEventListener('abort', audience)
+export function offAbort(signal: AbortSignal, listener: () => void): void {
+  const listeners = listenersBySignal.get(signal)
+  if (!listeners?.delete(listener) || listeners.size > 0) return
+  listenersBySignal.delete(signal)
+  signal.removeEventListener('abort', listeners)
 }
 
 export interface TimeLimit {
@@ -48,7 +48,7 @@ export interface TimeLimit {
 /**
  * Runs application code with a signal that is aborted on timeout. The work continues if the client is closed meanwhile.
  */
-export async function withinTime<T>(
+export async function withTimeout<T>(
   engine: Engine,
   work: (signal: AbortSignal) => Promise<T>,
   { timeoutMs, signal, late, executed }: TimeLimit,

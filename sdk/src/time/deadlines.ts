@@ -19,7 +19,7 @@ const tickMs = 10
  * A gap of up to this many milliseconds between event-loop iterations counts in full, so calls in a busy process still
  * time out on schedule.
  */
-const stillMs = 250
+const stallMs = 250
 
 /** An item with a deadline. It expires when the deadline passes, unless it is removed first. */
 export interface Timed {
@@ -65,7 +65,7 @@ export class Deadlines {
   readonly #lists = new Map<number, List>()
   /** The most recently used list. It saves a map lookup, because nearly all calls of a client have the same timeout. */
   #last: List | undefined
-  #clock = new AwakeClock(now(), stillMs)
+  #clock = new AwakeClock(now(), stallMs)
   #timer: NodeJS.Timeout | undefined
 
   /** Schedules an item to expire `timeoutMs` after `begunMs`, which is a timestamp from `now()`. */
@@ -102,7 +102,7 @@ export class Deadlines {
     }
     this.#last = list
     if (this.#timer === undefined) {
-      this.#clock = new AwakeClock(begunMs, stillMs)
+      this.#clock = new AwakeClock(begunMs, stallMs)
       this.#timer = setInterval(() => setImmediate(() => this.#tick()), tickMs)
     }
     return list

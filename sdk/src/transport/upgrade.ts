@@ -6,7 +6,12 @@ import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { upgradeProtocol } from '../protocol/index.ts'
 import { clearTimeout, setTimeout } from '../time/timers.ts'
-import { hasWires, request as httpRequest, type Receive, Wire } from '../tuning/wire.ts'
+import {
+  canReuseReadBuffer,
+  request as httpRequest,
+  type Receive,
+  ReusedBufferSocket,
+} from '../tuning/reused-buffer-socket.ts'
 
 /** An upgraded connection. `head` contains any bytes that arrived right after the upgrade response. */
 export interface Opened {
@@ -63,16 +68,16 @@ export function upgrade(url: string, options: UpgradeOptions): Promise<Upgraded>
   const { connectTimeoutMs, signal, path = '/v1/stream', protocol = upgradeProtocol } = options
   const target = new URL(path, url)
   const isTls = target.protocol === 'https:'
-  let wire: Wire | undefined
+  let wire: ReusedBufferSocket | undefined
   return new Promise((resolve) => {
     const headers = { ...options.headers, connection: 'Upgrade', upgrade: protocol }
     const request: ClientRequest =
-      options.reusesChunks && hasWires && !isTls
+      options.reusesChunks && canReuseReadBuffer && !isTls
         ? httpRequest(target, {
             headers,
             signal,
             createConnection: ({ host, port }) => {
-              wire = new Wire({ host: String(host), port: Number(port) })
+              wire = new ReusedBufferSocket({ host: String(host), port: Number(port) })
               return wire.socket
             },
           })

@@ -23,13 +23,13 @@ import { setImmediate } from '../time/timers.ts'
 /** The number of single calls in one measurement round. */
 export const roundCalls = 1_024
 /** The maximum number of rounds between two trials of the other mode. The interval starts at one round and doubles. */
-export const usualRoundsMax = 32
+export const trialIntervalMax = 32
 /**
  * Busy-waiting is worth its CPU time only if calls take less than this fraction of the time they take with sleeping.
  */
 const worthwhile = 0.9
 /** A round that is this many times slower than the last winning round triggers a trial of the other mode. */
-const unusual = 1.5
+const slowdownFactor = 1.5
 /**
  * The cap on one call's measured latency, in milliseconds. It is roughly the scheduling delay on a busy machine; longer
  * delays have other causes.
@@ -40,29 +40,29 @@ export interface BusyWaitOptions {
   /** The longest busy-wait for one call, in milliseconds. 0 disables busy-waiting. */
   readonly awakeMs: number
   /** The number of calls in flight. The client busy-waits only while there is exactly one. */
-  readonly underWay: { readonly calls: number }
+  readonly inFlight: { readonly calls: number }
   readonly now: () => number
 }
 
 export class BusyWait {
   readonly #options: BusyWaitOptions
-  readonly #turn = () => {
-    this.#isTurning = this.#options.underWay.calls === 1 && this.#options.now() < this.#endMs
-    if (this.#isTurning) setImmediate(this.#turn)
+  readonly #spin = () => {
+    this.#isSpinning = this.#options.inFlight.calls === 1 && this.#options.now() < this.#endMs
+    if (this.#isSpinning) setImmediate(this.#spin)
   }
-  #isTurning = false
+  #isSpinning = false
   #endMs = 0
-  #isAwakeUsual = true
+  #prefersAwake = true
   /** Whether this round is a trial of the mode that is not currently preferred. */
   #isTrial = false
   #calls = 0
   #tookMs = 0
   /** The total latency of the preferred mode's latest round, and of the round in which it last won a trial. */
-  #usualMs = Number.POSITIVE_INFINITY
+  #preferredMs = Number.POSITIVE_INFINITY
   #wonMs = Number.POSITIVE_INFINITY
   /** The number of rounds left until the next trial, and the current interval between trials. */
   #roundsLeft = 1
-  #usualRounds = 1
+  #trialInterval = 1
 
   constructor(options: BusyWaitOptions) {
     this.#options = options
@@ -70,49 +70,49 @@ export class BusyWait {
 
   /** Whether the next single call will busy-wait. */
   get isAwake(): boolean {
-    return this.#isAwakeUsual !== this.#isTrial
+    return this.#prefersAwake !== this.#isTrial
   }
 
   /** Starts busy-waiting for a single call that was just sent, unless this round lets the process sleep. */
   begin(now: number): void {
     if (!this.isAwake || this.#options.awakeMs === 0) return
     this.#endMs = now + this.#options.awakeMs
-    if (this.#isTurning) return
-    this.#isTurning = true
-    setImmediate(this.#turn)
+    if (this.#isSpinning) return
+    this.#isSpinning = true
+    setImmediate(this.#spin)
   }
 
   /** Records the latency of a call that was the only one in flight from start to end. */
   ended(tookMs: number): void {
     this.#tookMs += Math.min(tookMs, countedMsMax)
-    const isWhole = ++this.#calls === roundCalls
+    const isComplete = ++this.#calls === roundCalls
     if (this.#isTrial) {
       const isLost = !this.#isTrialQuicker()
-      if (isWhole || isLost) this.#compared(isLost)
-    } else if (isWhole) this.#endUsualRound()
+      if (isComplete || isLost) this.#compared(isLost)
+    } else if (isComplete) this.#endPreferredRound()
   }
 
   #isTrialQuicker(): boolean {
-    if (this.#isAwakeUsual) return this.#tookMs * worthwhile <= this.#usualMs
-    return this.#tookMs < this.#usualMs * worthwhile
+    if (this.#prefersAwake) return this.#tookMs * worthwhile <= this.#preferredMs
+    return this.#tookMs < this.#preferredMs * worthwhile
   }
 
   #compared(isLost: boolean): void {
-    if (isLost) this.#usualRounds = Math.min(usualRoundsMax, this.#usualRounds * 2)
+    if (isLost) this.#trialInterval = Math.min(trialIntervalMax, this.#trialInterval * 2)
     else {
-      this.#isAwakeUsual = !this.#isAwakeUsual
-      this.#usualMs = this.#tookMs
-      this.#usualRounds = 1
+      this.#prefersAwake = !this.#prefersAwake
+      this.#preferredMs = this.#tookMs
+      this.#trialInterval = 1
     }
-    this.#wonMs = this.#usualMs
-    this.#roundsLeft = this.#usualRounds
+    this.#wonMs = this.#preferredMs
+    this.#roundsLeft = this.#trialInterval
     this.#startRound(false)
   }
 
-  #endUsualRound(): void {
-    this.#usualMs = this.#tookMs
-    const isUnusual = this.#usualMs > this.#wonMs * unusual
-    this.#startRound(--this.#roundsLeft === 0 || isUnusual)
+  #endPreferredRound(): void {
+    this.#preferredMs = this.#tookMs
+    const hasSlowed = this.#preferredMs > this.#wonMs * slowdownFactor
+    this.#startRound(--this.#roundsLeft === 0 || hasSlowed)
   }
 
   #startRound(isTrial: boolean): void {

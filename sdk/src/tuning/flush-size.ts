@@ -20,6 +20,6 @@ export const flushMin = 32
 export const flushMax = 256
 
 /** Returns the flush size for the given number of calls in flight. */
-export function flushSizeOf(underWay: number): number {
-  return Math.min(flushMax, Math.max(flushMin, Math.round(underWay / writesInRound / flushMin) * flushMin))
+export function flushSizeOf(inFlight: number): number {
+  return Math.min(flushMax, Math.max(flushMin, Math.round(inFlight / writesInRound / flushMin) * flushMin))
 }

@@ -14,7 +14,7 @@ import { AsyncResource, executionAsyncResource } from 'node:async_hooks'
  * A separate async context for the retained tick. A tick references its caller's context, which would leak that
  * caller's request.
  */
-const nobody = new AsyncResource('RINGHOLD')
+const emptyScope = new AsyncResource('RINGHOLD')
 let kept: object | undefined
 
 /**
@@ -23,7 +23,7 @@ let kept: object | undefined
  */
 export function keepTicksFast(): void {
   if (kept !== undefined) return
-  nobody.runInAsyncScope(() => {
+  emptyScope.runInAsyncScope(() => {
     process.nextTick(() => {
       kept = executionAsyncResource()
     })

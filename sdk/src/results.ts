@@ -107,19 +107,19 @@ export interface ValueDecoders {
  * Returns the value decoders for a cache. With a codec, a value that cannot be decoded counts as a miss and the error
  * is reported.
  */
-export function readingsWith(codec: Codec | undefined, tell: (error: RingholdError) => void): ValueDecoders {
-  if (codec === undefined) return plainReadings
-  return readingsBy((hit) => {
+export function decodersFor(codec: Codec | undefined, report: (error: RingholdError) => void): ValueDecoders {
+  if (codec === undefined) return defaultDecoders
+  return createDecoders((hit) => {
     try {
       return decodeHit(hit, codec)
     } catch (error) {
-      tell(error as RingholdError)
+      report(error as RingholdError)
       return undefined
     }
   })
 }
 
-function readingsBy(decode: ValueDecoders['decode']): ValueDecoders {
+function createDecoders(decode: ValueDecoders['decode']): ValueDecoders {
   const freshValueOf = (outcome: OutcomeOf<GetCommand>) => {
     const fresh = freshOf(outcome)
     return fresh.type === 'hit' ? decode(fresh) : undefined
@@ -157,24 +157,24 @@ function readingsBy(decode: ValueDecoders['decode']): ValueDecoders {
 /**
  * The decoders that all caches without a codec share, so that call sites on the hot path always see the same functions.
  */
-const plainReadings = readingsBy((hit) => decodeHit(hit))
+const defaultDecoders = createDecoders((hit) => decodeHit(hit))
 
-export const bytesReading: ResultDecoder<GetCommand, Entry<Uint8Array> | undefined> = {
+export const bytesDecoder: ResultDecoder<GetCommand, Entry<Uint8Array> | undefined> = {
   read: (outcome) => {
     const fresh = freshOf(outcome)
     return fresh.type === 'hit' ? entryOf(fresh, copyOf(fresh.value)) : undefined
   },
   whenUnreachable: undefined,
 }
-export const presenceReading: ResultDecoder<GetCommand, boolean> = {
+export const presenceDecoder: ResultDecoder<GetCommand, boolean> = {
   read: (outcome) => freshOf(outcome).type === 'hit',
   whenUnreachable: false,
 }
-export const setReading: ResultDecoder<CountedSet, SetResult> = {
+export const setDecoder: ResultDecoder<CountedSet, SetResult> = {
   read: setResultOf,
   whenUnreachable: { stored: false, reason: 'unreachable', version: undefined },
 }
-export const deleteReading: ResultDecoder<WithMinCopies<DeleteCommand>, boolean> = {
+export const deleteDecoder: ResultDecoder<WithMinCopies<DeleteCommand>, boolean> = {
   read: (outcome, { minCopies }) => {
     if (outcome.type === 'deleted' || outcome.type === 'absent') checkCopies(outcome, minCopies)
     return outcome.type === 'deleted'
@@ -182,7 +182,7 @@ export const deleteReading: ResultDecoder<WithMinCopies<DeleteCommand>, boolean>
   whenUnreachable: false,
 }
 
-export const countReading: ResultDecoder<IncrementCommand, Count> = {
+export const countDecoder: ResultDecoder<IncrementCommand, Count> = {
   read: (outcome) => {
     if (outcome.type === 'accepted') return unknownCount
     const { value, ttlMs, created } = outcome
@@ -191,7 +191,7 @@ export const countReading: ResultDecoder<IncrementCommand, Count> = {
   },
   whenUnreachable: unknownCount,
 }
-export const touchReading: ResultDecoder<WithMinCopies<TouchCommand>, boolean> = {
+export const touchDecoder: ResultDecoder<WithMinCopies<TouchCommand>, boolean> = {
   read: (outcome, { minCopies }) => {
     if (outcome.type === 'replaced') checkCopies(outcome, minCopies)
     return outcome.type === 'replaced'

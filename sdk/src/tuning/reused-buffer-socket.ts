@@ -12,12 +12,12 @@ const readBytes = 65_536
  * Whether the runtime supports a reusable read buffer. Deno and Bun have `onread`, but lose bytes that directly follow
  * an upgrade response.
  */
-export const hasWires = !('deno' in process.versions || 'bun' in process.versions)
+export const canReuseReadBuffer = !('deno' in process.versions || 'bun' in process.versions)
 
 /** Handles a chunk of received bytes. The chunk is valid only until the function returns. */
 export type Receive = (chunk: Uint8Array) => void
 
-export class Wire {
+export class ReusedBufferSocket {
   readonly socket: Socket
   // Until `listen` is called, emit chunks as ordinary `data` events, which is where the Node.js HTTP client expects
   // them.
