@@ -76,21 +76,21 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'tags that cannot be are refused': ['protocol/limits#tagsMax', 'protocol/limits#tagBytesMax'],
   },
   'node/http/bad-input': {
-    'bad input gets its coded 4xx, and nothing is touched': [
+    'bad input gets a 4xx with an error code, and changes nothing': [
       'protocol/limits#keyBytesMax',
       'protocol/limits#contentTypeCharsMax',
       'protocol/limits#ttlMsMax',
     ],
   },
   'node/http/batch-route': {
-    'a batch has bounds: commands, bytes that come, and values that go': [
+    'a batch limits its commands, its request size and the size of returned values': [
       'protocol/limits#batchCommandsMax',
       'protocol/limits#batchBytesMax',
     ],
   },
   'node/http/events-route': {
-    'so many follow the events of a node, and one more when one is gone': ['http/admin/events-route#followersMax'],
-    'whoever does not read is cut off': ['http/admin/events-route#unreadBytesMax'],
+    'event subscribers are limited, and a disconnect frees a slot': ['http/admin/events-route#followersMax'],
+    'a subscriber that does not read is disconnected': ['http/admin/events-route#unreadBytesMax'],
   },
   'node/http/preconditions': {
     'a write with a very long condition gives up when its key keeps changing': [
@@ -98,13 +98,13 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/http/stats-route': {
-    'a cache too many is refused for what it is, and those that are there serve on': ['protocol/limits#cachesMax'],
-    'of many caches the largest are listed, and any other when it is asked for': ['http/admin/stats-route#listedMax'],
+    'a cache beyond the limit is rejected with a specific error, and existing caches keep working': [
+      'protocol/limits#cachesMax',
+    ],
+    'the statistics list the largest caches, and any other cache by name': ['http/admin/stats-route#listedMax'],
   },
   'node/http/topology-feed': {
-    'only so many wait; one more is answered at once, and after close nobody waits': [
-      'http/admin/topology-route#waitersMax',
-    ],
+    'long polls beyond the limit, or after close, return immediately': ['http/admin/topology-route#waitersMax'],
     'a long poll for the topology is shortened to the limit': ['http/admin/topology-route#waitSecondsMax'],
   },
   'node/http/unsent-replies': {
@@ -113,7 +113,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/http/wire': {
-    'a reply that Node does not make has its reason phrase, a date and the status that Node would give': [
+    'a reply to a parser error has a reason phrase, a date and the status that Node.js would send': [
       'net/listener#paramCharsMax',
     ],
   },

@@ -8,7 +8,7 @@ const put = (url: string, headers: Record<string, string> = {}, payload: string 
   return { method: 'PUT', url, headers, payload }
 }
 
-test('bad input gets its coded 4xx, and nothing is touched', async (t) => {
+test('bad input gets a 4xx with an error code, and changes nothing', async (t) => {
   const rest = restApp(t)
   const { app, store } = rest
   await app.inject(put(`${keys}/untouched`))
@@ -21,8 +21,8 @@ test('bad input gets its coded 4xx, and nothing is touched', async (t) => {
     ['lone surrogate', put(`${keys}/%ED%A0%80`), 400, 'RINGHOLD_BAD_KEY'],
     ['invalid UTF-8', put(`${keys}/%FF`), 400, 'RINGHOLD_BAD_KEY'],
     ['overlong UTF-8', put(`${keys}/%C0%AF`), 400, 'RINGHOLD_BAD_KEY'],
-    ['cut percent-encoding', put(`${keys}/%4`), 400, 'RINGHOLD_BAD_KEY'],
-    ['no percent-encoding', put(`${keys}/%zz`), 400, 'RINGHOLD_BAD_KEY'],
+    ['truncated percent-encoding', put(`${keys}/%4`), 400, 'RINGHOLD_BAD_KEY'],
+    ['invalid percent-encoding', put(`${keys}/%zz`), 400, 'RINGHOLD_BAD_KEY'],
     ['unencoded slash', put(`${keys}/a/b`), 404, 'RINGHOLD_ROUTE_NOT_FOUND'],
     ['upper case cache', put('/v1/caches/Default/keys/k'), 400, 'RINGHOLD_BAD_CACHE'],
     ['empty cache', put('/v1/caches//keys/k'), 400, 'RINGHOLD_BAD_CACHE'],
@@ -44,7 +44,7 @@ test('bad input gets its coded 4xx, and nothing is touched', async (t) => {
     ['unknown query on a read', { url: `${keys}/untouched?x` }, 400, 'RINGHOLD_BAD_REQUEST'],
     ['prototype in the query', put(`${keys}/k?__proto__=5`), 400, 'RINGHOLD_BAD_REQUEST'],
     ['unknown route', { url: '/v2/caches' }, 404, 'RINGHOLD_ROUTE_NOT_FOUND'],
-    ['path that is no UTF-8', { url: '/%ff' }, 400, 'RINGHOLD_BAD_REQUEST'],
+    ['path that is not UTF-8', { url: '/%ff' }, 400, 'RINGHOLD_BAD_REQUEST'],
     ['other method', { method: 'POST', url: `${keys}/k`, payload: 'x' }, 405, 'RINGHOLD_METHOD_NOT_ALLOWED'],
     [
       'other method with bad JSON',
@@ -54,7 +54,7 @@ test('bad input gets its coded 4xx, and nothing is touched', async (t) => {
     ],
     ['bad JSON', { method: 'PATCH', url: `${keys}/k`, headers: json, payload: '{' }, 400, 'RINGHOLD_BAD_REQUEST'],
     [
-      'bad JSON to no route',
+      'bad JSON to an unknown route',
       { method: 'POST', url: '/v1', headers: json, payload: '{' },
       404,
       'RINGHOLD_ROUTE_NOT_FOUND',
@@ -70,7 +70,7 @@ test('bad input gets its coded 4xx, and nothing is touched', async (t) => {
   t.same(store.stats(0), before)
 })
 
-test('the largest key and the largest value are taken', async (t) => {
+test('keys and values of the maximum size are accepted', async (t) => {
   const { app } = restApp(t)
   for (const key of ['k'.repeat(512), '%C3%A9'.repeat(256), '%F0%9F%92%A5'.repeat(128)]) {
     t.equal((await app.inject(put(`${keys}/${key}`, {}, Buffer.alloc(1_048_576, 7)))).statusCode, 201)

@@ -12,7 +12,7 @@ async function batch({ app }: ReturnType<typeof restApp>, commands: unknown, que
   return { status: reply.statusCode, ...JSON.parse(reply.body) }
 }
 
-test('each command of a batch comes to an outcome of its own, in their order', async (t) => {
+test('each command of a batch gets its own outcome, in request order', async (t) => {
   const rest = restApp(t)
   const { status, outcomes } = await batch(rest, [
     { type: 'set', key: 'a', value: 'text' },
@@ -46,7 +46,7 @@ test('each command of a batch comes to an outcome of its own, in their order', a
   t.equal(outcomes.length, 12)
 })
 
-test('a batch takes every command, and tells which fields one does not have', async (t) => {
+test('a batch supports every command, and reports fields that do not apply', async (t) => {
   const { outcomes } = await batch(restApp(t), [
     { type: 'increment', key: 'n', by: 2, initial: '9007199254740990' },
     { type: 'touch', key: 'n', ttlMs: 5_000 },
@@ -70,7 +70,7 @@ test('a batch takes every command, and tells which fields one does not have', as
   ])
 })
 
-test('values go through JSON as what they are: text, JSON, or bytes', async (t) => {
+test('a batch returns values as text, JSON or base64, depending on their content', async (t) => {
   const rest = restApp(t)
   const rows: [stored: object, read: object][] = [
     [{ value: 'ä "b"' }, { value: 'ä "b"', contentType: 'text/plain; charset=utf-8' }],
@@ -90,7 +90,7 @@ test('values go through JSON as what they are: text, JSON, or bytes', async (t) 
   )
 })
 
-test('keys of a batch may lie on different nodes', async (t) => {
+test('a batch can contain keys that belong to different nodes', async (t) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
@@ -117,7 +117,7 @@ test('keys of a batch may lie on different nodes', async (t) => {
   )
 })
 
-test('a batch has bounds: commands, bytes that come, and values that go', async (t) => {
+test('a batch limits its commands, its request size and the size of returned values', async (t) => {
   const rest = restApp(t)
   const get = { type: 'get', key: 'k' }
   t.match(await batch(rest, Array(1_001).fill(get)), { status: 400, code: 'RINGHOLD_BAD_REQUEST' })
@@ -128,7 +128,7 @@ test('a batch has bounds: commands, bytes that come, and values that go', async 
   t.equal(rest.pools.commands.borrowedBytes, 0)
 })
 
-test('what is no batch is refused as a whole, and nothing is done', async (t) => {
+test('a malformed batch is rejected as a whole, and no command runs', async (t) => {
   const rest = restApp(t)
   const set = { type: 'set', key: 'k', value: 1 }
   await refuses(t, rest, { commands: [set, { type: 'put', key: 'k' }] }, /"commands\[1\]\.type"/)

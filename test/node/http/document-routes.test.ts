@@ -12,7 +12,7 @@ interface Document {
   readonly paths: Readonly<Record<string, Readonly<Record<string, { readonly summary?: string }>>>>
 }
 
-test('the document is valid OpenAPI 3.1, and has every route of the router', async (t) => {
+test('the OpenAPI document is valid OpenAPI 3.1 and covers every route', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { headers, body } = await send(node.clientUrl, { path: '/openapi.json' })
   t.match(headers['content-type'], 'application/json')
@@ -27,21 +27,21 @@ test('the document is valid OpenAPI 3.1, and has every route of the router', asy
   })
   await app.ready()
   t.teardown(() => app.close())
-  t.ok(routes.length > 20, 'the list is one')
+  t.ok(routes.length > 20, 'the routes were collected')
   const described = new Set(
     Object.entries(document.paths).flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, { summary }]) => {
-        t.ok(summary, `${method} ${path} says what it does`)
+        t.ok(summary, `${method} ${path} has a summary`)
         return `${method.toUpperCase()} ${path}`
       }),
     ),
   )
-  // A reply to HEAD is that to GET without its body.
+  // A HEAD route needs no entry of its own, because it behaves like GET without the body.
   const missing = routes.filter((route) => !described.has(route.replace(/^HEAD/, 'GET')))
   t.strictSame(missing, [])
 })
 
-test('what is described is there: the methods of each path are those that it allows', async (t) => {
+test('the documented methods of each path match its Allow header', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { paths } = JSON.parse((await send(node.clientUrl, { path: '/openapi.json' })).body.toString()) as Document
   for (const [path, methods] of Object.entries(paths)) {
@@ -58,7 +58,7 @@ test('what is described is there: the methods of each path are those that it all
   }
 })
 
-test('the page to read is small, and loads nothing', async (t) => {
+test('the API reference page is small and loads no other resources', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { headers, body } = await send(node.clientUrl, { path: '/docs' })
   t.match(headers['content-type'], 'text/html')

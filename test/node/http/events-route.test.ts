@@ -8,7 +8,7 @@ import { until } from '#support/until.js'
 import { addNode, agree, startFleet } from '../fleet/in-process-fleet.ts'
 import { send } from './wire.ts'
 
-/** open asks for the events at a URL. The connection ends with the test. */
+/** Opens a node's event stream. The connection is closed when the test ends. */
 function open(t: Test, url: string, headers: Record<string, string> = {}): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const asked = request(`${url}/v1/events`, { headers, agent: false }, (reply) => {
@@ -20,7 +20,7 @@ function open(t: Test, url: string, headers: Record<string, string> = {}): Promi
   })
 }
 
-/** read returns the events of a reply, which grow as they come. */
+/** Parses an event stream into an array that grows as events arrive. */
 function read(reply: IncomingMessage): LoggedEvent[] {
   const events: LoggedEvent[] = []
   let text = ''
@@ -35,7 +35,7 @@ function read(reply: IncomingMessage): LoggedEvent[] {
   return events
 }
 
-test('events tell what happens, and go on where a client left off', async (t) => {
+test('the event stream reports changes, and resumes after Last-Event-ID', async (t) => {
   const nodes = await startFleet(t, 1)
   const [first] = nodes as [CacheNode]
   const reply = await open(t, first.clientUrl)
@@ -44,7 +44,7 @@ test('events tell what happens, and go on where a client left off', async (t) =>
   const told = (what: Record<string, unknown>) =>
     until(
       () => events.find((event) => Object.entries(what).every(([name, value]) => Reflect.get(event, name) === value)),
-      `${JSON.stringify(what)} is told`,
+      `${JSON.stringify(what)} is reported`,
     )
   nodes.push(await addNode(t, nodes, 'n2'))
   await agree(nodes)
@@ -54,7 +54,7 @@ test('events tell what happens, and go on where a client left off', async (t) =>
   const cut = await told({ type: 'cut', cache: 'pages' })
 
   const later = read(await open(t, first.clientUrl, { 'last-event-id': joined.id }))
-  await until(() => later.some(({ id }) => id === cut.id), 'the rest is told again')
+  await until(() => later.some(({ id }) => id === cut.id), 'the later events are replayed')
   t.notOk(later.some(({ id }) => id === joined.id))
 
   const ended = new Promise((resolve) => reply.once('end', resolve))
@@ -62,7 +62,7 @@ test('events tell what happens, and go on where a client left off', async (t) =>
   await ended
 })
 
-/** listening serves the events of a log that tests fill themselves. */
+/** Starts a server for the events route, with a fake event log whose subscribers the test calls directly. */
 async function listening(t: Test) {
   const followers = new Set<(event: LoggedEvent) => void>()
   const events: Pick<EventLog, 'since' | 'follow'> = {
@@ -77,17 +77,17 @@ async function listening(t: Test) {
   return { followers, url: await app.listen({ host: '127.0.0.1', port: 0 }) }
 }
 
-test('so many follow the events of a node, and one more when one is gone', async (t) => {
+test('event subscribers are limited, and a disconnect frees a slot', async (t) => {
   const { followers, url } = await listening(t)
   const replies: IncomingMessage[] = []
   for (let at = 0; at < followersMax; at++) replies.push(await open(t, url))
   t.equal((await open(t, url)).statusCode, 503)
   replies[0]?.destroy()
-  await until(() => followers.size < followersMax, 'the node has seen it')
+  await until(() => followers.size < followersMax, 'the node has noticed the disconnect')
   t.equal((await open(t, url)).statusCode, 200)
 })
 
-test('whoever does not read is cut off', async (t) => {
+test('a subscriber that does not read is disconnected', async (t) => {
   const { followers, url } = await listening(t)
   const slow = await open(t, url)
   slow.pause()
@@ -95,5 +95,5 @@ test('whoever does not read is cut off', async (t) => {
   await until(() => {
     for (const tell of followers) tell(event)
     return followers.size === 0
-  }, 'it is cut off')
+  }, 'the subscriber is disconnected')
 })

@@ -16,7 +16,7 @@ function restKey(rest: ReturnType<typeof restApp>) {
   return { ask, increment: (body?: unknown) => ask('POST', '/increment', body) }
 }
 
-test('a number is created, counted and kept within its bounds', async (t) => {
+test('increment creates a counter, adds to it and enforces its bounds', async (t) => {
   const { ask, increment } = restKey(restApp(t))
   const first = await increment()
   t.match(first, {
@@ -25,14 +25,14 @@ test('a number is created, counted and kept within its bounds', async (t) => {
     headers: { etag: /^"\d+"$/, 'ringhold-copies': '1' },
   })
   t.match(await increment({ by: 41, ttlMs: 5 }), { status: 200, body: { value: 42, created: false } })
-  t.match(await ask('GET'), { body: 42, headers: { 'ttl-ms': undefined } }, 'it keeps its time to live')
+  t.match(await ask('GET'), { body: 42, headers: { 'ttl-ms': undefined } }, 'the counter keeps its TTL')
   t.match(await increment({ by: -43, min: 0 }), { status: 409, body: { code: 'RINGHOLD_OUT_OF_RANGE' } })
   t.match(await increment({ by: '9007199254740993' }), { body: { value: '9007199254741035' } })
   await ask('PUT', '', { a: 1 })
   t.match(await increment(), { status: 409, body: { code: 'RINGHOLD_NOT_A_NUMBER' } })
 })
 
-test('an absent number begins where it is told to, and lives as long', async (t) => {
+test('a new counter gets the given initial value and TTL', async (t) => {
   const { increment } = restKey(restApp(t))
   const body = { value: 105, created: true, ttlMs: 1_000 }
   t.match(await increment({ by: 5, initial: '100', ttlMs: 1_000 }), {
@@ -52,10 +52,10 @@ test('a touch changes the time to live and the version, not the value', async (t
   t.match(await ask('GET'), { body: { a: 1 }, headers: { 'ttl-ms': '5000', etag: touched.headers.etag } })
   const got = await ask('POST', '/get-and-touch', { ttlMs: null })
   t.match(got, { status: 200, body: { a: 1 }, headers: { 'ttl-ms': undefined, 'cache-status': '"n1"; hit' } })
-  t.equal((await ask('GET')).headers['ttl-ms'], undefined, 'null is for ever')
+  t.equal((await ask('GET')).headers['ttl-ms'], undefined, 'null means no expiry')
 })
 
-test('of many who take a key one gets it, and the others find nothing', async (t) => {
+test('only one of many concurrent takes gets the value', async (t) => {
   const { ask } = restKey(restApp(t))
   await ask('PUT', '', ['a'])
   const taken = await Promise.all(Array.from({ length: 20 }, () => ask('POST', '/take')))
@@ -66,7 +66,7 @@ test('of many who take a key one gets it, and the others find nothing', async (t
   t.equal(taken.filter(({ status }) => status === 404).length, 19)
 })
 
-test('what these commands are given is checked', async (t) => {
+test('the arguments of increment and touch are validated', async (t) => {
   const { ask, increment } = restKey(restApp(t))
   for (const body of [{ by: 1.5 }, { by: 2 ** 53 }, { by: 'one' }, { step: 1 }, [], { ttlMs: 0 }, { min: null }]) {
     t.match(await increment(body), { status: 400 }, JSON.stringify(body))
@@ -75,10 +75,10 @@ test('what these commands are given is checked', async (t) => {
     t.match(await ask('PATCH', '', body), { status: 400 }, JSON.stringify(body))
   }
   t.match(await ask('GET', '/take'), { status: 405, headers: { allow: 'POST' } })
-  t.match(await ask('GET'), { status: 404 }, 'nothing was made')
+  t.match(await ask('GET'), { status: 404 }, 'nothing was created')
 })
 
-test('no two counts get the same number, at whichever nodes', async (t) => {
+test('concurrent increments through different nodes return distinct values', async (t) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const count = async (at: number) => {

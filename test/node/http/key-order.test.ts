@@ -1,4 +1,4 @@
-/** Requests of one connection, the next sent before the reply to the one before it. */
+/** Tests the ordering of pipelined HTTP requests, which are sent on one connection without waiting for replies. */
 import { type Test, test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
@@ -17,7 +17,7 @@ async function twoNodes(t: Test): Promise<[string, string]> {
   return (await startFleet(t, 2)).map(({ clientUrl }) => clientUrl) as [string, string]
 }
 
-test('pipelined requests for one key take effect in the order in which they were sent, at owners and others', async (t) => {
+test('pipelined requests for one key take effect in order, whether or not they are forwarded', async (t) => {
   for (const url of await twoNodes(t)) {
     for (let at = 0; at < 20; at++) {
       const key = `k${at}`
@@ -37,7 +37,7 @@ test('pipelined requests for one key take effect in the order in which they were
   }
 })
 
-test('a request waits for those that were refused no longer than for their refusal', async (t) => {
+test('a rejected request does not block later requests for its key', async (t) => {
   const [url] = await twoNodes(t)
   const refused = [
     put('k', 'x'.repeat(1_048_577)),
@@ -49,7 +49,7 @@ test('a request waits for those that were refused no longer than for their refus
   t.strictSame(statusesIn(replies), ['413', '415', '400', '400', '201', '200', '404'])
 })
 
-test('a write waits for a read of the same key that is under way, and requests for other keys wait for neither', async (t) => {
+test('a write waits for an earlier read of the same key, and requests for other keys do not', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { clientUrl: url, pools } = node
   await send(url, { method: 'PUT', path: pathOf('large'), body: Buffer.alloc(20_000, 'x') })

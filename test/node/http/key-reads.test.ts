@@ -6,7 +6,7 @@ import { send, sendBytes } from './wire.ts'
 
 const keyUrl = (key: string): string => `/v1/caches/default/keys/${encodeURIComponent(key)}`
 
-test('whichever node is asked, a read gives the same bytes, and says who forwarded it', async (t) => {
+test('a read returns the same bytes through any node, and names the node that forwarded it', async (t) => {
   const nodes = await startFleet(t, 2)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const every = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
@@ -43,7 +43,7 @@ test('whichever node is asked, a read gives the same bytes, and says who forward
   ])
 })
 
-test('with copy=own a node tells what it holds of a key itself, and what it is to that', async (t) => {
+test('copy=own returns the local copy and the role of the node', async (t) => {
   const nodes = await startFleet(t, 3)
   const [{ clientUrl: url }] = nodes as [CacheNode]
   const { headers } = await send(url, { method: 'PUT', path: keyUrl('a'), body: 'v' })
@@ -71,7 +71,7 @@ test('the request line may name the host, and the cache may be percent-encoded',
   )
 })
 
-test('a large value waits until there is room for it, a small one does not', async (t) => {
+test('a large value waits for a pooled buffer, and a small one does not', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { clientUrl: url, pools } = node
   const { replies: room } = pools
@@ -80,13 +80,13 @@ test('a large value waits until there is room for it, a small one does not', asy
   await send(url, { method: 'PUT', path: keyUrl('small'), body: 'v' })
   const all = room.take(room.bytes, { onAvailable: () => {}, evicted: () => {} }) as Uint8Array
   const large = values.map((_, at) => send(url, { path: keyUrl(`large-${at}`) }))
-  await until(() => room.waiting === 2, 'both to wait')
+  await until(() => room.waiting === 2, 'both reads to wait')
   t.match(await send(url, { path: keyUrl('small') }), { status: 200 })
-  t.match(await send(url, { method: 'HEAD', path: keyUrl('large-0') }), { status: 200 }, 'what needs no value')
+  t.match(await send(url, { method: 'HEAD', path: keyUrl('large-0') }), { status: 200 }, 'HEAD needs no buffer')
   room.give(all)
   for (const [at, { status, body }] of (await Promise.all(large)).entries()) {
     t.equal(status, 200)
-    t.ok(body.equals(values[at] as Buffer), 'each gets its own')
+    t.ok(body.equals(values[at] as Buffer), 'each read gets its own value')
   }
-  await until(() => room.borrowedBytes === 0, 'all of the room to be given back')
+  await until(() => room.borrowedBytes === 0, 'all buffers to be returned')
 })

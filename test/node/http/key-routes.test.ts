@@ -33,7 +33,7 @@ test('a value comes back with its bytes, its content type and its version', asyn
   t.match(head.headers, { etag: put.headers.etag, 'content-type': 'image/x; a="b c"', 'content-length': '5' })
 })
 
-test('any content type is stored as it came, and none becomes application/octet-stream', async (t) => {
+test('the content type is stored unchanged, and defaults to application/octet-stream', async (t) => {
   const { app } = restApp(t)
   for (const type of ['application/json', 'application/x-www-form-urlencoded', 'text/html; charset=latin1']) {
     await app.inject({ method: 'PUT', url, payload: 'no json {', headers: { 'content-type': type } })
@@ -45,7 +45,7 @@ test('any content type is stored as it came, and none becomes application/octet-
   t.equal((await app.inject({ url })).headers['content-type'], 'application/octet-stream')
 })
 
-test('an empty value is a value', async (t) => {
+test('an empty value can be stored and read', async (t) => {
   const { app } = restApp(t)
   for (const headers of [{}, { 'content-type': 'text/plain' }, { 'content-length': '0' }]) {
     const put = await app.inject({ method: 'PUT', url, headers })
@@ -56,7 +56,7 @@ test('an empty value is a value', async (t) => {
   }
 })
 
-test('a miss is 404 with its own code, and so is the deletion of what is absent', async (t) => {
+test('reading or deleting a missing key returns 404 with RINGHOLD_KEY_NOT_FOUND', async (t) => {
   const { app } = restApp(t)
   for (const method of ['GET', 'DELETE'] as const) {
     const reply = await app.inject({ method, url })
@@ -69,7 +69,7 @@ test('a miss is 404 with its own code, and so is the deletion of what is absent'
   t.equal(head.body, '')
 })
 
-test('a miss says why the key is missing: in the problem, and for HEAD in Cache-Status', async (t) => {
+test('a miss gives its reason in the problem details, and for HEAD in Cache-Status', async (t) => {
   const { app } = restApp(t)
   const never = await app.inject({ url })
   t.equal(never.headers['cache-status'], '"n1"; detail=miss')
@@ -90,7 +90,7 @@ test('created is 201, replaced is 204, deleted is 204, and each write has a high
   t.equal((await app.inject({ url })).statusCode, 404)
 })
 
-test('a time to live runs down on the monotonic clock and ends the entry', async (t) => {
+test('the TTL counts down on the monotonic clock, and the entry then expires', async (t) => {
   const rest = restApp(t)
   await rest.app.inject({ method: 'PUT', url, payload: 'a', headers: { 'ttl-ms': '1000' } })
   t.equal((await rest.app.inject({ url })).headers['ttl-ms'], '1000')
@@ -100,7 +100,7 @@ test('a time to live runs down on the monotonic clock and ends the entry', async
   t.equal((await rest.app.inject({ url })).statusCode, 404)
 })
 
-test('a moment given as a time to live is refused, and told what is wanted', async (t) => {
+test('a timestamp given as a TTL is rejected with an explanation', async (t) => {
   const { app } = restApp(t)
   const tenYearsMs = 315_576_000_000
   const put = (ttlMs: number) => app.inject({ method: 'PUT', url, payload: 'a', headers: { 'ttl-ms': String(ttlMs) } })
@@ -113,7 +113,7 @@ test('a moment given as a time to live is refused, and told what is wanted', asy
   }
 })
 
-test('reads are conditional by RFC 9110 §13: If-Match strongly, then If-None-Match weakly', async (t) => {
+test('conditional reads follow RFC 9110 §13: strong If-Match, then weak If-None-Match', async (t) => {
   const { app } = restApp(t)
   const put = await app.inject({ method: 'PUT', url, payload: 'a' })
   const etag = String(put.headers.etag)
@@ -134,7 +134,7 @@ test('reads are conditional by RFC 9110 §13: If-Match strongly, then If-None-Ma
     [{ 'if-match': '"1"', 'if-none-match': etag }, 412],
     [{ 'if-match': 'bare' }, 400],
     [{ 'if-none-match': '"open' }, 400],
-    // Nodes tell no time of a change and send no parts: §13.1.3 to §13.1.5 have such fields ignored then.
+    // Nodes support neither modification dates nor ranges, so RFC 9110 §13.1.3 to §13.1.5 require ignoring these.
     [{ 'if-modified-since': 'Fri, 01 Jan 2100 00:00:00 GMT' }, 200],
     [{ 'if-unmodified-since': 'Thu, 01 Jan 1970 00:00:00 GMT' }, 200],
     [{ 'if-range': etag, range: 'bytes=0-0' }, 200],
@@ -142,18 +142,18 @@ test('reads are conditional by RFC 9110 §13: If-Match strongly, then If-None-Ma
   for (const [headers, status] of rows) {
     const reply = await app.inject({ url, headers })
     t.equal(reply.statusCode, status, JSON.stringify(headers))
-    t.equal((await app.inject({ method: 'HEAD', url, headers })).statusCode, status, 'HEAD as GET')
+    t.equal((await app.inject({ method: 'HEAD', url, headers })).statusCode, status, 'HEAD has the same status as GET')
     if (status === 304) t.match(reply.headers, { etag, 'content-type': undefined, 'content-length': undefined })
-    if (status === 412) t.equal(reply.headers.etag, etag, 'a 412 tells the present version')
+    if (status === 412) t.equal(reply.headers.etag, etag, 'a 412 carries the current version')
     if (status === 400) t.equal(code(reply.body), 'RINGHOLD_BAD_CONDITION')
   }
   const absent = { url: '/v1/caches/default/keys/absent' }
   for (const headers of [{ 'if-match': '*' }, { 'if-none-match': '*' }, { 'if-none-match': etag }]) {
-    t.equal((await app.inject({ ...absent, headers })).statusCode, 404, 'without an entry there is nothing to compare')
+    t.equal((await app.inject({ ...absent, headers })).statusCode, 404, 'a missing key is 404 despite preconditions')
   }
 })
 
-test('writes are conditional by RFC 9110 §13', async (t) => {
+test('conditional writes follow RFC 9110 §13', async (t) => {
   type Row = [
     method: 'PUT' | 'DELETE' | 'PATCH' | 'POST',
     headers: Record<string, string>,
@@ -162,7 +162,7 @@ test('writes are conditional by RFC 9110 §13', async (t) => {
     path?: string,
   ]
   const rows: Row[] = [
-    // ETAG stands for the present version.
+    // ETAG is a placeholder for the entry's current ETag.
     ['PUT', { 'if-match': 'ETAG' }, 204, 412],
     ['PUT', { 'if-match': '"1", ETAG' }, 204, 412],
     ['PUT', { 'if-match': 'W/ETAG' }, 412, 412],
@@ -216,7 +216,7 @@ test('writes are conditional by RFC 9110 §13', async (t) => {
   }
 })
 
-test('of many writers that race to create a key exactly one does', async (t) => {
+test('exactly one of many concurrent writers creates a key', async (t) => {
   const { app } = restApp(t)
   const headers = { 'if-none-match': '*' }
   const replies = await Promise.all(
@@ -228,7 +228,7 @@ test('of many writers that race to create a key exactly one does', async (t) => 
   t.equal((await app.inject({ url })).body, String(replies.indexOf(winners[0] as (typeof replies)[0])))
 })
 
-test('a node that is joining or fenced answers 503, and asks to try again', async (t) => {
+test('a node that is joining or fenced replies 503 with Retry-After', async (t) => {
   const rest = restApp(t)
   for (const answers of ['joining', 'fenced'] as const) {
     rest.answers = answers
@@ -239,7 +239,7 @@ test('a node that is joining or fenced answers 503, and asks to try again', asyn
   }
 })
 
-test('a caller that routes itself to the wrong node gets 421 with the owner and the ring', async (t) => {
+test('a directly routed request to the wrong node gets 421 with the owner and the ring', async (t) => {
   const { app, ring } = restApp(t, ['n1', 'n2'])
   const theirs = Array.from({ length: 100 }, (_, at) => `k${at}`).find(
     (key) => ring.coordinator(ring.token(key)) === 'n2',
@@ -253,7 +253,7 @@ test('a caller that routes itself to the wrong node gets 421 with the owner and 
   }
 })
 
-test('a write may say when it counts as done: ack=none is answered 202, anything unknown 400', async (t) => {
+test('a write can choose its ack level: ack=none gets 202, and an unknown level gets 400', async (t) => {
   const { app } = restApp(t)
   t.match(await app.inject({ method: 'PUT', url: `${url}?ack=one`, payload: 'a' }), { statusCode: 201 })
   const taken = await app.inject({ method: 'PUT', url: `${url}?ack=none`, payload: 'b' })
@@ -268,7 +268,7 @@ test('a write may say when it counts as done: ack=none is answered 202, anything
   t.match(await app.inject({ url }), { statusCode: 404 })
 })
 
-test('a write that has fewer copies than asked for says so, and is stored', async (t) => {
+test('a write with fewer copies than min-copies returns an error, but is stored', async (t) => {
   const { app } = restApp(t)
   const put = (minCopies: string, query = '') =>
     app.inject({ method: 'PUT', url: url + query, payload: minCopies, headers: { 'min-copies': minCopies } })
@@ -287,7 +287,7 @@ test('a write that has fewer copies than asked for says so, and is stored', asyn
   }
 })
 
-test('a body gives back the room that it was lent, also where it is refused', async (t) => {
+test('the buffer of a request body is returned to the pool, even if the request is rejected', async (t) => {
   const { app, pools } = restApp(t)
   const payload = Buffer.alloc(100_000, 7)
   let most = 0
@@ -303,7 +303,7 @@ test('a body gives back the room that it was lent, also where it is refused', as
     ['?ack=one', 204],
   ] as const) {
     t.match(await app.inject({ method: 'PUT', url: url + query, payload }), { statusCode })
-    t.ok(most >= 100_000, 'it was lent some')
+    t.ok(most >= 100_000, 'a buffer was borrowed')
     t.equal(pools.commands.borrowedBytes, 0)
     most = 0
   }

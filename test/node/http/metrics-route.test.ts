@@ -6,10 +6,10 @@ import { membersOf, processFigures, statsOf } from '#node/status.js'
 import { startFleet } from '../fleet/in-process-fleet.ts'
 import { send } from './wire.ts'
 
-/** Sample is a line that is no comment: a name, labels, and a number. */
+/** Matches a Prometheus sample line: a metric name, optional labels and a value. */
 const sample = /^([a-z_]+)(\{(?:[a-z]+="(?:[^"\\\n]|\\["\\n])*",?)+\})? (-?[\d.e+-]+)$/
 
-test('metrics are what Prometheus reads: described, in base units, and without keys', async (t) => {
+test('metrics use the Prometheus format, with help texts and base units, and contain no keys', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const path = '/v1/caches/users/keys/secret-key'
   await send(node.clientUrl, { method: 'PUT', path, body: 'value' })
@@ -50,13 +50,13 @@ test('metrics are what Prometheus reads: described, in base units, and without k
   t.notMatch(body.toString(), /secret/)
 })
 
-/** Time of the processor, which others on the machine do not lengthen. */
+/** Returns the CPU time of this process, which depends less on machine load than elapsed time does. */
 function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
 }
 
-test('a scrape takes the event loop for 10 ms at most, however much there is', async (t) => {
+test('a scrape blocks the event loop for at most 10 ms, even with many entries and caches', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const now = node.clock.now()
   for (let at = 0; at < 200_000; at++) {
@@ -76,7 +76,7 @@ test('a scrape takes the event loop for 10 ms at most, however much there is', a
     t.match((await app.inject('/metrics')).body, 'ringhold_entries{role="coordinated"} 200000')
     scrapes.push(cpuMs() - begun)
   }
-  // Others on the machine lengthen it, by what they leave of the caches of the processor; nobody shortens it.
+  // Use the fastest run. Other processes can only slow a run down, by evicting CPU cache lines.
   const ms = Math.min(...scrapes)
   t.ok(ms <= 10, `${ms} ms`)
 })

@@ -1,4 +1,4 @@
-/** Requests that come one behind the other on a connection, and those on one that breaks before they are answered. */
+/** Tests pipelined requests for large values, including connections that break before all replies are sent. */
 import { connect } from 'node:net'
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
@@ -21,7 +21,7 @@ const valueBytes = 500_000
 const value = Buffer.alloc(valueBytes, 'x')
 
 for (const [name, requests] of rows) {
-  test(`whoever reads gets all answers: ${name}`, async (t) => {
+  test(`a client that reads gets all pipelined replies: ${name}`, async (t) => {
     const [node] = (await startFleet(t, 1)) as [CacheNode]
     await send(node.clientUrl, { method: 'PUT', path, body: value })
     const socket = connect(Number(new URL(node.clientUrl).port), '127.0.0.1')
@@ -30,10 +30,10 @@ for (const [name, requests] of rows) {
     let heard = 0
     for await (const chunk of socket) heard += chunk.length
     const asked = requests.split(' HTTP/1.1').length
-    t.ok(heard > asked * valueBytes, `${heard} bytes in ${asked} answers`)
+    t.ok(heard > asked * valueBytes, `${heard} bytes in ${asked} replies`)
   })
 
-  test(`what answers hold comes back when the connection breaks, also of those that were queued: ${name}`, async (t) => {
+  test(`the buffers of current and queued replies are returned when the connection breaks: ${name}`, async (t) => {
     const [node] = (await startFleet(t, 1)) as [CacheNode]
     const { replies: answers } = node.pools
     await send(node.clientUrl, { method: 'PUT', path, body: value })
@@ -46,9 +46,9 @@ for (const [name, requests] of rows) {
       socket.pause()
     })
     socket.write(Buffer.from(requests, 'latin1'))
-    await until(() => heard > 0 && answers.borrowedBytes > 0, 'answers that are not sent yet')
+    await until(() => heard > 0 && answers.borrowedBytes > 0, 'replies to be waiting')
     socket.destroy()
-    await until(() => answers.borrowedBytes === 0 && answers.waiting === 0, 'room that came back')
+    await until(() => answers.borrowedBytes === 0 && answers.waiting === 0, 'all buffers to be returned')
     const { status, body } = await send(node.clientUrl, { path })
     t.equal(status, 200)
     t.equal(body.length, valueBytes)

@@ -21,17 +21,19 @@ import { smallStore } from '../store/small-store.ts'
 
 export interface RestApp {
   readonly execute: Executor['begin']
-  /** Takes requests without a connection, as the listener does those of its server. */
+  /** Injects requests into the listener's HTTP server without a network connection. */
   readonly app: { inject(request: InjectOptions): Promise<Response> }
   readonly store: Store
   readonly ring: Ring
-  /** The monotonic clock, in milliseconds; set it to let time pass. */
+  /** The monotonic clock in milliseconds. Tests set it to advance time. */
   now: number
   answers: Readiness
   readonly pools: BufferPools
 }
 
-/** restApp makes the key routes of a node `n1` on a virtual clock. With more members it owns only some of the keys. */
+/**
+ * Builds the key routes of a node `n1` on a virtual clock. With more `members`, the node owns only some of the keys.
+ */
 export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
   const store = smallStore()
   const ring = new Ring({ members: members.map((name) => ({ name })), seed: 1, copies: 1 })

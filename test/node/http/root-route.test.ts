@@ -3,7 +3,7 @@ import { startNode } from '#node/index.js'
 
 const html = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' }
 
-test('who opens a node in a browser is sent to the console, or told what there is', async (t) => {
+test('the root page redirects a browser to the console, or lists the main routes', async (t) => {
   for (const consoleUrl of [undefined, 'http://127.0.0.1:7070']) {
     const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', consoleUrl })
     t.teardown(() => node.cut())

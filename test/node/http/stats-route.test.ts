@@ -6,7 +6,7 @@ import { startFleet } from '../fleet/in-process-fleet.ts'
 import { restApp } from './rest-app.ts'
 import { send } from './wire.ts'
 
-/** Gives caches one entry each: the first two an empty one, the others one of so many bytes. */
+/** Writes one entry to each named cache. The first two values are empty, and the others have `bytes` bytes. */
 function fill(store: Store, names: readonly string[], { now, bytes }: { now: number; bytes: number }): void {
   const key = Buffer.from('k')
   for (const [at, cache] of names.entries()) {
@@ -20,7 +20,7 @@ function fill(store: Store, names: readonly string[], { now, bytes }: { now: num
   }
 }
 
-test('of many caches the largest are listed, and any other when it is asked for', async (t) => {
+test('the statistics list the largest caches, and any other cache by name', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const names = Array.from({ length: 1_002 }, (_, at) => `c${at}`)
   fill(node.store, names, { now: node.clock.now(), bytes: 500 })
@@ -34,7 +34,7 @@ test('of many caches the largest are listed, and any other when it is asked for'
   t.match(await send(node.clientUrl, { path: '/v1/stats?name=c1' }), { status: 400 })
 })
 
-test('a cache too many is refused for what it is, and those that are there serve on', async (t) => {
+test('a cache beyond the limit is rejected with a specific error, and existing caches keep working', async (t) => {
   const { app, store } = restApp(t)
   fill(
     store,

@@ -26,7 +26,7 @@ test('the ETag changes with the topology and only with it', async (t) => {
   t.not(feed.current().etag, etag)
 })
 
-test('a change wakes all who wait, and no change wakes nobody', async (t) => {
+test('all long polls are woken when the topology changes, and only then', async (t) => {
   const { feed, change } = feedOf()
   feed.current()
   const waits = [feed.nextChange(hourMs, never), feed.nextChange(hourMs, never)]
@@ -37,7 +37,7 @@ test('a change wakes all who wait, and no change wakes nobody', async (t) => {
   await Promise.all(waits)
 })
 
-test('a caller that goes away waits no more', async (t) => {
+test('an aborted long poll stops waiting', async (t) => {
   const { feed } = feedOf()
   const caller = new AbortController()
   const wait = feed.nextChange(hourMs, caller.signal)
@@ -46,7 +46,7 @@ test('a caller that goes away waits no more', async (t) => {
   t.equal(feed.waiting, 0)
 })
 
-test('only so many wait; one more is answered at once, and after close nobody waits', async (t) => {
+test('long polls beyond the limit, or after close, return immediately', async (t) => {
   const { feed } = feedOf()
   const waits = Array.from({ length: waitersMax }, () => feed.nextChange(hourMs, never))
   await feed.nextChange(hourMs, never)

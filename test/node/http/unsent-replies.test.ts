@@ -1,4 +1,4 @@
-/** Clients that request large replies over HTTP and do not read them. */
+/** Tests the memory limit for clients that request large HTTP replies and do not read them. */
 import { connect, type Socket } from 'node:net'
 import { type Test, test } from 'tap'
 import { unsentBytesMax } from '#node/http/keys/unsent-replies.js'

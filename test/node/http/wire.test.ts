@@ -11,7 +11,7 @@ async function loneNode(t: Test): Promise<string> {
   return node.clientUrl
 }
 
-test('every key round-trips byte for byte and meets no other', async (t) => {
+test('special keys round-trip byte for byte and do not collide', async (t) => {
   const url = await loneNode(t)
   const keys = [
     ...[
@@ -87,19 +87,19 @@ test('every key round-trips byte for byte and meets no other', async (t) => {
   for (const key of keys) t.equal((await send(url, { method: 'DELETE', path: pathOf(key) })).status, 204)
 })
 
-test('dots are keys also where clients leave them bare, and never another route', async (t) => {
+test('dot segments are treated as keys, encoded or not, and never select another route', async (t) => {
   const url = await loneNode(t)
   for (const key of ['.', '..', '%2e', '%2E%2e']) {
     const path = `/v1/caches/default/keys/${key}`
     t.ok([201, 204].includes((await send(url, { method: 'PUT', path, body: 'x' })).status), key)
   }
   const stats = await send(url, { path: '/v1/stats' })
-  t.equal(JSON.parse(stats.body.toString()).entries, 2, '. and .., whichever way they are written')
+  t.equal(JSON.parse(stats.body.toString()).entries, 2, 'only . and .. exist, however they were encoded')
   const bad = await send(url, { path: '/v1/caches/%2e%2e/keys/k' })
   t.equal(JSON.parse(bad.body.toString()).code, 'RINGHOLD_BAD_CACHE')
 })
 
-test('any text of 1 to 512 bytes is a key that round-trips', async (t) => {
+test('any string of 1 to 512 bytes round-trips as a key', async (t) => {
   const url = await loneNode(t)
   const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 100 })
   const property = fc.asyncProperty(key, fc.uint8Array(), async (text, value) => {
@@ -111,7 +111,7 @@ test('any text of 1 to 512 bytes is a key that round-trips', async (t) => {
   await fc.assert(property, { numRuns: 200 })
 })
 
-test('what HTTP forbids gets 400, once, and the connection is closed', async (t) => {
+test('a request that HTTP forbids gets a single 400, and the connection is closed', async (t) => {
   const url = await loneNode(t)
   const chunkedPut = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: '
   const rows: [what: string, bytes: string][] = [
@@ -121,10 +121,10 @@ test('what HTTP forbids gets 400, once, and the connection is closed', async (t)
       `GET /livez HTTP/1.1\r\nHost: a\r\n${'a:\r\n'.repeat(2_500)}Host: b\r\nConnection: close\r\n\r\n`,
     ],
     ['no host', 'GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n'],
-    ['an expectation that nobody knows', 'GET /livez HTTP/1.1\r\nHost: a\r\nExpect: tea\r\nConnection: close\r\n\r\n'],
+    ['an unknown expectation', 'GET /livez HTTP/1.1\r\nHost: a\r\nExpect: tea\r\nConnection: close\r\n\r\n'],
     ['gzip in chunks', `${chunkedPut}gzip, chunked\r\nConnection: close\r\n\r\n1\r\nx\r\n0\r\n\r\n`],
-    ['no chunks at all', `${chunkedPut}gzip\r\nConnection: close\r\n\r\nx`],
-    ['no HTTP', 'hello\r\n\r\n'],
+    ['a transfer encoding without chunked', `${chunkedPut}gzip\r\nConnection: close\r\n\r\nx`],
+    ['not HTTP', 'hello\r\n\r\n'],
     [
       'length and chunks',
       'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n',
@@ -141,7 +141,7 @@ test('what HTTP forbids gets 400, once, and the connection is closed', async (t)
   }
 })
 
-test('a reply that Node does not make has its reason phrase, a date and the status that Node would give', async (t) => {
+test('a reply to a parser error has a reason phrase, a date and the status that Node.js would send', async (t) => {
   const url = await loneNode(t)
   const head = `GET /v1/caches/c/keys/${'k'.repeat(20_000)} HTTP/1.1\r\nHost: a\r\n\r\n`
   t.match(
@@ -151,13 +151,13 @@ test('a reply that Node does not make has its reason phrase, a date and the stat
   t.match(await sendBytes(url, 'hello\r\n\r\n'), /^HTTP\/1\.1 400 Bad Request\r\ndate: /)
 })
 
-test('what cannot be read is told behind the replies to what came before it', async (t) => {
+test('a parser error is reported after the replies to earlier pipelined requests', async (t) => {
   const url = await loneNode(t)
   const put = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx'
   t.match(await sendBytes(url, `${put}${put}hello\r\n\r\n`), /^HTTP\/1\.1 201 .*HTTP\/1\.1 204 .*HTTP\/1\.1 400 /s)
 })
 
-test('a part of a value cannot be put', async (t) => {
+test('a PUT with Content-Range is rejected', async (t) => {
   const url = await loneNode(t)
   const headers = { 'content-range': 'bytes 0-0/2' }
   const put = await send(url, { method: 'PUT', path: '/v1/caches/c/keys/k', headers, body: 'x' })
@@ -165,7 +165,7 @@ test('a part of a value cannot be put', async (t) => {
   t.equal((await send(url, { path: '/v1/caches/c/keys/k' })).status, 404)
 })
 
-test('a condition counts however many fields stand before it', async (t) => {
+test('a precondition applies however many headers precede it', async (t) => {
   const url = await loneNode(t)
   await send(url, { method: 'PUT', path: '/v1/caches/c/keys/k', body: 'first' })
   const head = `PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\n${'a:\r\n'.repeat(2_500)}`
@@ -173,7 +173,7 @@ test('a condition counts however many fields stand before it', async (t) => {
   t.match(reply, /^HTTP\/1\.1 412 /)
 })
 
-test('a value over the limit is refused by its announced length, or as soon as its chunks exceed it', async (t) => {
+test('an oversized value is rejected by its Content-Length, or as soon as its chunks exceed the limit', async (t) => {
   const url = await loneNode(t)
   const announced = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: 10000000000\r\n\r\n'
   t.match(await firstReply(url, announced), /^HTTP\/1\.1 413 .*RINGHOLD_VALUE_TOO_LARGE/s)
@@ -183,7 +183,7 @@ test('a value over the limit is refused by its announced length, or as soon as i
   t.equal((await send(url, { path: '/v1/caches/c/keys/k' })).status, 404)
 })
 
-test('who sends far too much is heard out and reads the 413, and the connection serves on', async (t) => {
+test('an oversized body is drained, so the client reads the 413 and the connection stays usable', async (t) => {
   const url = await loneNode(t)
   const put = `PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: ${0x800000}\r\n\r\n${'v'.repeat(0x800000)}`
   const reply = await sendBytes(url, `${put}GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`)
@@ -195,7 +195,7 @@ const lastOffer = `GET /livez HTTP/1.1\r\n${h2cOffer.replace('Upgrade,', 'close,
 
 const statusesIn = (replies: string) => [...replies.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => status)
 
-test('a client that offers h2c with everything it sends is served as if it had not', async (t) => {
+test('requests that offer an h2c upgrade are served as plain HTTP', async (t) => {
   const url = await loneNode(t)
   const put = `PUT /v1/caches/c/keys/k HTTP/1.1\r\n${h2cOffer}`
   const whole = `${put}Content-Length: 5\r\n\r\nvalue`
@@ -211,7 +211,7 @@ test('a client that offers h2c with everything it sends is served as if it had n
   t.equal((await send(url, { path: '/v1/caches/c/keys/k' })).body.toString(), 'value')
 })
 
-test('a body that comes behind an offer of h2c is waited for, and one that is too large heard out', async (t) => {
+test('the body of a request that offers h2c is read, and drained if it is too large', async (t) => {
   const url = await loneNode(t)
   for (const [bytes, status] of [
     [900_000, 201],
@@ -224,7 +224,7 @@ test('a body that comes behind an offer of h2c is waited for, and one that is to
   t.equal((await send(url, { path: '/v1/caches/c/keys/k' })).body.length, 900_000)
 })
 
-test('the path of streams says which protocol it takes to whoever does not ask for it, or cannot', async (t) => {
+test('/v1/stream replies 426 to requests without a valid upgrade', async (t) => {
   const url = await loneNode(t)
   const get = await send(url, { path: '/v1/stream' })
   t.match(get, { status: 426, headers: { upgrade: 'ringhold/1', connection: 'upgrade' } })

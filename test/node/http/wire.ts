@@ -1,4 +1,4 @@
-/** Requests as bytes on the wire: nothing on our side normalises, encodes or checks them. */
+/** HTTP test clients that send requests exactly as given, without normalizing, encoding or validating them. */
 
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { connect, type Socket } from 'node:net'
@@ -12,13 +12,13 @@ export interface WireReply {
 
 export interface WireRequest {
   readonly method?: string
-  /** Sent as it stands. */
+  /** The request target, which is sent unchanged. */
   readonly path: string
   readonly headers?: Record<string, string>
   readonly body?: string | Uint8Array
 }
 
-/** send sends one request to a node and reads the whole reply. */
+/** Sends one request to a node and reads the whole reply. */
 export function send(baseUrl: string, { method = 'GET', path, headers = {}, body }: WireRequest): Promise<WireReply> {
   const { hostname, port } = new URL(baseUrl)
   return new Promise((resolve, reject) => {
@@ -36,17 +36,17 @@ export function send(baseUrl: string, { method = 'GET', path, headers = {}, body
   })
 }
 
-/** sendBytes writes bytes to a fresh connection and returns all that comes back until the node closes it. */
+/** Writes bytes to a new connection, and returns everything received until the node closes it. */
 export function sendBytes(baseUrl: string, bytes: string | Uint8Array): Promise<string> {
   return exchange(baseUrl, bytes, () => false)
 }
 
-/** firstReply writes bytes to a fresh connection and returns what comes back until there is a problem in it. */
+/** Writes bytes to a new connection, and returns what is received up to the end of the first problem details body. */
 export function firstReply(baseUrl: string, bytes: string | Uint8Array): Promise<string> {
   return exchange(baseUrl, bytes, (text) => text.endsWith('}'))
 }
 
-/** converse sends each request when the one before it is answered, on one connection, and returns all that comes back. */
+/** Sends requests on one connection, each after the previous reply, and returns everything received. */
 export function converse(baseUrl: string, requests: readonly string[]): Promise<string> {
   let sent = 1
   return exchange(baseUrl, requests[0] as string, (text, socket) => {
