@@ -17,19 +17,21 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
       'store/version-floors#tombstonesShareMax',
     ],
-    'tombstones may take half of the memory while a peer has no version floors': [
+    'tombstones may use half of the memory while a peer does not support version floors': [
       'store/version-floors#legacyTombstonesShareMax',
     ],
-    'invalidations beyond the tag log delete the entries with their tags and no others': [
+    'invalidations that overflow the tag log delete the entries with their tags and no others': [
       'store/version-floors#tagLogShareMax',
     ],
     'the versions of expired entries raise a floor when their table overflows within the grace period': [
       'store/version-floors#expiredVersionsShareMax',
     ],
-    'the floors of more caches than have their own apply to all caches': ['store/version-floors#cacheFloorsMax'],
+    'beyond the limit of per-cache floors, a floor applies to all caches': ['store/version-floors#cacheFloorsMax'],
   },
   'node/store/hybrid-clock': {
-    'a version from any time ahead is followed, and versions stay safe integers': ['store/hybrid-clock#versionMax'],
+    'the clock follows versions from the far future, and versions stay safe integers': [
+      'store/hybrid-clock#versionMax',
+    ],
   },
   'node/auth/audit': {
     'kinds of audit lines beyond the limit are counted as one kind': ['auth/audit#kindsMax'],
@@ -280,15 +282,17 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a reader that does not read is paused, then cut off, and its commands do not pile up': ['session/streams#stuckMs'],
   },
   'node/store/byte-store': {
-    'more content types than are remembered cost space, not correctness': ['store/content-types#knownMax'],
+    'content types are stored correctly even when the table of content types is full': ['store/content-types#knownMax'],
   },
   'node/store/dropped-tokens': {
-    'a token may be dropped any number of times before the memory of the first is back': [
+    'a token can be dropped repeatedly before the memory of the first drop is freed': [
       'store/dropped-tokens#generationsMax',
     ],
   },
   'node/store/roles': {
-    'the list is handed over in parts, in order, and what it had no room for is counted': ['store/engine#listedMax'],
+    'the eviction list can be drained in batches, and evictions that overflow it are counted': [
+      'store/engine#listedMax',
+    ],
   },
   'node/replication/watches': {
     'messages for a slow stream are dropped, and the gap in sequence numbers reveals the loss': [

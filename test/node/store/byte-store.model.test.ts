@@ -1,6 +1,7 @@
 /**
- * Compares the store with a naive map under random operations: versions, expiry, tombstones, tags, eviction,
- * compaction, memory shares and a clock that steps. Tiny, randomly chosen limits make a short run cross them often.
+ * A model-based test that compares the store with a simple Map under random operations. It covers versions, expiry,
+ * tombstones, tags, eviction, compaction, memory shares and clock steps. The limits are tiny and random, so even a
+ * short run reaches them often.
  */
 import fc from 'fast-check'
 import { test } from 'tap'
@@ -52,7 +53,9 @@ interface Limits {
 
 const defaultLimits: Limits = { bytesMax: bytesMaxMin, segmentBytes: 2 ** 18, shares: new Map() }
 
-/** Budgets of 160 KiB to 1 MiB. Each cache may have a share; together the shares are at most 0.9. */
+/**
+ * Generates memory limits of 160 KiB to 1 MiB. Each cache may get a memory share, and the shares sum to at most 0.9.
+ */
 const tinyLimits: fc.Arbitrary<Limits> = fc.noBias(
   fc.record({
     bytesMax: fc.integer({ min: 160 * 1_024, max: 1_024 * 1_024 }),
@@ -70,7 +73,7 @@ const tinyLimits: fc.Arbitrary<Limits> = fc.noBias(
   }),
 )
 
-/** Returns sizes of up to `bytesMax`, spread evenly over `magnitudes` powers of two. */
+/** Generates value sizes up to `bytesMax`, spread evenly over `magnitudes` powers of two. */
 function sizesUpTo(bytesMax: number, magnitudes: number): fc.Arbitrary<number> {
   return fc
     .tuple(fc.nat(magnitudes), fc.nat(1_000))
@@ -91,12 +94,12 @@ function operations(keys: number, size: fc.Arbitrary<number>): fc.Arbitrary<Oper
 
 function placeOf(key: number): KeyLocation {
   const bytes = Buffer.from(`key:${key}`.padEnd(4 + (key % 90), '.'))
-  // Half of the keys share two tables of the index, so that tables grow and shrink.
+  // Half of the keys map to just two tables of the hash index, so that those tables grow and shrink.
   const token = (key * 7_919) % (key % 2 === 0 ? 32 : tokenCount)
   return { token, cache: caches[key % caches.length] as string, key: bytes }
 }
 
-/** One of seven tags. */
+/** Maps a value size to one of seven tag names. */
 function tagOf(size: number): string {
   return `tag-${size % 7}`
 }
@@ -112,15 +115,15 @@ class Machine {
   now = 0
   version = 0
   operations = 0
-  /** Entries evicted because it was said so. */
+  /** The number of entries removed by explicit `evict` calls, as opposed to memory pressure. */
   evictedByOrder = 0
-  /** Writes that evicted while another cache held entries within its share. */
+  /** The number of writes that evicted entries while another cache was protected by its memory share. */
   evictionsBesideShares = 0
-  /** Writes that found no room outside other caches' shares. */
+  /** The number of writes that were not stored because the only available memory was in other caches' shares. */
   unstored = 0
-  /** Tombstones that a version floor has replaced. */
+  /** The number of tombstones that the store dropped and replaced with a version floor. */
   floored = 0
-  /** The keys that were announced last, with their tickets. */
+  /** The keys of the latest prefetch batch, with their prefetch tickets. */
   readonly #expected = new Map<string, KeyRange>()
   /** The names and versions of all entries that the store has reported as evicted. */
   readonly #evicted = new Set<string>()
@@ -148,7 +151,10 @@ class Machine {
     else this.checkShares(place, size, () => this.write(kind, place, { known, size, ttlMs }))
   }
 
-  /** Returns what the naive store has of a key. A tombstone may be missing only if a version floor covers it. */
+  /**
+   * Returns the reference model's entry or tombstone for a key. If the real store has dropped the tombstone, asserts
+   * that a version floor covers it.
+   */
   known(place: KeyLocation): Change | undefined {
     const known = this.naive.get(place, this.now)
     if (known?.type !== 'tombstone' || this.store.version(place, this.now) !== undefined) return known
@@ -158,11 +164,12 @@ class Machine {
     return undefined
   }
 
-  /** Runs a write, and checks the accounting and that it evicted nothing that a share protects. */
+  /** Runs a write, then checks the memory accounting and that no entry protected by a memory share was evicted. */
   checkShares(written: KeyLocation, size: number, write: () => void): void {
     const { bytesMax, shares } = this.limits
     const shareOf = (cache: string) => (shares.get(cache) ?? 0) * bytesMax
-    // Reading the statistics frees expired entries. Runs without shares leave those for the write to find.
+    // Reading the statistics frees expired entries. Runs without memory shares skip that, so that writes still
+    // encounter expired entries.
     if (caches.every((cache) => shareOf(cache) === 0)) {
       write()
       return
@@ -191,7 +198,10 @@ class Machine {
     }
   }
 
-  /** Checks that the byte counts agree with each other and with the limits, and returns those of the caches. */
+  /**
+   * Checks that the store's byte counts agree with each other and stay within the limits. Returns the statistics per
+   * cache.
+   */
   checkAccounting(): ReadonlyMap<string, { readonly bytes: number }> {
     const { bytesMax, segmentBytes } = this.limits
     const stats = this.store.stats(this.now)
@@ -199,7 +209,7 @@ class Machine {
     equal(stats.bytes, values + keys + headers + tombstones + index, 'bytes by kind')
     const ofCaches = [...stats.caches.values()].reduce((sum, { bytes }) => sum + bytes, 0)
     equal(ofCaches, values + keys + headers, 'bytes by cache')
-    // An index table grows after the write has made room.
+    // Allow one extra segment, because an index table can grow after the write has already freed its memory.
     if (stats.bytes > bytesMax + segmentBytes) throw new Error(`${stats.bytes} bytes of ${bytesMax}`)
     const packed = Math.ceil(Math.max(bytesMax / (segmentBytes - restBytes), (1.04 * bytesMax) / segmentBytes))
     const peak = this.store.peakSegmentBytes / segmentBytes
@@ -207,7 +217,10 @@ class Machine {
     return stats.caches
   }
 
-  /** Forgets an entry that the store no longer has. The store must have reported its eviction. */
+  /**
+   * Removes an entry from the reference model because the store no longer has it. Throws unless the store reported its
+   * eviction.
+   */
   lose(place: KeyLocation): void {
     this.takeEvicted()
     const name = `${nameOf(place)}@${this.naive.get(place, this.now)?.version}`
@@ -215,7 +228,10 @@ class Machine {
     this.naive.lose(place)
   }
 
-  /** Announces what comes, as a part of something larger. What happens until then may make all of it wrong. */
+  /**
+   * Prefetches the keys of upcoming operations, each given as a range within a larger buffer. The operations that run
+   * before a key is read may make its prefetched location stale.
+   */
   prepare(operations: readonly Operation[]): void {
     this.#expected.clear()
     for (const { key, kind } of operations) {
@@ -231,7 +247,7 @@ class Machine {
   read(place: KeyLocation, known: Change | undefined): void {
     const expected = this.#expected.get(nameOf(place))
     const entry = expected === undefined ? this.store.read(place, this.now) : this.#readExpected(place, expected)
-    if (known === undefined || known.type === 'tombstone') equal(entry, undefined, 'a hit of what is not there')
+    if (known === undefined || known.type === 'tombstone') equal(entry, undefined, 'read of an absent key')
     else if (entry === undefined) this.lose(place)
     else this.same(place, entry, known)
   }
@@ -260,12 +276,15 @@ class Machine {
 
   remove(place: KeyLocation, known: Change | undefined): void {
     const removed = this.store.remove(place, this.now)
-    if (known?.type !== 'entry') equal(removed, false, 'removed what is not there')
+    if (known?.type !== 'entry') equal(removed, false, 'removal of an absent key')
     else if (removed) this.naive.delete(place)
     else this.lose(place)
   }
 
-  /** Every second time of a version that was never there. */
+  /**
+   * Evicts a key explicitly. Every second operation passes a version that the store never held, which must evict
+   * nothing.
+   */
   evict(place: KeyLocation, known: Change | undefined): void {
     const version = (known?.version ?? 0) + (this.operations % 2)
     const evicted = this.store.evict(place, version, this.now)
@@ -276,7 +295,7 @@ class Machine {
     this.evictedByOrder++
   }
 
-  /** What is listed as evicted is not there, in that version. */
+  /** Drains the store's list of evictions, and checks that none of the listed versions is still stored. */
   takeEvicted(): readonly EvictedEntry[] {
     const { evicted } = this.store.takeEvicted()
     for (const { place, version } of evicted) {
@@ -286,7 +305,7 @@ class Machine {
     return evicted
   }
 
-  /** Drops one token in a thousand, so that most stay. */
+  /** Drops one ring token in a thousand, so that most entries remain. */
   drop(key: number): void {
     const tokens: number[] = []
     for (let token = key % 1_000; token < tokenCount; token += 1_000) tokens.push(token)
@@ -294,7 +313,7 @@ class Machine {
     for (const { place } of this.naive.values(this.now)) if (tokens.includes(place.token)) this.naive.delete(place)
   }
 
-  /** Invalidates a tag, now and then with a version of before. */
+  /** Invalidates a tag, sometimes with a version older than the latest write. */
   cut({ cache }: KeyLocation, size: number): void {
     const version = Math.max(0, this.version - (size % 3) * 20)
     this.store.invalidate({ cache, tag: tagHash(encodeTag(tagOf(size))), version }, this.now)
@@ -306,9 +325,9 @@ class Machine {
     place: KeyLocation,
     { known, size, ttlMs }: { known: Change | undefined; size: number; ttlMs: number | undefined },
   ): void {
-    // Every third change comes late: its version is lower than what may be there.
+    // A third of the replicated changes arrive late, with a version that may be lower than the stored one.
     const isLate = kind !== 'write' && size % 3 === 0
-    // It may have the version of what was there and is evicted: that is looked at before it is there again.
+    // A late change may restore a version that was evicted, so check the list of evictions before applying it.
     if (isLate) this.takeEvicted()
     const version = isLate ? Math.max(1, this.version - 50) : ++this.version
     const expiresAt = ttlMs === undefined ? undefined : this.now + ttlMs
@@ -316,7 +335,7 @@ class Machine {
     const contentType = `text/${size % 1_500}`
     const tags = size % 4 === 0 ? undefined : packTags([tagOf(size), `a longer tag ${size}`])
     const entry: Change = { type: 'entry', value, contentType, version, expiresAt, tags }
-    // The replication engine refuses what a dropped invalidation may cover.
+    // Skip a tagged write that a dropped invalidation may cover, because the replication engine would reject it.
     if (tags !== undefined && this.store.floors.mayBeInvalidated(place.cache, version)) return
     const held = this.store.version(place, this.now)
     if (held === undefined && known?.type === 'entry') this.lose(place)
@@ -334,7 +353,10 @@ class Machine {
     if (isNew) this.naive.set(place, change)
   }
 
-  /** Pages through some tokens with operations between any two pages; what was there all the time must be on them. */
+  /**
+   * Pages through a subset of the tokens while running operations between pages. Every entry that existed throughout
+   * must appear on some page.
+   */
   pageAmid(operations: readonly Operation[]): void {
     const tokens = (token: number): boolean => token % 4 !== 0
     const throughout = new Map<string, KeyLocation>()
@@ -349,7 +371,7 @@ class Machine {
       }
       const page = this.store.page({ tokens, cursor, changesMax: 7, bytesMax: 10_000 }, this.now)
       for (const { place } of page.changes) {
-        if (!tokens(place.token)) throw new Error('a token that was not asked for')
+        if (!tokens(place.token)) throw new Error('A page contains a token that was not requested')
         seen.add(nameOf(place))
       }
       cursor = page.cursor
@@ -367,9 +389,10 @@ class Machine {
     equal(Buffer.compare(entry.value, known.value), 0, `value of ${Buffer.from(place.key)}`)
   }
 
-  /** Reads everything, and compares what the store says of itself with what it has. */
+  /** Runs the final checks: reads every key, and compares the store's statistics with its actual contents. */
   settle(): void {
-    // What has a tag that was cut goes after a rest, or after the next one where a round began before the cut.
+    // The background sweep frees entries with invalidated tags after a delay. Run it twice, because the first pass may
+    // have started before the invalidation.
     for (let rests = 0; rests < 2; rests++) {
       this.now += 60_000
       this.store.sweep(this.now, 10)
@@ -393,7 +416,10 @@ class Machine {
     this.page(left.length)
   }
 
-  /** All pages together hold everything, and a store that applies them has the same digests. */
+  /**
+   * Checks that paging returns every entry and tombstone, and that an empty store that applies them gets the same
+   * digests.
+   */
   page(expected: number): void {
     const copy = new ByteStore({ bytesMax: bytesMaxMin, secret: [3, 4], now: this.now })
     const seen = new Set<string>()
@@ -415,7 +441,7 @@ class Machine {
 }
 
 function equal(found: unknown, wanted: unknown, what: string): void {
-  if (found !== wanted) throw new Error(`${what}: found ${String(found)}, wanted ${String(wanted)}`)
+  if (found !== wanted) throw new Error(`${what}: found ${String(found)}, expected ${String(wanted)}`)
 }
 
 function play(limits: Limits, list: readonly Operation[]): Machine {
@@ -428,17 +454,17 @@ function play(limits: Limits, list: readonly Operation[]): Machine {
   return machine
 }
 
-test('small values: nothing is lost', (t) => {
+test('with small values, the store loses no entries', (t) => {
   const property = fc.property(operations(1_000, sizesUpTo(1_024, 10)), (list) => {
     const machine = play(defaultLimits, list)
     equal(machine.store.evictions, machine.evictedByOrder, 'evictions')
     equal(machine.floored, 0, 'dropped tombstones')
   })
-  holds(t, 'the store answers as the naive one does', property, 10)
+  holds(t, 'the store matches the reference model', property, 10)
   t.end()
 })
 
-test('pages miss nothing that is there throughout, whatever is written, dropped, evicted or moved between them', (t) => {
+test('paging returns every entry that exists throughout, despite writes, drops, evictions and compaction', (t) => {
   let checked = 0
   const property = fc.property(tinyLimits, operations(1_000, sizesUpTo(8_192, 13)), (limits, list) => {
     const machine = new Machine(limits)
@@ -451,7 +477,7 @@ test('pages miss nothing that is there throughout, whatever is written, dropped,
   t.end()
 })
 
-test('tiny limits: answers are right, every loss is a reported eviction, and shares and bounds hold', (t) => {
+test('with tiny limits, reads are correct, every loss is a reported eviction, and shares and limits hold', (t) => {
   const runs = Number(process.env.STORE_MODEL_RUNS ?? 40)
   const reached = { evictions: 0, compactedBytes: 0, evictionsBesideShares: 0, unstored: 0, floored: 0 }
   const cases = fc.tuple(tinyLimits, fc.constantFrom(1, 5, 30)).chain(([limits, smallPerLarge]) => {
@@ -467,7 +493,7 @@ test('tiny limits: answers are right, every loss is a reported eviction, and sha
     reached.unstored += machine.unstored
     reached.floored += machine.floored
   })
-  holds(t, 'the store answers as the naive one does, or has evicted', property, runs)
+  holds(t, 'the store matches the reference model, apart from evictions', property, runs)
   for (const [name, count] of Object.entries(reached)) t.ok(count > 0, `${name}: ${count}`)
   t.end()
 })

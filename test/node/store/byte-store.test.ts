@@ -12,10 +12,10 @@ const entry = (value: string | Uint8Array, expiresAt?: number, version = 1): Ent
   return { value: Buffer.from(value), contentType: 'text/plain', version, expiresAt }
 }
 const mebibyte = 2 ** 20
-/** More entries of this size than the smallest store holds. */
+/** An entry count and a value that together exceed the capacity of the smallest store. */
 const filling = { count: 400, value: new Uint8Array(64 * 1024) }
 
-test('what is written is read back byte for byte, with its content type, version and expiry', async (t) => {
+test('an entry is read back byte for byte, with its content type, version and expiry', async (t) => {
   const store = smallStore()
   const value = Uint8Array.from({ length: 256 }, (_, byte) => byte)
   const version = Number.MAX_SAFE_INTEGER
@@ -23,13 +23,13 @@ test('what is written is read back byte for byte, with its content type, version
   t.match(store.read(at('k'), 1), { value, contentType: 'a/b', version, expiresAt: 50.25 })
   value.fill(0)
   const read = store.read(at('k'), 1)
-  t.equal(read?.value[255], 255, 'the store keeps a copy of its own')
+  t.equal(read?.value[255], 255, 'the store keeps its own copy')
   read?.value.fill(9)
-  t.equal(store.read(at('k'), 1)?.value[255], 255, 'the reader gets a copy of its own')
+  t.equal(store.read(at('k'), 1)?.value[255], 255, 'the reader gets its own copy')
   t.equal(store.write(at('k'), entry('x'), 1), 'replaced')
 })
 
-test('values of 0 bytes to 1 MiB come back whole, wherever segments end', async (t) => {
+test('values of 0 bytes to 1 MiB are read back intact across segment boundaries', async (t) => {
   const store = smallStore()
   const lengths = [0, 1, 3, 4, 63, 64, 65, 4_095, 262_115, 262_116, 262_117, 262_144, 600_000, mebibyte]
   for (const length of lengths) store.write(at(`k${length}`), entry(new Uint8Array(length).fill(length)), 0)
@@ -41,23 +41,23 @@ test('values of 0 bytes to 1 MiB come back whole, wherever segments end', async 
   }
 })
 
-test('tags are found wherever segments end', async (t) => {
+test('tags are read correctly across segment boundaries', async (t) => {
   const tags = packTags(['users'])
   const cut = { cache: 'default', tag: tagHash(encodeTag('others')), version: 1 }
-  // A segment has 262,144 bytes: the second entry begins shortly before its end.
+  // A segment has 262,144 bytes, so these lengths make the second entry start just before a segment boundary.
   for (let length = 262_060; length < 262_120; length++) {
     const store = smallStore()
     store.write(at('k'), entry(new Uint8Array(length)), 0)
     store.write(at('key'), { ...entry('Ada'), tags }, 0)
     store.invalidate(cut, 0)
     while (store.cleanUp());
-    t.equal(text(store.read(at('key'), 0)?.value), 'Ada', `behind ${length} bytes`)
+    t.equal(text(store.read(at('key'), 0)?.value), 'Ada', `after an entry of ${length} bytes`)
     store.invalidate({ ...cut, tag: tagHash(encodeTag('users')) }, 0)
     t.equal(store.read(at('key'), 0), undefined)
   }
 })
 
-test('readInto copies a value into a reply, and tells its length where there is no room', async (t) => {
+test('readInto copies a value into the target buffer, and copies nothing if it does not fit', async (t) => {
   const store = smallStore()
   store.write(at('k'), entry('value', 9, 7), 0)
   const reading = { target: Buffer.alloc(8, '.'), at: 2, length: 0, contentType: '', version: 0, expiresAt: undefined }
@@ -67,11 +67,11 @@ test('readInto copies a value into a reply, and tells its length where there is 
   t.equal(text(reading.target), '..value.')
   reading.at = 5
   t.equal(readInto('k'), 'hit')
-  t.equal(text(reading.target), '..value.', 'no room: nothing was copied')
+  t.equal(text(reading.target), '..value.', 'nothing was copied, because the value does not fit')
   t.equal(readInto('other'), 'never')
 })
 
-test('caches, and keys of any bytes, never meet each other', async (t) => {
+test('different caches and keys never collide, whatever bytes the keys contain', async (t) => {
   const store = smallStore()
   const places = [
     at('a/b', 0, 'c'),
@@ -87,7 +87,7 @@ test('caches, and keys of any bytes, never meet each other', async (t) => {
   for (const [index, place] of places.entries()) t.equal(text(store.read(place, 0)?.value), String(index))
 })
 
-test('more content types than are remembered cost space, not correctness', async (t) => {
+test('content types are stored correctly even when the table of content types is full', async (t) => {
   const store = smallStore()
   for (let type = 0; type < 3_000; type++) store.write(at(`k${type}`), { ...entry('v'), contentType: `a/${type}` }, 0)
   for (const type of [0, 1_023, 1_024, 2_999]) {
@@ -95,7 +95,7 @@ test('more content types than are remembered cost space, not correctness', async
   }
 })
 
-test('an entry is gone at the millisecond of its expiry, swept or not, and is counted no more', async (t) => {
+test('an entry disappears from reads and statistics at its expiry time, even before a sweep', async (t) => {
   const store = smallStore()
   store.write(at('short'), entry('v', 100), 0)
   store.write(at('long'), entry('v', 200), 0)
@@ -103,38 +103,39 @@ test('an entry is gone at the millisecond of its expiry, swept or not, and is co
   t.equal(store.read(at('short'), 100), undefined)
   t.match(store.stats(199), { entries: 1, expirations: 1 })
   t.match(store.stats(200), { entries: 0, expirations: 2, caches: new Map() })
-  t.equal(store.write(at('long'), entry('v'), 300), 'created', 'an expired entry is not replaced')
+  t.equal(store.write(at('long'), entry('v'), 300), 'created', 'writing over an expired entry counts as a creation')
 })
 
-test('a sweep frees what has expired, at most its budget in one slice', async (t) => {
+test('a sweep frees expired entries, up to its budget per call', async (t) => {
   const store = smallStore()
   for (let index = 9; index >= 0; index--) store.write(at(`k${index}`), entry('v', 10 + index), 0)
   t.equal(store.sweep(14, 3), 3)
-  t.equal(store.sweep(14, 3), 2, 'five have expired by then')
+  t.equal(store.sweep(14, 3), 2, 'only five entries have expired by then')
   t.equal(store.sweep(14, 3), 0)
 })
 
-test('entries expire within a second of their time, be it in seconds or in years', async (t) => {
+test('entries are freed within a second of their expiry, whether the TTL is seconds or years', async (t) => {
   const store = smallStore(5_000)
   const spans = [1, 2_500, 60_000, 4_096_000, 4_097_500, 86_400_000, 30 * 86_400_000, 400 * 86_400_000]
   for (const span of spans) store.write(at(`k${span}`), entry('v', 5_000 + span), 5_000)
   let left = spans.length
   for (const span of spans) {
-    // Time steps as a timer would let it: never so far that entries of different spans come due at once.
+    // Advance time in steps, as the sweep timer would, so that entries with different TTLs never expire in the same
+    // sweep.
     for (let now = 5_000 + span - 1; now <= 5_000 + span + 1_000; now += 1_000) while (store.sweep(now, 100) > 0);
     left--
     t.equal(store.stats(5_000 + span + 1_000).entries, left, `${span} ms`)
   }
 })
 
-test('an entry that was replaced lives by its new expiry only', async (t) => {
+test('replacing an entry also replaces its expiry', async (t) => {
   const store = smallStore()
   for (const expiresAt of [10, 500, undefined, 20, undefined]) store.write(at('k'), entry('v', expiresAt), 0)
   t.equal(store.sweep(1_000, 10), 0)
   t.ok(store.read(at('k'), 1_000))
 })
 
-test('a value that can never fit is refused before anything is evicted, and what was there stays', async (t) => {
+test('a value that can never fit is rejected without evicting anything or removing the old value', async (t) => {
   const store = smallStore()
   store.write(at('k'), entry('v'), 0)
   for (const length of [bytesMaxMin, 2 ** 24]) {
@@ -144,7 +145,7 @@ test('a value that can never fit is refused before anything is evicted, and what
   t.equal(store.stats(0).evictions, 0)
 })
 
-test('a full store stays within its bytes, evicts, and counts every entry that it lets go', async (t) => {
+test('a full store stays within its memory limit and counts every eviction', async (t) => {
   const store = smallStore()
   for (let index = 0; index < filling.count; index++) {
     t.equal(store.write(at(`k${index}`), entry(filling.value), 0), 'created')
@@ -155,7 +156,7 @@ test('a full store stays within its bytes, evicts, and counts every entry that i
   t.equal(misses.evicted, 0)
 })
 
-test('a miss says whether the entry was evicted, has expired or was deleted', async (t) => {
+test('a miss reports whether the entry was evicted, expired or deleted', async (t) => {
   const store = smallStore()
   store.write(at('short'), entry('v', 10), 0)
   store.write(at('deleted'), entry('v'), 0)
@@ -176,7 +177,7 @@ test('a miss says whether the entry was evicted, has expired or was deleted', as
   t.match(store.stats(20).misses, { never: 1, deleted: 1 })
 })
 
-test('the version of what expired is known, also when it had expired before it came', async (t) => {
+test('the store remembers the version of an expired entry, even one that arrived already expired', async (t) => {
   const store = smallStore()
   store.write(at('k'), entry('v', 10, 5), 0)
   t.equal(store.expiredVersion(at('k')), undefined)
@@ -187,10 +188,10 @@ test('the version of what expired is known, also when it had expired before it c
   t.equal(store.expiredVersion(at('late')), 7)
   store.apply(at('buried'), { type: 'tombstone', version: 9, keptUntil: 30 }, 20)
   store.sweep(5_000, 10)
-  t.equal(store.expiredVersion(at('buried')), undefined, 'a delete is over when its grace is')
+  t.equal(store.expiredVersion(at('buried')), undefined, 'a tombstone leaves no record after its grace period')
 })
 
-test('of what was evicted it is known from which version on it may come back', async (t) => {
+test('the store remembers the lowest version in which an evicted key may be restored', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(() => true)
   store.write(at('told'), entry('v', undefined, 5), 0)
@@ -198,7 +199,7 @@ test('of what was evicted it is known from which version on it may come back', a
   t.equal(store.evict(at('told'), 4, 0), false)
   t.equal(store.evictionFloor(at('told')), undefined)
   t.equal(store.evict(at('told'), 5, 0), true)
-  t.equal(store.evictionFloor(at('told')), 5, 'what another node wanted gone may come back from there')
+  t.equal(store.evictionFloor(at('told')), 5, 'a version evicted at the request of a peer may be restored')
   for (let index = 0; index < filling.count; index++) {
     store.write(at(`k${index}`), entry(filling.value, undefined, 10 + index), 0)
   }
@@ -208,7 +209,7 @@ test('of what was evicted it is known from which version on it may come back', a
   t.equal(store.evictionFloor(at('never')), undefined)
 })
 
-test('only a higher version is applied, whichever comes first, entry or tombstone', async (t) => {
+test('an entry or tombstone is applied only if its version is higher than the stored one', async (t) => {
   const store = smallStore()
   const change = (version: number) => ({ type: 'entry' as const, ...entry(`v${version}`, undefined, version) })
   t.equal(store.apply(at('k'), change(5), 0), 'applied')
@@ -223,7 +224,7 @@ test('only a higher version is applied, whichever comes first, entry or tombston
   t.match(store.stats(0), { entries: 1, tombstones: 0 })
 })
 
-test('tombstones in their grace are not evicted; after it they go without being read', async (t) => {
+test('tombstones are not evicted during their grace period, and are swept after it', async (t) => {
   const store = smallStore()
   for (let index = 0; index < 1_000; index++) {
     store.apply(at(`t${index}`, index), { type: 'tombstone', version: 1, keptUntil: 10_000 }, 0)
@@ -234,7 +235,7 @@ test('tombstones in their grace are not evicted; after it they go without being 
   t.match(store.stats(11_000), { tombstones: 0, expirations: 0 })
 })
 
-test('equal contents have equal digests, in whatever order they came; a lost entry shows', async (t) => {
+test('equal contents have equal digests regardless of write order, and a missing entry changes the digest', async (t) => {
   const [one, other] = [smallStore(), new ByteStore({ bytesMax: bytesMaxMin, secret: [8, 9], now: 0 })]
   const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)
   for (const key of keys) one.write(at(key, 7), entry('old', undefined, 1), 0)
@@ -248,7 +249,7 @@ test('equal contents have equal digests, in whatever order they came; a lost ent
   t.same(one.digest(7), { entries: 0, low: 0, high: 0 })
 })
 
-test('paging returns each entry of the tokens that is there throughout, whatever is written meanwhile', async (t) => {
+test('paging returns every entry of the requested tokens that exists throughout, despite concurrent writes', async (t) => {
   const store = smallStore()
   const stays = (index: number): boolean => index % 3 !== 0
   for (let index = 0; index < 9_000; index++) store.write(at(`k${index}`, index % 60), entry(`v${index}`), 0)
@@ -260,7 +261,7 @@ test('paging returns each entry of the tokens that is there throughout, whatever
     const page = store.page({ tokens: (token) => token < 30, cursor, changesMax: 50, bytesMax: 10_000 }, 0)
     for (const { place } of page.changes) seen.add(Buffer.from(place.key).toString())
     t.ok(page.changes.length < 150 && page.changes.every(({ place }) => place.token < 30))
-    // Deletes, new keys (tables grow) and larger values (entries move) between any two pages.
+    // Between pages, delete keys, add keys so that index tables grow, and write larger values so that entries move.
     for (let turn = 0; turn < 300; turn++, churn++) {
       if (churn % 9_000 < 9_000 && !stays(churn % 9_000)) store.remove(at(`k${churn % 9_000}`, churn % 60), 0)
       store.write(at(`new${churn}`, churn % 60), entry('v'), 0)
@@ -276,7 +277,7 @@ test('paging returns each entry of the tokens that is there throughout, whatever
   }
 })
 
-test('tokens, and everything, are dropped at once', async (t) => {
+test('dropping tokens or clearing the store takes effect immediately', async (t) => {
   const store = smallStore()
   for (let token = 0; token < 100; token++) store.write(at(`k${token}`, token), entry('v', 1e6), 0)
   const odd = Array.from({ length: 50 }, (_, at) => 2 * at + 1)
@@ -284,14 +285,14 @@ test('tokens, and everything, are dropped at once', async (t) => {
   t.equal(store.read(at('k1', 1), 0), undefined)
   t.ok(store.read(at('k2', 2), 0))
   t.match(store.stats(0), { entries: 50, evictions: 0, expirations: 0 })
-  t.equal(store.clear(), 50, 'all of them')
+  t.equal(store.clear(), 50, 'clear removes all remaining entries')
   t.match(store.stats(0), { entries: 0, bytes: 0, caches: new Map() })
   t.same(store.digest(2), { entries: 0, low: 0, high: 0 })
   t.equal(store.write(at('k2', 2), entry('v', 1e6), 0), 'created')
   t.equal(store.sweep(2e6, 10), 1)
 })
 
-test('less than 16 MiB is refused', async (t) => {
+test('a memory limit below 16 MiB is rejected', async (t) => {
   t.throws(() => new ByteStore({ bytesMax: bytesMaxMin - 1, secret: [1, 2], now: 0 }), TypeError)
   t.throws(() => new ByteStore({ bytesMax: Number.NaN, secret: [1, 2], now: 0 }), TypeError)
 })

@@ -33,13 +33,13 @@ test('tombstones beyond their budget replace the oldest ones, and neither evict 
   t.ok(bytesByKind.tombstones <= tombstoneBytesMax && bytesByKind.tombstones > 0.99 * tombstoneBytesMax)
   t.equal(entries, 10_000)
   t.equal(store.write(at('new'), entry(100_001), 0), 'created')
-  t.equal(store.floors.dropped(1), 100_000 - tombstones, 'the floor stands for all that were dropped')
-  t.equal(store.floors.dropped(2), 0, 'and only in their token')
+  t.equal(store.floors.dropped(1), 100_000 - tombstones, 'the floor covers all dropped tombstones')
+  t.equal(store.floors.dropped(2), 0, 'other tokens get no floor')
   store.sweep(graceMs, 1)
-  t.equal(store.floors.dropped(1), 0, 'until their grace period ends')
+  t.equal(store.floors.dropped(1), 0, 'the floor ends with their grace period')
 })
 
-test('a floor applies only as far as the copy of its token was complete', async (t) => {
+test('a floor applies only up to the version at which the local copy of its token was complete', async (t) => {
   const store = smallStore()
   store.apply(at('early'), { type: 'tombstone', version: 50, keptUntil: graceMs }, 0)
   store.floors.fixCeiling(1)
@@ -53,7 +53,7 @@ test('a floor applies only as far as the copy of its token was complete', async 
   t.equal(store.floors.dropped(1), 0)
 })
 
-test('tombstones may take half of the memory while a peer has no version floors', async (t) => {
+test('tombstones may use half of the memory while a peer does not support version floors', async (t) => {
   const store = smallStore()
   store.keepMoreTombstones(true)
   deleteMany(store, 20_000)
@@ -65,14 +65,15 @@ test('tombstones may take half of the memory while a peer has no version floors'
   t.ok(store.stats(0).bytesByKind.tombstones <= tombstoneBytesMax)
 })
 
-test('invalidations beyond the tag log delete the entries with their tags and no others', async (t) => {
+test('invalidations that overflow the tag log delete the entries with their tags and no others', async (t) => {
   const store = smallStore()
   const count = 5 * tagRecordsMax
   const place = (row: number) => at(`row:${row}`, row % 16_384)
   for (let row = 0; row < count; row++) store.write(place(row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
   store.write(at('session', 1, 'sessions'), entry(1, { tags: packTags(['row:0']) }), 0)
   store.floors.removeCeiling(1)
-  // The background sweep never runs here, so the invalidations have to do its work.
+  // This test never runs the background sweep, so `invalidate` itself must free the covered entries before it drops a
+  // record.
   for (let row = 0; row < count; row += 2) {
     store.invalidate({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: graceMs }, 0)
   }
@@ -104,7 +105,7 @@ test('a dropped invalidation raises a floor only in its cache, and only if a mem
   )
 })
 
-test('the floors of more caches than have their own apply to all caches', async (t) => {
+test('beyond the limit of per-cache floors, a floor applies to all caches', async (t) => {
   const { floors } = smallStore()
   const drop = (cache: number) =>
     floors.dropInvalidation(`cache-${cache}`, cache, { isMissed: true, keptUntil: graceMs })
@@ -137,7 +138,7 @@ test('the versions of expired entries raise a floor when their table overflows w
       store.write(at(`k${version}`), entry(version, { expiresAt: now }), now)
   }
   for (let step = 0; step < 100; step++) expire(1 + step * 300, 301 + step * 300, step * graceMs)
-  t.equal(store.floors.isActive, false, 'records older than the grace period make way silently')
+  t.equal(store.floors.isActive, false, 'records older than the grace period are dropped without raising a floor')
   expire(100_000, 130_000, 100 * graceMs)
   const floor = store.floors.dropped(1)
   const uncovered = Array.from({ length: 30_000 }, (_, index) => 100_000 + index).filter(
@@ -147,7 +148,7 @@ test('the versions of expired entries raise a floor when their table overflows w
   t.strictSame(uncovered, [])
 })
 
-test('a delete or an invalidation is accepted for a cache beyond the number of caches', async (t) => {
+test('a delete or an invalidation is accepted even if its cache would exceed the limit on caches', async (t) => {
   const store = smallStore()
   for (let cache = 0; cache < cachesMax; cache++) store.write(at('k', cache % 16_384, `c${cache}`), entry(1), 0)
   t.equal(store.write(at('k', 1, 'one-more'), entry(1), 0), 'caches')

@@ -1,4 +1,7 @@
-/** Dropping tokens: at once for whoever looks, in slices for the memory. */
+/**
+ * Tests dropping ring tokens from the store. Their entries become invisible immediately, and their memory is freed
+ * incrementally.
+ */
 import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
 import type { Entry, KeyLocation } from '#node/store/store.js'
@@ -30,11 +33,11 @@ function readable(store: ByteStore): { odd: number; even: number } {
   return found
 }
 
-test('nobody gets to see or count an entry of a dropped token, though most of them are still there', async (t) => {
+test('entries of a dropped token are invisible and uncounted before their memory is freed', async (t) => {
   const store = filled()
   const { bytes } = store.stats(0)
   t.equal(store.drop(oddTokens), count / 2)
-  t.ok(store.stats(0).bytes > 0.8 * bytes, 'their memory follows')
+  t.ok(store.stats(0).bytes > 0.8 * bytes, 'their memory is not freed yet')
   t.same(readable(store), { odd: 0, even: count / 2 })
   t.match(store.stats(0), { entries: count / 2, evictions: 0, expirations: 0, misses: { never: count / 2 } })
   t.same(store.digest(1), { entries: 0, low: 0, high: 0 })
@@ -43,10 +46,10 @@ test('nobody gets to see or count an entry of a dropped token, though most of th
   t.equal(store.evict(at(1), 1, 0), false)
   const page = store.page({ tokens: isOdd, changesMax: count, bytesMax: 1e9 }, 0)
   t.same(page, { changes: [], cursor: undefined })
-  t.equal(store.drop(oddTokens), 0, 'they are dropped once')
+  t.equal(store.drop(oddTokens), 0, 'a second drop removes nothing')
 })
 
-test('the memory of dropped tokens comes back in slices', async (t) => {
+test('the memory of dropped tokens is freed incrementally', async (t) => {
   const store = filled()
   const { bytes } = store.stats(0)
   store.drop(oddTokens)
@@ -58,7 +61,7 @@ test('the memory of dropped tokens comes back in slices', async (t) => {
   t.equal(store.stats(0).caches.get('default')?.entries, count / 2)
 })
 
-test('what is written to a dropped token is there, with any version, before and after the old entries have gone', async (t) => {
+test('a write to a dropped token is readable with any version, before and after the old entries are freed', async (t) => {
   const store = filled()
   store.drop(oddTokens)
   for (let index = 1; index < 200; index += 2) {
@@ -66,7 +69,8 @@ test('what is written to a dropped token is there, with any version, before and 
   }
   for (let settles = true; settles; settles = store.cleanUp()) {
     for (let index = 1; index < 200; index += 2) {
-      if (Buffer.from(store.read(at(index), 0)?.value ?? []).toString() !== 'new') t.fail(`${index} is not the new one`)
+      if (Buffer.from(store.read(at(index), 0)?.value ?? []).toString() !== 'new')
+        t.fail(`entry ${index} does not have the new value`)
     }
   }
   t.equal(store.stats(0).entries, count / 2 + 100)
@@ -74,7 +78,7 @@ test('what is written to a dropped token is there, with any version, before and 
   t.equal(store.remove(at(1), 0), true)
 })
 
-test('dropped entries expire, are passed by eviction and moved like any others, and are counted by none of it', async (t) => {
+test('expiry, eviction and compaction handle entries of dropped tokens without counting them', async (t) => {
   const store = filled()
   store.setCoordinatedTokens(() => true)
   store.drop(oddTokens)
@@ -87,13 +91,13 @@ test('dropped entries expire, are passed by eviction and moved like any others, 
   t.equal(store.cleanUp(), false)
 })
 
-test('a token may be dropped any number of times before the memory of the first is back', async (t) => {
+test('a token can be dropped repeatedly before the memory of the first drop is freed', async (t) => {
   const store = smallStore()
   for (let round = 0; round < 600; round++) {
     for (let index = 0; index < 3; index++) store.write(at(index * tokens), entry(`round ${round}`), 0)
     t.equal(store.read(at(0), 0)?.value.length, `round ${round}`.length)
     store.apply(at(3 * tokens), { type: 'tombstone', version: 1, keptUntil: 1e6 }, 0)
-    if (store.drop([0]) !== 4) t.fail('other figures than those of the round')
+    if (store.drop([0]) !== 4) t.fail('the drop count does not match the records of this round')
     if (store.read(at(0), 0) !== undefined || store.stats(0).entries + store.stats(0).tombstones > 0)
       t.fail('not dropped')
   }

@@ -8,13 +8,13 @@ import { smallStore, smallStoreBytes } from './small-store.ts'
 
 const objects = 7_500
 const passes = 4
-/** The smallest is a hundredth of the largest. */
+/** The value size of each test object. The largest is a hundred times the smallest. */
 const sizes = Array.from({ length: objects }, (_, object) =>
   Math.floor(400 * 100 ** (((object * 7_919) % 1_000) / 1_000)),
 )
 const value = new Uint8Array(40_000)
 
-/** ask reads an object, and writes it where it was missing; it tells whether it was there. */
+/** Reads an object and writes it on a miss, like a cache-aside client. Returns true on a hit. */
 function ask(store: ByteStore, object: number, version: number): boolean {
   const place: KeyLocation = {
     token: (object * 7_919) & 16_383,
@@ -27,7 +27,7 @@ function ask(store: ByteStore, object: number, version: number): boolean {
   return false
 }
 
-test('of objects of all sizes that go round and do not all fit, a part stays', async (t) => {
+test('a cyclic access pattern larger than the store still gets hits, with mixed value sizes', async (t) => {
   const store = smallStore()
   const bytes = sizes.reduce((sum, size) => sum + size, 0)
   t.ok(bytes > smallStoreBytes * 3, 'not even a third of them fits')
@@ -39,7 +39,7 @@ test('of objects of all sizes that go round and do not all fit, a part stays', a
   t.ok(hits / objects > (0.5 * smallStoreBytes) / bytes, `${hits} of ${objects} objects, ${bytes} bytes`)
 })
 
-test('objects that are asked for again and again stay through a scan of others', async (t) => {
+test('frequently read objects survive a scan of other objects', async (t) => {
   const store = smallStore()
   const hot = 200
   const next = seededRandom(1)
@@ -54,7 +54,10 @@ test('objects that are asked for again and again stay through a scan of others',
   t.ok(stayed > 0.9 * hot, `${stayed} of ${hot}`)
 })
 
-/** fill writes entries of one size, and reads each so many times: what is asked for displaces what is not. */
+/**
+ * Writes about `total` bytes of equally sized entries, and reads each one `reads` times so that eviction prefers to
+ * keep it. Returns the number of entries written.
+ */
 function fill(
   store: ByteStore,
   cache: string,
@@ -73,7 +76,7 @@ function fill(
   return count
 }
 
-test('a cache within its share of the memory loses nothing to another, whatever the sizes', async (t) => {
+test('a cache within its memory share loses no entries to another cache, whatever the value sizes', async (t) => {
   for (const bytes of [200, 40_000]) {
     for (const others of [200, 40_000]) {
       const left = (shares?: ReadonlyMap<string, number>) => {
@@ -91,7 +94,7 @@ test('a cache within its share of the memory loses nothing to another, whatever 
   }
 })
 
-test('what a cache has beyond its share goes like all else', async (t) => {
+test('entries beyond the memory share of a cache are evicted normally', async (t) => {
   const store = smallStore(0, new Map([['greedy', 0.2]]))
   fill(store, 'greedy', { bytes: 1_000, total: 2 * smallStoreBytes, reads: 0 })
   fill(store, 'others', { bytes: 1_000, total: 3 * smallStoreBytes, reads: 3 })
@@ -101,7 +104,7 @@ test('what a cache has beyond its share goes like all else', async (t) => {
   t.ok(share('others') > 0.6, String(share('others')))
 })
 
-test('whatever nobody sees any more goes before the first entry that somebody may', async (t) => {
+test('expired, stale and invalidated entries are freed before any live entry is evicted', async (t) => {
   const ways: Record<string, (store: ByteStore) => void> = {
     expired: () => {},
     stale: () => {},

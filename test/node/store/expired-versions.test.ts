@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { ExpiredVersions } from '#node/store/expired-versions.js'
 
-test('the highest expired version of a key is kept until it is the oldest of a full set, which is reported', async (t) => {
+test('the highest expired version of a key is kept until its set is full, and dropping it is reported', async (t) => {
   const displaced: number[][] = []
   const expiredVersions = new ExpiredVersions(0, (...record) => displaced.push(record))
   const sign = { hash: 0xfedcba98 | 0, checksum: -1 }

@@ -8,7 +8,7 @@ const bytesMax = 64 * 2 ** 20
 const slotsOfTwoBuckets = 16
 const hash = new KeyHash([0x0ddba11, 0x5ca1ab1e])
 
-/** An index of entries that are nothing but numbers: entry n has the key n. */
+/** A hash index whose entries are plain numbers: entry n has the key n and the address n. */
 class Numbers {
   readonly index: HashIndex
   readonly #tokenOf: (number: number) => number
@@ -59,7 +59,7 @@ test('every entry is found, while tables grow, shrink and grow again', async (t)
   }
 })
 
-test('a flood of keys that collide under the ring hash makes no look-up longer than random keys do', async (t) => {
+test('keys that all collide under the ring hash cause no longer lookups than random keys', async (t) => {
   const [random, flood] = [new Numbers(spread), new Numbers(colliding)]
   for (let number = 1; number <= 100_000; number++) {
     random.add(number)
@@ -72,7 +72,7 @@ test('a flood of keys that collide under the ring hash makes no look-up longer t
   t.equal(lost, 0)
 })
 
-test('the hash differs by secret, by cache and by every bit of the key', async (t) => {
+test('the hash depends on the secret, the cache and every bit of the key', async (t) => {
   const key = Buffer.from('key:000000000000001')
   const hashes = new Set([hash.of(1, key, 0, key.length), hash.of(2, key, 0, key.length)])
   hashes.add(new KeyHash([1, 2]).of(1, key, 0, key.length))
@@ -82,5 +82,9 @@ test('the hash differs by secret, by cache and by every bit of the key', async (
     hashes.add(hash.of(1, other, 0, other.length))
   }
   t.equal(hashes.size, 3 + key.length * 8)
-  t.equal(hash.of(1, key, 4, 15), hash.of(1, key.subarray(4), 0, 15), 'wherever the key lies')
+  t.equal(
+    hash.of(1, key, 4, 15),
+    hash.of(1, key.subarray(4), 0, 15),
+    'the hash does not depend on the offset of the key in its buffer',
+  )
 })

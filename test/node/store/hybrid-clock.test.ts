@@ -5,16 +5,16 @@ import { holds } from '../../property.ts'
 
 const wallMs = versionEpochMs + 1_000
 
-test('a version is the wall clock in milliseconds since 2020 with room for 32 a millisecond and node', async (t) => {
+test('a version encodes milliseconds since 2020, and allows 32 versions per millisecond and node', async (t) => {
   const clock = new HybridClock()
   t.equal(clock.next(wallMs), 1_000 * versionsPerMs)
   t.equal(clock.next(wallMs), 1_000 * versionsPerMs + nodeIdsMax)
-  t.equal(clock.next(wallMs + 0.9), 1_000 * versionsPerMs + 2 * nodeIdsMax, 'fractions do not count')
+  t.equal(clock.next(wallMs + 0.9), 1_000 * versionsPerMs + 2 * nodeIdsMax, 'fractions of a millisecond are ignored')
   t.equal(clock.next(wallMs + 1), 1_001 * versionsPerMs)
   t.ok(Number.isSafeInteger(new HybridClock().next(Date.UTC(2158, 0))))
 })
 
-test('each version is higher than all before it, whatever the wall clock does and whatever was accepted', async (t) => {
+test('each version is higher than all earlier issued and accepted versions, whatever the wall clock does', async (t) => {
   const step = fc.record({
     wall: fc.integer({ min: -1e6, max: 1e9 }),
     accepted: fc.option(fc.integer({ min: 0, max: 1e9 * versionsPerMs })),
@@ -34,7 +34,7 @@ test('each version is higher than all before it, whatever the wall clock does an
   holds(t, 'monotone', property)
 })
 
-test('nodes that count through the same numbers never issue the same version', async (t) => {
+test('nodes with identical clocks never issue the same version', async (t) => {
   const names = Array.from({ length: 9 }, (_, index) => `node-${index + 1}`)
   const issued = new Set<number>()
   for (const name of names) {
@@ -45,7 +45,7 @@ test('nodes that count through the same numbers never issue the same version', a
   t.equal(issued.size, names.length * 1_000)
 })
 
-test('a version from any time ahead is followed, and versions stay safe integers', async (t) => {
+test('the clock follows versions from the far future, and versions stay safe integers', async (t) => {
   const clock = new HybridClock()
   const decadeAhead = (1_000 + 3_650 * 86_400_000) * versionsPerMs
   clock.accept(Number.NaN)
@@ -57,7 +57,7 @@ test('a version from any time ahead is followed, and versions stay safe integers
   clock.accept(broken.next(Date.UTC(9999, 0)))
   t.equal(clock.next(wallMs), versionMax + 2 * nodeIdsMax)
   clock.accept(Number.MAX_SAFE_INTEGER)
-  t.equal(clock.next(wallMs), versionMax + 3 * nodeIdsMax, 'no clock issues that one')
+  t.equal(clock.next(wallMs), versionMax + 3 * nodeIdsMax, 'a version that no clock can issue is ignored')
 })
 
 test('a clock that is ahead still measures how long ago a version was issued, and the wall clock catches up', async (t) => {

@@ -7,7 +7,7 @@ import { smallStore } from './small-store.ts'
 const text = (keys: readonly Uint8Array[]) => keys.map((key) => Buffer.from(key).toString())
 const all = { cache: 'default', prefix: new Uint8Array(0), after: undefined, max: 100 }
 
-test('page by page all keys of a token come, in the order of their bytes, and nothing else', async (t) => {
+test('paging returns exactly the matching keys of a token, in byte order', async (t) => {
   const anyKey = fc.string({ unit: fc.constantFrom('a', 'b', 'é'), minLength: 1, maxLength: 4 })
   const anyEntry = fc.record({
     key: anyKey,
@@ -49,7 +49,7 @@ test('page by page all keys of a token come, in the order of their bytes, and no
   )
 })
 
-test('a dropped token has no keys, though its memory is not free yet', async (t) => {
+test('a dropped token lists no keys, even before its memory is freed', async (t) => {
   const store = smallStore()
   for (let at = 0; at < 3_000; at++) {
     const entry = { value: Buffer.from('v'), contentType: 'text/plain', version: 1, expiresAt: undefined }

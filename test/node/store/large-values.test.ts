@@ -1,4 +1,4 @@
-/** The store stays within its segments when values are as large as the limits allow. */
+/** Tests that the store stays within its segment limit when values have the maximum allowed size. */
 import { packTags } from '@ringhold/sdk/protocol'
 import { type Test, test } from 'tap'
 import { ByteStore } from '#node/store/byte-store.js'
@@ -15,7 +15,7 @@ function placeOf(cache: string, key: number): KeyLocation {
   return { token: (key * 7_919) & 16_383, cache, key: Buffer.from(key.toString(36)) }
 }
 
-/** Writes values that can be checked from their version alone, and counts refused writes and damaged values. */
+/** Writes values whose content follows from their version, and counts rejected writes and corrupted reads. */
 class Client {
   readonly store: ByteStore
   faults = 0
@@ -44,7 +44,7 @@ class Client {
 function check(t: Test, { store, faults }: Client, segmentBytes = 2 ** 18): void {
   const { peakSegmentBytes } = store
   const { bytesMax } = store.stats(0)
-  t.equal(faults, 0, 'no write was refused and no value was damaged')
+  t.equal(faults, 0, 'no write was rejected and no value was corrupted')
   t.ok(peakSegmentBytes <= 1.04 * bytesMax + 20 * segmentBytes, `${peakSegmentBytes} bytes for ${bytesMax}`)
 }
 
@@ -54,7 +54,7 @@ for (const { bytesMax, segmentBytes } of [
   { bytesMax: 64 * mebibyte, segmentBytes: mebibyte },
 ]) {
   const name = `${bytesMax / mebibyte} MiB${segmentBytes === undefined ? '' : ' in segments of 1 MiB'}`
-  test(`${name} hold values of 8 MiB among small ones through compaction, eviction and role changes`, async (t) => {
+  test(`a store of ${name} holds 8 MiB values among small ones through compaction, eviction and role changes`, async (t) => {
     const client = new Client(bytesMax, segmentBytes)
     const { store } = client
     const next = seededRandom(bytesMax)
@@ -78,7 +78,7 @@ for (const { bytesMax, segmentBytes } of [
   })
 }
 
-test('the index returns its segments when large values replace tiny ones', async (t) => {
+test('the index frees its segments when large values replace tiny ones', async (t) => {
   const segmentBytes = 2 ** 15
   const client = new Client(4 * mebibyte, segmentBytes)
   for (let key = 0; key < 125_000; key++) client.write(placeOf('tiny', key), 0)
@@ -93,7 +93,7 @@ test('the index returns its segments when large values replace tiny ones', async
   check(t, client, segmentBytes)
 })
 
-test('a segment size must be a power of two from 4,096', async (t) => {
+test('the segment size must be a power of two and at least 4,096', async (t) => {
   for (const segmentBytes of [2_048, 5_000, Number.NaN]) t.throws(() => new Client(mebibyte, segmentBytes), TypeError)
   t.throws(() => new Client(64 * 1024, 4_096), TypeError)
 })

@@ -7,7 +7,9 @@ import type { Entry, KeyLocation } from '#node/store/store.js'
 const mebibyte = 2 ** 20
 const bytesMax = 2 * mebibyte
 const zeros = new Uint8Array(8 * mebibyte)
-/** The store coordinates even tokens, and holds replicas of odd ones. */
+/**
+ * The lowest token bit for each role. In these tests the store coordinates even tokens and holds replicas of odd ones.
+ */
 const tokenBits = { coordinator: 0, replica: 1 } as const
 type Role = keyof typeof tokenBits
 
@@ -59,7 +61,7 @@ test('400,000 sessions survive values of 1 MB and 8 MiB, and eviction does not m
   t.ok(store.stats(0).compactedBytes < mebibyte, `compaction moved ${store.stats(0).compactedBytes} bytes`)
 })
 
-test("a value that fits only into another cache's share is evicted at once, with the value it replaces", async (t) => {
+test("a value that would fit only into another cache's share is evicted immediately, with the value it replaces", async (t) => {
   for (const role of ['coordinator', 'replica'] as const) {
     const store = storeWith({ sessions: 0.8 })
     fill(store, 'sessions', { count: 1_500, bytes: 1_000 })
@@ -79,7 +81,10 @@ test('a cache whose share and index fill the memory evicts only its own entries'
   fill(store, 'sessions', { count: 190, bytes: 1_000 })
   fill(store, 'tiny', { count: 70_000, bytes: 0 })
   const { caches, bytes, evictions } = store.stats(0)
-  t.ok(evictions > 0 && (caches.get('tiny')?.bytes ?? 0) < 0.8 * bytesMax, 'it is full before it reaches its share')
+  t.ok(
+    evictions > 0 && (caches.get('tiny')?.bytes ?? 0) < 0.8 * bytesMax,
+    'the store is full before the cache reaches its share',
+  )
   t.ok(bytes < 1.01 * bytesMax)
   t.same([entriesOf(store, 'sessions'), store.version(placeOf('tiny', 69_999), 0)], [190, 1])
   const tiny = entriesOf(store, 'tiny')
@@ -102,7 +107,7 @@ test('entries that were skipped while within their share are evicted once their 
   t.same([entriesOf(store, 'first'), store.version(placeOf('second', 0), 0)], [300, undefined])
 })
 
-test('a share also protects values that are kept beyond their time to live', async (t) => {
+test('a memory share also protects stale values that are kept past their TTL', async (t) => {
   const store = storeWith({ sessions: 0.5 })
   const stale = { ...entryOf(1_000), contentType: keptType('a/b', 600_000), expiresAt: 601_000 }
   for (let key = 0; key < 500; key++) store.write(placeOf('sessions', key), stale, 0)

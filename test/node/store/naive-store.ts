@@ -1,6 +1,6 @@
 /**
- * NaiveStore says what a store may answer: a map that forgets nothing but what has expired or was deleted. A store under
- * test may hold less, by eviction, but whatever it answers must be what this one holds.
+ * The reference model for the store: a Map that loses only expired and deleted entries. The real store may hold fewer
+ * entries because of eviction, but every entry it returns must match the model.
  */
 import type { Change, KeyLocation } from '#node/store/store.js'
 import { unpackTags } from '#sdk/protocol/index.js'
@@ -19,7 +19,7 @@ export interface TagCut {
 export class NaiveStore {
   readonly #known = new Map<string, Known>()
   readonly #cuts: TagCut[] = []
-  /** Entries that the store under test was found to have lost. */
+  /** The number of entries that the real store was found to have lost. */
   lost = 0
 
   get(place: KeyLocation, now: number): Change | undefined {
@@ -36,7 +36,7 @@ export class NaiveStore {
     for (const cut of this.#cuts) if (isCut(place, change, cut)) this.delete(place)
   }
 
-  /** Deletes what has a tag, up to a version, now and whenever it comes. */
+  /** Deletes the entries that have a tag and are at or below a version, including those written later. */
   cut(cut: TagCut): void {
     this.#cuts.push(cut)
     for (const { place, change } of this.#known.values()) if (isCut(place, change, cut)) this.delete(place)
@@ -46,7 +46,7 @@ export class NaiveStore {
     this.#known.delete(idOf(place))
   }
 
-  /** The store under test no longer has an entry: it must have evicted it. */
+  /** Removes an entry that the real store no longer has, and counts it as an expected eviction. */
   lose(place: KeyLocation): void {
     this.#known.delete(idOf(place))
     this.lost++

@@ -36,13 +36,13 @@ function prepared() {
   return { store, expect, read }
 }
 
-test('what was expected is read as usual, in its order, out of it, twice, or with others in between', async (t) => {
+test('prefetched keys read correctly in order, out of order, twice, or mixed with other keys', async (t) => {
   const { expect, read, store } = prepared()
   for (const order of [names, names.toReversed(), [...names, ...names], ['k3', 'none', 'k4', 'k4', 'k5']]) {
     const ranges = expect(names)
     t.ok(
       ranges.every(({ ticket }) => ticket >= 0),
-      'each has a ticket',
+      'each key has a prefetch ticket',
     )
     for (const name of order) {
       const range = ranges[names.indexOf(name)] ?? rangeOf(name)
@@ -55,7 +55,7 @@ test('what was expected is read as usual, in its order, out of it, twice, or wit
   t.match(store.stats(0), { hits: 85, misses: { never: 2 } })
 })
 
-test('what happens to an entry after the prefetch is seen by its read', async (t) => {
+test('a read sees changes made to the entry after the prefetch', async (t) => {
   const { store, expect, read } = prepared()
   const ranges = expect(names)
   store.write(at('k0'), entry('another, longer value than before', 100), 0)
@@ -68,16 +68,16 @@ test('what happens to an entry after the prefetch is seen by its read', async (t
   t.strictSame(found, after)
 })
 
-test('bytes of another entry that lie where an expected one lay are not taken for it', async (t) => {
+test('another entry at the address of a prefetched one is not mistaken for it', async (t) => {
   const { store, expect, read } = prepared()
   const ranges = expect(names)
   store.clear()
-  // Each of these values looks like the entry that was there, header and all.
+  // Write other keys with similar sizes, so that their entries occupy the memory of the prefetched ones.
   for (let index = 0; index < 20; index++) store.write(at(`x${index}`), entry('value of k', 100), 0)
   for (const range of ranges) t.equal(read(range), 'never')
 })
 
-test('a key that was written since it was expected is found', async (t) => {
+test('a key that is created after its prefetch is found', async (t) => {
   const { store, expect, read } = prepared()
   const ranges = expect(['new', 'newer'])
   store.write(at('new'), entry('a value', 100), 0)
@@ -87,7 +87,7 @@ test('a key that was written since it was expected is found', async (t) => {
   )
 })
 
-test('a ticket is good for its batch: an older one, or none, changes nothing', async (t) => {
+test('reads are correct with a ticket from an older batch or from a batch that was never prefetched', async (t) => {
   const { store, expect, read } = prepared()
   const older = expect(names)
   const others = expect(names.toReversed())
@@ -98,7 +98,7 @@ test('a ticket is good for its batch: an older one, or none, changes nothing', a
   for (const [index, range] of unfetched.entries()) t.equal(read(range), `value of k${index}`)
 })
 
-test('more than one batch holds is left out, and so is a cache that holds nothing', async (t) => {
+test('keys beyond the batch size and keys of an empty cache are not prefetched', async (t) => {
   const { expect, read } = prepared()
   const ranges = expect([...names, ...names])
   t.strictSame(

@@ -1,4 +1,7 @@
-/** Eviction is the coordinator's: which entries a store under pressure lets go, and what it tells of it. */
+/**
+ * Tests how a node's role for a token (coordinator or replica) decides which entries a full store evicts, and how it
+ * reports those evictions.
+ */
 import fc from 'fast-check'
 import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
@@ -11,7 +14,7 @@ const value = new Uint8Array(64 * 1024)
 const entry = (version = 1): Change & { type: 'entry' } => {
   return { type: 'entry', value, contentType: 'a/b', version, expiresAt: undefined }
 }
-/** Entries with this value that the store holds at most. */
+/** An upper bound on the number of entries with `value` that fit in the store. */
 const capacity = Math.floor(smallStoreBytes / value.length)
 const isEven = (token: number): boolean => token % 2 === 0
 const keyOf = ({ place }: EvictedEntry): string => Buffer.from(place.key).toString()
@@ -26,14 +29,14 @@ function held(store: ByteStore, name: string, { count, token }: { count: number;
   return found
 }
 
-test('a store that was told nothing coordinates everything and lists nothing', async (t) => {
+test('until its coordinated tokens are set, a store evicts any entry and lists no evictions', async (t) => {
   const store = smallStore()
   fill(store, 'k', { count: capacity * 2, token: 1 })
   t.ok(store.stats(0).evictions > capacity * 0.9)
   t.same(store.takeEvicted(), { evicted: [], unlisted: 0 })
 })
 
-test('of each cache it is known how many entries are replicas, whatever becomes of them', async (t) => {
+test('the replica count of a cache stays correct through writes, deletes, evictions and role changes', async (t) => {
   const store = smallStore()
   const replicas = () => store.stats(0).caches.get('default')?.replicas
   fill(store, 'a', { count: 10, token: 1 })
@@ -57,11 +60,11 @@ test('of each cache it is known how many entries are replicas, whatever becomes 
   t.equal(replicas() ?? 0, 0)
 })
 
-test('what changes its role in a full store does so in slices, also where compaction has to win the room for it', async (t) => {
+test('role changes in a full store are incremental, even if compaction must free memory for them', async (t) => {
   const store = smallStore()
   const small = (index: number): Change => ({ ...entry(index + 1), value: new Uint8Array(100 + (index % 400)) })
   for (let index = 0; index < 80_000; index++) store.apply(at(`k${index}`, index % 16_384), small(index), 0)
-  t.ok(store.stats(0).evictions > 1_000, 'it is full')
+  t.ok(store.stats(0).evictions > 1_000, 'the store is full')
   store.setCoordinatedTokens((token) => token % 5 !== 0)
   let most = 0
   let slices = 0
@@ -71,27 +74,27 @@ test('what changes its role in a full store does so in slices, also where compac
     before = compactedBytes
   }
   t.ok(slices > 50, `${slices} slices`)
-  // A slice has it move a dozen times 40 kB, and a mebibyte more where no segment is left.
+  // One cleanup slice makes compaction move about twelve times 40 kB, plus 1 MiB if there is no free segment.
   t.ok(most > 0 && most < 1_500_000, `compaction moves ${most} bytes in a slice at most`)
 })
 
-test('under pressure a node evicts what it coordinates, however much longer it holds its replicas', async (t) => {
+test('a full store evicts the entries that it coordinates, even if its replica entries are older', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(isEven)
   fill(store, 'replica', { count: capacity / 2, token: 1 })
   fill(store, 'own', { count: capacity * 3, token: 2 })
-  t.equal(held(store, 'replica', { count: capacity / 2, token: 1 }), capacity / 2, 'all replicas are there')
+  t.equal(held(store, 'replica', { count: capacity / 2, token: 1 }), capacity / 2, 'all replica entries remain')
   const { evicted, unlisted } = store.takeEvicted()
   t.equal(unlisted, 0)
   t.equal(evicted.length, store.stats(0).evictions)
   for (const { role, place, version } of evicted) {
     if (role !== 'coordinator' || place.token !== 2) t.fail('a replica was evicted')
-    if (store.version(place, 0) !== undefined) t.fail('an entry that is listed is still there')
-    if (`own${version - 1}` !== Buffer.from(place.key).toString()) t.fail('the version is another one')
+    if (store.version(place, 0) !== undefined) t.fail('an entry listed as evicted is still stored')
+    if (`own${version - 1}` !== Buffer.from(place.key).toString()) t.fail('the listed version is wrong')
   }
 })
 
-test('a replica goes only when nothing else is left: the longest held first, listed as what it was', async (t) => {
+test('replica entries are evicted last, oldest first, and are listed with their role', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(isEven)
   fill(store, 'own', { count: 20, token: 2 })
@@ -99,7 +102,7 @@ test('a replica goes only when nothing else is left: the longest held first, lis
   t.equal(held(store, 'own', { count: 20, token: 2 }), 0)
   const { evicted } = store.takeEvicted()
   const roles = evicted.map(({ role }) => role)
-  t.same(roles.slice(0, 20), Array(20).fill('coordinator'), 'first what it coordinates')
+  t.same(roles.slice(0, 20), Array(20).fill('coordinator'), 'coordinated entries are evicted first')
   const replicas = evicted.slice(20)
   t.ok(replicas.length > 0 && replicas.every(({ role }) => role === 'replica'))
   t.same(
@@ -108,7 +111,7 @@ test('a replica goes only when nothing else is left: the longest held first, lis
   )
 })
 
-test('the list is handed over in parts, in order, and what it had no room for is counted', async (t) => {
+test('the eviction list can be drained in batches, and evictions that overflow it are counted', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(() => true)
   const small = { value: new Uint8Array(900), contentType: 'a/b', expiresAt: undefined }
@@ -123,7 +126,7 @@ test('the list is handed over in parts, in order, and what it had no room for is
   t.same(store.takeEvicted(), { evicted: [], unlisted: 0 })
 })
 
-test('evict lets exactly the version go that the coordinator let go, and nothing of it is listed', async (t) => {
+test('evict removes only the given version, and does not add it to the eviction list', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(isEven)
   store.apply(at('k', 1), entry(5), 0)
@@ -138,10 +141,10 @@ test('evict lets exactly the version go that the coordinator let go, and nothing
   t.equal(store.missReason(at('k', 1), 0), 'evicted')
   t.equal(store.stats(0).evictions, 1)
   t.same(store.takeEvicted().evicted, [])
-  t.same(store.digest(1).entries, 1, 'the tombstone')
+  t.same(store.digest(1).entries, 1, 'only the tombstone remains')
 })
 
-test('entries that are here take on a new role in slices', async (t) => {
+test('existing entries change their role incrementally', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(() => false)
   const half = capacity / 2
@@ -152,17 +155,17 @@ test('entries that are here take on a new role in slices', async (t) => {
   while (store.cleanUp()) slices++
   t.ok(slices > 3, `${slices} slices`)
   fill(store, 'new', { count: half, token: 4 })
-  t.equal(held(store, 'a', { count: half, token: 1 }), half, 'what is still a replica stays')
+  t.equal(held(store, 'a', { count: half, token: 1 }), half, 'entries that are still replicas are kept')
   const roles = store.takeEvicted().evicted.map(({ role }) => role)
   t.ok(roles.length > 0 && roles.every((role) => role === 'coordinator'))
   const kept = held(store, 'new', { count: half, token: 4 })
   store.setCoordinatedTokens((token) => !isEven(token))
   while (store.cleanUp());
   fill(store, 'more', { count: half, token: 3 })
-  t.equal(held(store, 'new', { count: half, token: 4 }), kept, 'what became a replica stays')
+  t.equal(held(store, 'new', { count: half, token: 4 }), kept, 'entries that became replicas are kept')
 })
 
-test('what settle has not come to yet is put right by writes and by the hand of eviction', async (t) => {
+test('writes and eviction respect a role change before the background cleanup has applied it', async (t) => {
   const store = smallStore()
   const half = capacity / 2
   fill(store, 'a', { count: half, token: 1 })
@@ -172,7 +175,7 @@ test('what settle has not come to yet is put right by writes and by the hand of 
   for (const { role } of store.takeEvicted().evicted) if (role === 'replica') t.fail('a replica was evicted')
 })
 
-test('drop lets tokens go without a trace in the figures; the others stay', async (t) => {
+test('dropping a token counts no evictions or expirations, and keeps other tokens', async (t) => {
   const store = smallStore()
   store.setCoordinatedTokens(isEven)
   for (const token of [1, 2, 3]) fill(store, `t${token}-`, { count: 10, token })
@@ -182,7 +185,7 @@ test('drop lets tokens go without a trace in the figures; the others stay', asyn
   t.equal(store.missReason(at('t3-1', 3), 0), undefined)
   t.match(store.stats(0), { entries: 20, tombstones: 0, evictions: 0, expirations: 0 })
   t.same(store.takeEvicted().evicted, [])
-  t.equal(store.apply(at('t3-1', 3), entry(1), 0), 'applied', 'even an old version is new again')
+  t.equal(store.apply(at('t3-1', 3), entry(1), 0), 'applied', 'even an old version is accepted again')
 })
 
 const change = fc.record({
@@ -192,7 +195,7 @@ const change = fc.record({
   isTombstone: fc.boolean(),
 })
 
-test('digests follow from what is held, in whatever order and however often changes came', (t) => {
+test('digests depend only on the contents, not on the order or repetition of changes', (t) => {
   const shuffled = fc
     .uniqueArray(change, { minLength: 1, maxLength: 80, selector: ({ key, version }) => key * 100 + version })
     .chain((changes) => fc.tuple(fc.constant(changes), fc.shuffledSubarray(changes, { minLength: changes.length })))
@@ -213,7 +216,7 @@ test('digests follow from what is held, in whatever order and however often chan
     store: ByteStore,
     { key, version, isTombstone }: { key: number; version: number; isTombstone: boolean },
   ) {
-    // The token follows from the key, as it does everywhere.
+    // Derive the token from the key, because a key always belongs to the same token.
     const place = at(`k${key}`, key % 4)
     const small = { ...entry(version), value: Uint8Array.of(version) }
     store.apply(place, isTombstone ? { type: 'tombstone', version, keptUntil: 1_000 } : small, 0)
