@@ -75,6 +75,11 @@ export interface TakeOptions extends WriteOptions {
    * Takes the value only if it has this version, or one of these. Otherwise it stays, and the call returns undefined.
    */
   readonly ifVersion?: Version | readonly Version[] | undefined
+  /**
+   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes have recorded the delete. The key is deleted all the same, and
+   * its value is not returned. It applies with `ack: 'all'` only. Default: any number.
+   */
+  readonly minCopies?: number | undefined
 }
 
 /** The options of `increment` and `decrement`. */
@@ -104,8 +109,8 @@ export interface TouchOptions extends WriteOptions {
    */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
-   * Makes `touch` reject with RINGHOLD_TOO_FEW_COPIES if fewer nodes hold the new TTL, which takes effect all the same.
-   * It applies with `ack: 'all'` only, and not to `getAndTouch`. Default: any number.
+   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes hold the new TTL, which takes effect all the same.
+   * It applies with `ack: 'all'` only. Default: any number.
    */
   readonly minCopies?: number | undefined
 }
@@ -215,17 +220,24 @@ export function touchCommand<Type extends TouchCommand['type']>(
     ttlMs,
     condition: entryConditionOf(options),
     ack: ackOf(options),
-    minCopies: usableMinCopiesOf(options),
+    ...copiesCheckOf(options),
   }
 }
 
-export function takeCommand({ cache, limits }: Target, key: unknown, options: TakeOptions): TakeCommand {
+/** Returns the fields that enforce `minCopies` for a command whose reply may be a hit. */
+function copiesCheckOf(options: TakeOptions): { minCopies: number | undefined; reportsCopies: boolean } {
+  const minCopies = usableMinCopiesOf(options)
+  return { minCopies, reportsCopies: minCopies !== undefined }
+}
+
+export function takeCommand({ cache, limits }: Target, key: unknown, options: TakeOptions): WithMinCopies<TakeCommand> {
   return {
     type: 'take',
     cache,
     key: storedKeyOf(key, limits),
     condition: entryConditionOf(options),
     ack: ackOf(options),
+    ...copiesCheckOf(options),
   }
 }
 

@@ -100,7 +100,7 @@ export interface ValueDecoders {
   /** Returns the entry and version that a compare-and-set needs. A stale value yields a version but no entry. */
   readonly present: ResultDecoder<GetCommand, { version?: Version | undefined; entry?: Entry<unknown> | undefined }>
   /** Returns the value for commands that both read and modify an entry: `take` and `getAndTouch`. */
-  readonly changedValue: ResultDecoder<TouchCommand | TakeCommand, unknown>
+  readonly changedValue: ResultDecoder<WithMinCopies<TouchCommand | TakeCommand>, unknown>
 }
 
 /**
@@ -148,7 +148,10 @@ function createDecoders(decode: ValueDecoders['decode']): ValueDecoders {
       whenUnreachable: {},
     },
     changedValue: {
-      read: (outcome) => (outcome.type === 'hit' || outcome.type === 'miss' ? freshValueOf(outcome) : undefined),
+      read: (outcome, { minCopies }) => {
+        if (outcome.type === 'hit') checkCopies(outcome, minCopies)
+        return outcome.type === 'hit' || outcome.type === 'miss' ? freshValueOf(outcome) : undefined
+      },
       whenUnreachable: undefined,
     },
   }
@@ -212,7 +215,7 @@ function setResultOf(outcome: OutcomeOf<SetCommand>, { minCopies }: CountedSet):
 }
 
 /** Throws RINGHOLD_TOO_FEW_COPIES. An outcome without a version wrote nothing, so it needs no copies. */
-function checkCopies({ version, copies }: Pick<Deleted, 'version' | 'copies'>, minCopies = 0): void {
+function checkCopies({ version, copies }: Pick<Deleted | Hit, 'version' | 'copies'>, minCopies = 0): void {
   if (version === undefined || copies === undefined || copies >= minCopies) return
   const detail = `the write reached ${copies} of the ${minCopies} nodes that \`minCopies\` requires`
   throw new RingholdError('RINGHOLD_TOO_FEW_COPIES', { detail, version, copies })

@@ -7,7 +7,8 @@ import type { FrameReader } from './frame-reader.ts'
 import type { FrameWriter } from './frame-writer.ts'
 import { tagsBytes, writeTags } from './tags.ts'
 
-const hitHeadBytes = 9
+/** The content type number, the version and the optional number of copies. */
+const hitHeadBytes = 11
 const u53Bytes = 8
 const writtenBytes = 10
 const countedBytes = 27
@@ -85,15 +86,16 @@ export interface HitHead extends Omit<Hit, 'type' | 'value'> {
  * must copy the value there before it writes anything else.
  */
 export function writeHitHead(writer: FrameWriter, id: number, head: HitHead, valueBytes: number): number {
-  const { contentType, version, ttlMs, tags, flags = 0 } = head
+  const { contentType, version, ttlMs, tags, copies, flags = 0 } = head
   const number = contentTypeNumber(contentType)
   const more = hitHeadBytes + u53Bytes + tagsBytes(tags) + contentTypeBytes(number, contentType) + valueBytes
   const fieldFlags = (ttlMs === undefined ? 0 : frameFlags.ttl) | (tags === undefined ? 0 : frameFlags.hitTags)
-  writer.begin(frameTypes.hit, id, flags | fieldFlags, more)
+  writer.begin(frameTypes.hit, id, flags | fieldFlags | (copies === undefined ? 0 : frameFlags.hitCopies), more)
   writer.u8(number)
   writer.u53(version)
   if (ttlMs !== undefined) writer.u53(ttlMs)
   if (tags !== undefined) writeTags(writer, tags)
+  if (copies !== undefined) writer.u16(copies)
   writeContentType(writer, number, contentType)
   const at = writer.skip(valueBytes)
   writer.end()
@@ -132,8 +134,8 @@ const held: Outcome = { type: 'held' }
 export function readAnswer(reader: FrameReader): Outcome | RingholdError {
   const answer = receiveAnswer(reader, new ReceivedHit())
   if (!(answer instanceof ReceivedHit)) return answer
-  const { type, value, contentType, version, ttlMs, tags } = answer
-  const hit: Hit = { type, value, contentType, version, ttlMs }
+  const { type, value, contentType, version, ttlMs, tags, copies } = answer
+  const hit: Hit = { type, value, contentType, version, ttlMs, ...(copies !== undefined && { copies }) }
   return tags === undefined ? hit : { ...hit, tags }
 }
 
@@ -161,6 +163,7 @@ function receiveHit(reader: FrameReader, hit: ReceivedHit): void {
   hit.version = readInteger(reader)
   hit.ttlMs = (reader.flags & frameFlags.ttl) === 0 ? undefined : readInteger(reader)
   hit.tags = (reader.flags & frameFlags.hitTags) === 0 ? undefined : reader.view(reader.u16())
+  hit.copies = (reader.flags & frameFlags.hitCopies) === 0 ? undefined : reader.u16()
   hit.isWatched = (reader.flags & frameFlags.watch) !== 0
   hit.isKnown = (reader.flags & frameFlags.version) !== 0
   hit.contentType = readContentType(reader, number)
@@ -258,6 +261,7 @@ export class ReceivedHit implements Hit {
   version: Version = 0
   ttlMs: number | undefined = undefined
   tags: Uint8Array | undefined = undefined
+  copies: number | undefined = undefined
   /** Whether the node will send an invalidation message when the key changes. */
   isWatched = false
   /** Whether the node omitted the value because the client already has this version. */
@@ -273,8 +277,9 @@ export class ReceivedHit implements Hit {
 
   /** Returns a copy of the hit that stays valid after the receive buffer is reused. */
   kept(): Hit {
-    const { type, contentType, version, ttlMs, tags } = this
-    const kept: Hit = { type, value: new Uint8Array(this.value), contentType, version, ttlMs }
+    const { type, contentType, version, ttlMs, tags, copies } = this
+    const value = new Uint8Array(this.value)
+    const kept: Hit = { type, value, contentType, version, ttlMs, ...(copies !== undefined && { copies }) }
     return tags === undefined ? kept : { ...kept, tags: new Uint8Array(tags) }
   }
 }

@@ -74,10 +74,11 @@ function writeDerivedCommand(
   const returnsValue = command.type === 'take' || command.type === 'get-and-touch'
   const valueBytesMax = returnsValue && sending.hasValueLimit ? command.valueBytesMax : undefined
   const limit = valueBytesMax === undefined ? 0 : frameFlags.valueLimit
+  const copies = returnsValue && command.reportsCopies ? frameFlags.reportCopies : 0
   writeKey(writer, command, {
     type: frameTypes[command.type],
     id: sending.id,
-    flags: flags | limit | (ttlMs === undefined ? 0 : frameFlags.ttl),
+    flags: flags | limit | copies | (ttlMs === undefined ? 0 : frameFlags.ttl),
     more: more + u53Bytes + amountsBytes,
   })
   if ((flags & frameFlags.identity) !== 0) writeIdentity(writer, sending)

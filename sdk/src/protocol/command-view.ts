@@ -55,6 +55,8 @@ export class CommandView {
   ack: 'one' | 'none' | undefined = undefined
   /** The largest value that the caller of a take or get-and-touch accepts, in bytes; undefined: any size. */
   valueBytesMax: number | undefined = undefined
+  /** Whether the hit of a take or get-and-touch is to report the number of copies. */
+  reportsCopies = false
   /** The amount that an increment adds. */
   by = 0n
   initial: bigint | undefined = undefined
@@ -100,6 +102,7 @@ export class CommandView {
     view.condition = conditionOf(command)
     if ('ttlMs' in command) view.ttlMs = command.ttlMs
     if ('valueBytesMax' in command) view.valueBytesMax = command.valueBytesMax
+    if ('reportsCopies' in command) view.reportsCopies = command.reportsCopies === true
     if (command.type === 'set') {
       view.value = command.value
       view.contentType = command.contentType
@@ -154,6 +157,7 @@ export class CommandView {
     kept.ttlMs = this.ttlMs
     kept.neverExpires = this.neverExpires
     kept.valueBytesMax = this.valueBytesMax
+    kept.reportsCopies = this.reportsCopies
     if (this.type === 'set') {
       kept.value = new Uint8Array(this.value)
       kept.contentType = this.contentType
@@ -235,6 +239,7 @@ export class CommandView {
     if (type !== frameTypes.set) {
       const returnsValue = type === frameTypes.take || type === frameTypes['get-and-touch']
       this.valueBytesMax = returnsValue && (flags & frameFlags.valueLimit) !== 0 ? reader.u32() : undefined
+      this.reportsCopies = returnsValue && (flags & frameFlags.reportCopies) !== 0
       if (type === frameTypes.increment) this.#readAmounts(reader)
       else if (type === frameTypes.lease) this.#readLease(reader)
       reader.done()
@@ -267,13 +272,20 @@ export class CommandView {
 export function readCommand(reader: FrameReader, names: Names): ByteCommand {
   const view = new CommandView().read(reader, names)
   const { type, cache, key, isWhole, value, contentType, ttlMs, tags, condition, ack } = view
-  const { by, initial, min, max, lease, waitMs, valueBytesMax } = view
+  const { by, initial, min, max, lease, waitMs, valueBytesMax, reportsCopies } = view
   if (type === 'get') return isWhole ? { type, cache, key, isWhole } : { type, cache, key }
   if (type === 'delete') return { type, cache, key, condition, ack }
   if (type === 'set') return { type, cache, key, value, contentType, ttlMs, tags, condition, ack }
   if (type === 'increment') return { type, cache, key, by, initial, min, max, ttlMs, condition, ack }
   if (type === 'lease') return { type, cache, key, lease, condition, ttlMs, waitMs }
-  const common = { cache, key, condition, ack, ...(valueBytesMax !== undefined && { valueBytesMax }) }
+  const common = {
+    cache,
+    key,
+    condition,
+    ack,
+    ...(valueBytesMax !== undefined && { valueBytesMax }),
+    ...(reportsCopies && { reportsCopies }),
+  }
   return type === 'take' ? { type, ...common } : { type, ...common, ttlMs }
 }
 

@@ -104,6 +104,8 @@ export interface TouchCommand<Key = string> {
   readonly type: 'touch' | 'get-and-touch'
   readonly cache: string
   readonly key: Key
+  /** Whether a hit is to report the number of nodes that hold the write. Nodes of version 0.1.0 ignore this. */
+  readonly reportsCopies?: boolean | undefined
   /** The new time to live in milliseconds. If undefined, the expiry is removed. */
   readonly ttlMs?: number | undefined
   /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
@@ -117,6 +119,8 @@ export interface TakeCommand<Key = string> {
   readonly type: 'take'
   readonly cache: string
   readonly key: Key
+  /** Whether a hit is to report the number of nodes that hold the write. Nodes of version 0.1.0 ignore this. */
+  readonly reportsCopies?: boolean | undefined
   /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
   readonly valueBytesMax?: number | undefined
   readonly condition?: Condition | undefined
@@ -187,6 +191,8 @@ export interface Hit {
   readonly ttlMs?: number | undefined
   /** The entry's tags as encoded by `packTags`. Undefined if it has none, or if they were not requested. */
   readonly tags?: Uint8Array | undefined
+  /** The number of nodes that hold the write of a take or get-and-touch, if the command asked for it. */
+  readonly copies?: number | undefined
 }
 
 /** The reasons why a key that once existed can be missing. */

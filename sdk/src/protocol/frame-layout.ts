@@ -15,7 +15,8 @@
  *                     [max i64]
  *       touch     ─►  prefix · [identity] · [ttl u53] · [condition] · [value limit u32]   (also get-and-touch, take)
  *       lease     ─►  prefix · [identity] · [ttl u53] · [condition] · lease u53 · wait u32
- *       hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags length u16 · tags] · [content type] · value
+ *       hit       ◄─  content type u8 · version u53 · [ttl u53] · [tags length u16 · tags] · [copies u16] ·
+ *                     [content type] · value
  *                     (the value is omitted if the client already has this version)
  *       created   ◄─  version u53 · copies u16                (also replaced)
  *       deleted   ◄─  [version u53 · copies u16]              describes the tombstone (also absent)
@@ -98,6 +99,10 @@ export const frameFlags = {
   version: 8,
   /** A take or get-and-touch includes the largest value size that its caller accepts. */
   valueLimit: 8,
+  /** A take or get-and-touch asks for the number of copies in its hit. Older nodes ignore this flag. */
+  reportCopies: 128,
+  /** A hit includes the number of copies. It is only sent to a command that asked for it. */
+  hitCopies: 4,
   reason: 16,
   /**
    * `ackOne` acknowledges a write when one node has stored it, and `ackNone` as soon as it is accepted. With neither

@@ -160,6 +160,15 @@ test('deletes, touches and increments honour a minimum number of copies', async 
   await t.rejects(client.delete('a', { minCopies: 3 }), tooFew)
   await t.rejects(client.deleteMany(['b'], { minCopies: 3 }), { code: 'RINGHOLD_PARTIAL' })
   t.strictSame([await client.touch('c', { minCopies: 2 }), await client.delete('c', { minCopies: 2 })], [true, true])
+  await client.setMany(['e', 'f'].map((key) => [key, key]))
+  await t.rejects(client.getAndTouch('e', { minCopies: 3 }), { ...tooFew, facts: { copies: 2 } })
+  await t.rejects(client.take('e', { minCopies: 3 }), { ...tooFew, facts: { copies: 2 } })
+  t.equal(
+    await client.take('e', { minCopies: 3 }),
+    undefined,
+    'the take has deleted the key, and a miss needs no copies',
+  )
+  t.strictSame([await client.getAndTouch('f', { minCopies: 2 }), await client.take('f', { minCopies: 2 })], ['f', 'f'])
   const [key, headers] = [`${urls[0]}/v1/caches/default/keys/d`, { 'min-copies': '3' }]
   t.match((await request(`${key}/increment`, { headers })).body, tooFew)
   t.match((await request(key, { method: 'PATCH', headers, json: { ttlMs: null } })).body, tooFew)

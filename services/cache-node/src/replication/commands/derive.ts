@@ -38,7 +38,14 @@ export function isDeduplicated({ type, sequence, condition }: CommandView): bool
 /** Returns the reply that the deduplication table keeps. The value of a get-and-touch stays in the store instead. */
 export function savedReplyOf(derived: DerivedWrite | undefined, version: Version): Outcome | undefined {
   const reply = derived?.outcome(version, 1)
-  return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply
+  return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply && withoutHitCopies(reply)
+}
+
+/** Removes the number of copies from a hit that is saved or replicated. Nodes of version 0.1.0 cannot read that field. */
+export function withoutHitCopies(reply: Outcome): Outcome {
+  if (reply.type !== 'hit') return reply
+  const { copies: _, ...hit } = reply
+  return hit
 }
 
 /** Returns the error for a value that is larger than its caller accepts. */
@@ -59,14 +66,15 @@ export function derive(command: CommandView, stored: Entry | undefined, now: num
   const { valueBytesMax = Number.POSITIVE_INFINITY } = command
   const isValueReturned = command.type !== 'touch' && command.ack !== 'none'
   if (isValueReturned && value.length > valueBytesMax) throw tooLarge(value.length, valueBytesMax)
-  if (command.type === 'take') {
-    const ttlMs = ttlMsLeft(expiresAt, now)
-    return { entry: undefined, outcome: (version) => ({ type: 'hit', value, contentType, version, ttlMs }) }
-  }
+  const { reportsCopies } = command
+  const hit =
+    (ttlMs: number | undefined): DerivedWrite['outcome'] =>
+    (version, copies) => ({ type: 'hit', value, contentType, version, ttlMs, ...(reportsCopies && { copies }) })
+  if (command.type === 'take') return { entry: undefined, outcome: hit(ttlMsLeft(expiresAt, now)) }
   const { ttlMs } = command
   const entry = { value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
   if (command.type === 'touch') return { entry, outcome: (version, copies) => ({ type: 'replaced', version, copies }) }
-  return { entry, outcome: (version) => ({ type: 'hit', value, contentType, version, ttlMs }) }
+  return { entry, outcome: hit(ttlMs) }
 }
 
 function increment(command: CommandView, present: Entry | undefined, now: number): DerivedWrite {

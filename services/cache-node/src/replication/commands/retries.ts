@@ -9,6 +9,7 @@ import { type CommandView, type Outcome, RingholdError, type Version } from '@ri
 import type { ReplicationContext } from '../context.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import { recordOf } from '../record.ts'
+import { withoutHitCopies } from './derive.ts'
 import type { CommandCallback } from './executed.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import type { Replicas } from './replicas.ts'
@@ -40,6 +41,7 @@ export class Retries {
     if (command.ack === 'none') return { type: 'accepted' }
     const version = dedup.versionOf(number)
     const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : dedup.savedReplyOf(number)
+    if (reply?.type === 'hit' && command.reportsCopies) return { ...reply, copies: 1 }
     if (reply !== undefined) return reply
     if (command.type !== 'take' && command.type !== 'get-and-touch') return { type, version, copies: 1 }
     throw this.#unknown(`an earlier attempt has executed the ${command.type}, and its value is no longer available`)
@@ -63,7 +65,8 @@ export class Retries {
       if (--write.pendingReplicas === 0) done.succeed({ outcome: { ...firstOutcome, copies: write.copies }, by: self })
     }
     const write = new Write({ place, change, onReplicaResult, keySlot: 0, epoch: 0, borrowedValue: undefined })
-    const reply = command.type === 'set' || command.type === 'delete' ? undefined : firstOutcome
+    const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
+    const reply = hasSavedReply ? withoutHitCopies(firstOutcome) : undefined
     write.idempotencyKey = idempotencyKeyIn(change, {
       version,
       idempotencyKey: { client, sequence, savedReply: reply },
