@@ -13,7 +13,7 @@ import { answerOf, attemptOf, quietStream } from './quiet-stream.ts'
 import { smallFleet } from './small-fleet.ts'
 import type { SmallNode } from './small-node.ts'
 
-test('a lone call leaves at once; the few that are called in one turn leave in one write for each node', async (t) => {
+test('a single call is written immediately, and a few calls in one event-loop iteration share one write per node', async (t) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const keys = Array.from({ length: flushMin }, (_, index) => `key-${index}`)
@@ -22,7 +22,7 @@ test('a lone call leaves at once; the few that are called in one turn leave in o
   const before = reads()
   await Promise.all(keys.map((key) => cache.get(key)))
   const after = reads()
-  // The first of each node goes alone, since nothing is under way there; the others go together.
+  // The first command for each node is written alone, because nothing is in flight there. The rest share one write.
   for (const [index, node] of fleet.members.entries()) {
     const count = (after[index] as number) - (before[index] as number)
     t.ok(count <= 2, `${node.name} read ${count} times`)
@@ -33,22 +33,22 @@ test('a lone call leaves at once; the few that are called in one turn leave in o
   )
 })
 
-test('many that are called in one turn leave in several writes: the node has the first while the others are put together', async (t) => {
+test('many calls in one event-loop iteration are pipelined in several writes', async (t) => {
   const { stream, writes } = quietStream({ underWay: () => 270 })
   for (let submitted = 0; submitted < 256; submitted++) stream.submit(attemptOf('k'))
   t.strictSame(writes(), [64, 64, 64, 64])
   for (let submitted = 0; submitted < flushMin; submitted++) stream.submit(attemptOf('k'))
-  t.equal(writes().length, 4, 'a part of one waits for the end of the turn')
+  t.equal(writes().length, 4, 'a partial batch waits for the end of the iteration')
   await new Promise((resolve) => setImmediate(resolve))
   t.strictSame(writes(), [64, 64, 64, 64, flushMin])
   await stream.destroy()
 })
 
-test('the flush size is a fourth of what is under way, in steps of 32 from 32 to 256', async (t) => {
+test('the flush size is a quarter of the calls in flight, in steps of 32 from 32 to 256', async (t) => {
   t.strictSame([1, 64, 191, 192, 270, 1_000, 100_000].map(flushSizeOf), [32, 32, 32, 64, 64, 256, 256])
 })
 
-test('a burst on a client at rest leaves in growing writes', async (t) => {
+test('a burst on an idle client is sent in writes of growing size', async (t) => {
   const { stream, writes } = quietStream({})
   for (let submitted = 0; submitted < 2_000; submitted++) stream.submit(attemptOf('k'))
   const [first, second, ...others] = writes()
@@ -61,7 +61,7 @@ test('a burst on a client at rest leaves in growing writes', async (t) => {
   await stream.destroy()
 })
 
-test('what the system refuses to send was not sent, whatever was sent before', async (t) => {
+test('commands in a failed socket write count as not sent, even if earlier writes succeeded', async (t) => {
   let isBroken = false
   const { stream, writes } = quietStream({
     underWay: () => 100,
@@ -77,7 +77,7 @@ test('what the system refuses to send was not sent, whatever was sent before', a
   isBroken = true
   const attempts = Array.from({ length: flushMin }, () => submit('then'))
   t.strictSame(writes(), [flushMin, flushMin])
-  t.notOk(attempts.some(cancel), 'whoever cancels one is told that it was not sent')
+  t.notOk(attempts.some(cancel), 'cancel reports that the command was not sent')
   for (const attempt of attempts.slice(1)) attempt.isCancelled = false
   submit('after')
   await new Promise((resolve) => setImmediate(resolve))
@@ -85,13 +85,13 @@ test('what the system refuses to send was not sent, whatever was sent before', a
   t.strictSame(ends, [...some('before lost', flushMin), ...some('then refused', flushMin - 1), 'after refused'])
 })
 
-test('a lone call that the system refuses to send was not sent', async (t) => {
+test('a single call whose socket write fails counts as not sent', async (t) => {
   const { stream } = quietStream({ whenTaken: (done) => done(new Error('write ECONNRESET')) })
   const failure = new Promise<Unanswered>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
   t.match(await failure, { type: 'refused', error: { code: 'RINGHOLD_CONNECTION_LOST', executed: 'no' } })
 })
 
-test('what is written to a stream that the other side has ended was not sent', async (t) => {
+test('commands submitted after the node has ended the stream count as not sent', async (t) => {
   const { stream, socket, writes } = quietStream({ underWay: () => 1 })
   const ends: string[] = []
   socket.on('end', () => {
@@ -101,12 +101,12 @@ test('what is written to a stream that the other side has ended was not sent', a
   })
   socket.push(null)
   socket.resume()
-  await until(() => ends.length === 3, 'all have ended')
+  await until(() => ends.length === 3, 'all attempts to fail')
   t.strictSame(ends, ['refused', 'refused', 'refused'])
   t.strictSame(writes(), [])
 })
 
-test('what more than can be outstanding at a time waits for answers, and is sent then', async (t) => {
+test('commands beyond the pending limit are queued, and sent when replies arrive', async (t) => {
   const { stream, receive, writes } = quietStream({ underWay: () => 100_000 })
   let answered = 0
   const count = pendingMax + 1_000
@@ -129,7 +129,7 @@ test('what more than can be outstanding at a time waits for answers, and is sent
   await stream.destroy()
 })
 
-test('a stream that owes all its answers to nobody is given up; one that somebody waits for is not', async (t) => {
+test('a full stream is closed only if all of its pending commands are cancelled', async (t) => {
   const { stream, gone } = quietStream({ underWay: () => 100_000 })
   const attempts = Array.from({ length: pendingMax }, () => attemptOf('k'))
   for (const attempt of attempts) stream.submit(attempt)
@@ -145,7 +145,7 @@ test('a stream that owes all its answers to nobody is given up; one that somebod
   t.equal(gone(), 1)
 })
 
-test('while the socket does not take what was written, what follows leaves in one write', async (t) => {
+test('under socket backpressure, further commands are combined into one write', async (t) => {
   let taken = () => {}
   const { stream, writes } = quietStream({ underWay: () => 1_000, whenTaken: (done) => (taken = done) })
   for (let submitted = 0; submitted < 1_000; submitted++) stream.submit(attemptOf('k'))
@@ -155,7 +155,7 @@ test('while the socket does not take what was written, what follows leaves in on
   await stream.destroy()
 })
 
-test('bytes that a call returned stay as they were, whatever the stream brings after them', async (t) => {
+test('returned bytes are not overwritten by later replies on the stream', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const values = Array.from({ length: 60 }, (_, index) => new Uint8Array(1 + index ** 3).fill(index + 1))
@@ -177,7 +177,7 @@ test('bytes that a call returned stay as they were, whatever the stream brings a
   t.equal(returned.length, 6 * values.length)
 })
 
-test('as many streams as are asked for share the commands', async (t) => {
+test('commands are spread over the configured number of streams', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, streams: 3 })
   const node = fleet.node('node-1')
@@ -186,7 +186,7 @@ test('as many streams as are asked for share the commands', async (t) => {
   t.equal(node.streams, 3)
 })
 
-test('a stream that is cut at any byte of an answer: reads go again, conditional writes say that it is not known', async (t) => {
+test('if a stream breaks at any byte of a reply, reads are retried and conditional writes have an unknown outcome', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
   const node = fleet.node('node-1')
@@ -215,7 +215,7 @@ test('a stream that is cut at any byte of an answer: reads go again, conditional
   t.equal(cache.stats().inFlight, 0)
 })
 
-test('hundreds of calls on a stream that is cut: none is lost, none hangs', async (t) => {
+test('hundreds of concurrent calls all succeed while streams keep breaking', async (t) => {
   const fleet = await smallFleet(t, 3)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 10_000 })
   const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`)
@@ -235,7 +235,7 @@ test('hundreds of calls on a stream that is cut: none is lost, none hangs', asyn
   t.match(cache.stats(), { inFlight: 0, failures: 0 })
 })
 
-test('a node that leaves says goodbye: what is under way is answered, what follows takes another stream', async (t) => {
+test('after a goodbye, calls in flight finish on the old stream and new calls use a new one', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const node = fleet.node('node-1')
@@ -248,16 +248,16 @@ test('a node that leaves says goodbye: what is under way is answered, what follo
   await until(() => answer !== undefined, 'the command')
   node.onCommand = undefined
   node.sayGoodbye()
-  await until(() => node.streams === 1, 'the stream still stands')
+  await until(() => node.streams === 1, 'the old stream to stay open')
   for (let round = 0; node.streams < 2 && round < 100; round++) t.equal((await cache.set('a', round)).stored, true)
-  t.equal(node.streams, 2, 'a new one beside it')
+  t.equal(node.streams, 2, 'a second stream was opened')
   answer?.()
   t.equal(await slow, undefined)
-  await until(() => node.streams === 1, 'the end of the first')
+  await until(() => node.streams === 1, 'the old stream to close')
   t.match(cache.stats(), { retries: 0, failures: 0 })
 })
 
-test('the news of another ring brings a fetch, without any command', async (t) => {
+test('a ring notification triggers a topology fetch without any command', async (t) => {
   const fleet = await smallFleet(t, 2)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, checkIntervalMs: 60_000 })
   for (const key of ['a', 'b', 'c', 'd', 'e']) await cache.get(key)
@@ -266,7 +266,10 @@ test('the news of another ring brings a fetch, without any command', async (t) =
   await until(() => cache.nodeUrl('node-3') !== undefined, 'the new ring')
 })
 
-/** A server before a node that answers requests to upgrade in its own way, and passes everything else on. */
+/**
+ * Starts a proxy in front of a node and returns its URL. It passes upgrade requests to `onUpgrade` and forwards all
+ * other requests.
+ */
 async function proxyOf(t: Test, node: SmallNode, onUpgrade: (socket: Socket) => void): Promise<string> {
   const server: Server = createServer((request, response) => {
     const { method = 'GET', url = '', headers } = request
@@ -296,7 +299,7 @@ async function proxyOf(t: Test, node: SmallNode, onUpgrade: (socket: Socket) => 
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-test('where an upgrade is declined, in whatever way, the same commands go as requests', async (t) => {
+test('commands fall back to HTTP requests, however an upgrade is declined', async (t) => {
   const reply = (line: string) => (socket: Socket) => socket.end(`HTTP/1.1 ${line}\r\ncontent-length: 0\r\n\r\n`)
   const ways: [name: string, way: (socket: Socket) => void][] = [
     ['426', reply('426 Upgrade Required')],
@@ -320,7 +323,7 @@ test('where an upgrade is declined, in whatever way, the same commands go as req
   }
 })
 
-test('after a while streams are tried again, and used when they work', async (t) => {
+test('a declined upgrade is retried later, and the stream is used once it succeeds', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.node('node-1')
   node.upgrades = false
@@ -340,7 +343,7 @@ test('after a while streams are tried again, and used when they work', async (t)
   t.ok(node.reads > before)
 })
 
-test('a connection that is closed refuses at once, whatever carries its commands', async (t) => {
+test('a closed connection refuses commands immediately, with either transport', async (t) => {
   const fleet = await smallFleet(t, 1)
   const { url } = fleet.node('node-1')
   for (const transport of ['stream', 'post'] as const) {
@@ -353,7 +356,7 @@ test('a connection that is closed refuses at once, whatever carries its commands
   }
 })
 
-test('a stream that owes an answer and brings nothing is asked for a sign of life, and given up within some 1,000 ms', async (t) => {
+test('a silent stream with a pending command is pinged, and closed after about 1,000 ms', async (t) => {
   const { stream, written, gone } = quietStream({})
   const alive = setTimeout(() => {}, patienceMs)
   const begunMs = performance.now()
@@ -367,7 +370,7 @@ test('a stream that owes an answer and brings nothing is asked for a sign of lif
   t.equal(stream.load, 0)
 })
 
-test('a stream that brings a sign of life is kept, however long the answer takes', async (t) => {
+test('a stream that sends pongs stays open, however long a reply takes', async (t) => {
   const { stream, receive, gone } = quietStream({})
   stream.submit(attemptOf('k'))
   const pong = new FrameWriter()

@@ -4,8 +4,8 @@ import { test } from 'tap'
 const address = JSON.stringify(new URL(import.meta.resolve('#sdk/tuning/ticks.js')).href)
 
 /**
- * Prints how many times as long ticks take once garbage was collected while none was under way. They are measured in
- * microtasks, which that does not touch: the machine may be slower by then.
+ * A script that prints how much slower `process.nextTick` becomes after garbage collections with no tick pending. It
+ * measures ticks relative to microtasks, which are unaffected, so that changes in machine load cancel out.
  */
 const collecting = `
   import { keepTicksFast } from ${address}
@@ -37,13 +37,13 @@ const collecting = `
   console.log((await cost()) / before)
 `
 
-test('a tick costs no more after collections that found none under way', async (t) => {
+test('nextTick stays fast after garbage collections with no tick pending', async (t) => {
   const flags = ['--expose-gc', '--input-type=module', '--eval']
   const times = Number(execFileSync(process.execPath, [...flags, collecting], { env: {} }))
-  t.ok(times < 2, `${times} times as much`)
+  t.ok(times < 2, `${times} times as slow`)
 })
 
-/** Prints whether what a caller is in the middle of lives on. */
+/** A script that prints whether the async context of the caller of `keepTicksFast` was garbage collected. */
 const asking = `
   import { AsyncLocalStorage } from 'node:async_hooks'
   import { keepTicksFast } from ${address}
@@ -60,7 +60,7 @@ const asking = `
   console.log(context.deref() === undefined)
 `
 
-test('the tick that is held holds nothing of the caller', async (t) => {
+test("the retained tick does not keep the caller's async context alive", async (t) => {
   const flags = ['--expose-gc', '--input-type=module', '--eval']
   t.equal(
     execFileSync(process.execPath, [...flags, asking], { env: {} })

@@ -5,7 +5,7 @@ import { silent } from './small-node.ts'
 
 const plusOne = (count = 0) => count + 1
 
-overBoth('update loses no change, however many write to a key at once', async (t, transport) => {
+overBoth('concurrent updates of one key lose no change', async (t, transport) => {
   const fleet = await smallFleet(t)
   await using one = await Ringhold.connect({ transport, nodes: fleet.urls })
   await using other = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -15,7 +15,7 @@ overBoth('update loses no change, however many write to a key at once', async (t
   t.equal(await one.get('count'), 40)
 })
 
-test('update gives the function what there is, and returns what it made of it', async (t) => {
+test('update passes the current value to the function and returns its result', async (t) => {
   const fleet = await smallFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   t.strictSame(await cache.update<string[]>('cart', async (cart = []) => [...cart, 'book']), ['book'])
@@ -28,13 +28,13 @@ test('update gives the function what there is, and returns what it made of it', 
   )
 })
 
-test('an entry keeps the time that it has left unless update is given another', async (t) => {
+test('update keeps the remaining TTL unless it is given a new one', async (t) => {
   const fleet = await smallFleet(t)
   await using client = await Ringhold.connect({ nodes: fleet.urls })
   const cache = client.cache<number>('short', { ttlMs: 5000 })
   const ttlMs = async () => (await cache.getEntry('a'))?.ttlMs
   await cache.update('a', plusOne)
-  t.equal(await ttlMs(), 5000, 'a new one has that of its key space')
+  t.equal(await ttlMs(), 5000, "a new entry gets the cache's TTL")
   await cache.update('a', plusOne, { ttlMs: 900 })
   t.equal(await ttlMs(), 900)
   await cache.update('a', plusOne)
@@ -44,7 +44,7 @@ test('an entry keeps the time that it has left unless update is given another', 
   t.equal(await ttlMs(), undefined)
 })
 
-test('a value that is only kept for getOrSet is none to update, which replaces it', async (t) => {
+test('update treats a stale value as a miss and replaces it', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   await cache.getOrSet('a', () => 5, { ttlMs: 10, staleMs: 50_000 })
@@ -56,7 +56,7 @@ test('a value that is only kept for getOrSet is none to update, which replaces i
   t.equal(await cache.get('a'), 1)
 })
 
-test('an update ends in time, with all that wait for their turn', async (t) => {
+test('an update times out, and so do the updates queued behind it', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const hang = () => new Promise<number>(() => {})
@@ -71,7 +71,7 @@ test('an update ends in time, with all that wait for their turn', async (t) => {
   await t.rejects(cache.update('a', 5 as never), { code: 'RINGHOLD_BAD_OPTION' })
 })
 
-test('a client that fails open computes without the value, and goes on', async (t) => {
+test('with failOpen, update computes from undefined if the fleet does not respond', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, failOpen: true, timeoutMs: 200 })
   fleet.node('node-1').onCommand = silent
@@ -79,22 +79,25 @@ test('a client that fails open computes without the value, and goes on', async (
   t.equal(cache.stats().failedOpen, 2)
 })
 
-overBoth('a write with fewer copies than asked for rejects, and says what was written', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
-  t.match(await cache.set('a', 1, { minCopies: 1 }), { stored: true, copies: 1 })
-  const tooFew = { code: 'RINGHOLD_TOO_FEW_COPIES', executed: 'unknown', facts: { copies: 1, version: Number } }
-  await t.rejects(cache.set('a', 2, { minCopies: 2 }), tooFew)
-  t.equal(await cache.get('a'), 2, 'it is stored')
-  const partial = await cache
-    .setMany([
-      ['b', 1],
-      ['c', 1, { minCopies: 2 }],
-    ])
-    .catch((error) => error)
-  t.match(partial, { code: 'RINGHOLD_PARTIAL', failures: new Map([['c', tooFew]]) })
-  t.match(await cache.set('a', 3, { minCopies: 2, ifAbsent: true }), { stored: false, reason: 'condition' })
-  for (const options of [{ minCopies: 0 }, { minCopies: 1.5 }, { minCopies: 17 }, { minCopies: 2, ack: 'one' }]) {
-    await t.rejects(cache.set('a', 1, options as object), { code: 'RINGHOLD_BAD_OPTION' })
-  }
-})
+overBoth(
+  'a write that reaches fewer than minCopies nodes rejects, and reports its version and copies',
+  async (t, transport) => {
+    const fleet = await smallFleet(t, 1)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
+    t.match(await cache.set('a', 1, { minCopies: 1 }), { stored: true, copies: 1 })
+    const tooFew = { code: 'RINGHOLD_TOO_FEW_COPIES', executed: 'unknown', facts: { copies: 1, version: Number } }
+    await t.rejects(cache.set('a', 2, { minCopies: 2 }), tooFew)
+    t.equal(await cache.get('a'), 2, 'it is stored')
+    const partial = await cache
+      .setMany([
+        ['b', 1],
+        ['c', 1, { minCopies: 2 }],
+      ])
+      .catch((error) => error)
+    t.match(partial, { code: 'RINGHOLD_PARTIAL', failures: new Map([['c', tooFew]]) })
+    t.match(await cache.set('a', 3, { minCopies: 2, ifAbsent: true }), { stored: false, reason: 'condition' })
+    for (const options of [{ minCopies: 0 }, { minCopies: 1.5 }, { minCopies: 17 }, { minCopies: 2, ack: 'one' }]) {
+      await t.rejects(cache.set('a', 1, options as object), { code: 'RINGHOLD_BAD_OPTION' })
+    }
+  },
+)

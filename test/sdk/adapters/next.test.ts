@@ -9,7 +9,7 @@ const fleet = await createTestFleet({ nodes: 1 })
 const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 1_000 })
 root.teardown(() => client.close())
 
-/** Handlers with key spaces that no other test has. */
+/** Returns both Next.js handlers, backed by caches that only this test uses. */
 function handlersOf(t: Test) {
   const Pages = cacheHandler(client.cache(`pages-${t.name.length}`))
   return { pages: new Pages(), components: cacheComponentsHandler(client.cache(`components-${t.name.length}`)) }
@@ -27,7 +27,7 @@ const result = (body: string, tags: string[]) =>
     ...{ tags, timestamp: Date.now() - 1, stale: 30, revalidate: 60, expire: 3600 },
   })
 
-test('pages come back as they were, until one of their tags is invalidated', async (t) => {
+test('pages are returned unchanged until one of their tags is invalidated', async (t) => {
   const { pages } = handlersOf(t)
   await pages.set('/lamps', page('lämps', 'lamps,_N_T_/lamps'), { cacheControl })
   await pages.set('/missing', null, { cacheControl })
@@ -40,7 +40,7 @@ test('pages come back as they were, until one of their tags is invalidated', asy
   t.equal(await pages.get('/lamps'), null)
 })
 
-test('what is only stale is served, as older than it may be', async (t) => {
+test('a stale entry is still served, but marked for revalidation', async (t) => {
   const { pages, components } = handlersOf(t)
   const data = { kind: 'FETCH', data: { body: 'x' }, revalidate: 60 }
   await pages.set('/lamps', page('lamps', 'lamps'), { cacheControl })
@@ -52,7 +52,7 @@ test('what is only stale is served, as older than it may be', async (t) => {
   t.match(await components.get('price'), { revalidate: -1, expire: 3600 })
 })
 
-test('what was made under a path knows when that was invalidated', async (t) => {
+test('invalidating a path affects the entries under it', async (t) => {
   const { pages, components } = handlersOf(t)
   const path = '_N_T_/lamps'
   await pages.set('data', { kind: 'FETCH' }, { tags: ['prices'] })
@@ -65,7 +65,7 @@ test('what was made under a path knows when that was invalidated', async (t) => 
   t.ok((await components.getExpiration([path, 'other'])) >= before)
 })
 
-test('an invalidation holds at once, though Next.js does not wait for it and the fleet takes long to delete', async (t) => {
+test('an invalidation takes effect immediately, even if it is not awaited and the delete is slow', async (t) => {
   const cache = client.cache('slow-to-delete')
   const deleted = new EventEmitter()
   t.capture(cache, 'invalidateTag', async () => void (await once(deleted, 'done')))
@@ -78,7 +78,7 @@ test('an invalidation holds at once, though Next.js does not wait for it and the
   await Promise.all(invalidations)
 })
 
-test('what was invalidated does not come back when the mark of its tag is evicted', async (t) => {
+test("an invalidated entry does not reappear when its tag's marker is evicted", async (t) => {
   const cache = client.cache('evicted-mark')
   const components = cacheComponentsHandler(cache)
   await components.set('price', result('5', ['prices']))
@@ -87,7 +87,7 @@ test('what was invalidated does not come back when the mark of its tag is evicte
   t.equal(await components.get('price'), undefined)
 })
 
-test('whoever asks for a result that is being written waits for it, and one that broke off is none', async (t) => {
+test('a read waits for a pending write, and a failed write is a miss', async (t) => {
   const { components } = handlersOf(t)
   const written = components.set('price', result('5', ['lamps']))
   const entry = await components.get('price')
@@ -99,7 +99,7 @@ test('whoever asks for a result that is being written waits for it, and one that
   t.equal(await components.get('broken'), undefined)
 })
 
-test('without the cache everything is a miss, and nothing fails', async (t) => {
+test('while the fleet is unreachable, every read misses and no call fails', async (t) => {
   const { pages, components } = handlersOf(t)
   await fleet.close()
   await pages.set('/lamps', page('lamps', 'lamps'), { cacheControl })

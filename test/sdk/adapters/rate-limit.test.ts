@@ -3,7 +3,7 @@ import { expressRateLimitStore } from '#sdk/adapters/rate-limit.js'
 import { Ringhold } from '#sdk/index.js'
 import { smallFleet } from '../small-fleet.ts'
 
-test('with failOpen nobody is refused while the cache cannot be reached', async (t) => {
+test('with failOpen, no request is rate-limited while the fleet is unreachable', async (t) => {
   const fleet = await smallFleet(t, 1)
   await using client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 200 })
   const store = expressRateLimitStore(client.cache('limits', { failOpen: true }))

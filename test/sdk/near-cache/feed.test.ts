@@ -9,24 +9,24 @@ function newFeed() {
   return { near, asked, feed: new InvalidationStream(near, (id) => asked.push(id)) }
 }
 
-test('a node is trusted for so long from a question that it answered, and asked again in time', async (t) => {
+test('a stream is trusted for a limited time after its last confirmation, and requests a new one in time', async (t) => {
   const { feed, asked } = newFeed()
   feed.confirm(1_000)
   t.ok(feed.isTrusted(1_100))
   t.strictSame(asked, [])
   t.ok(feed.isTrusted(1_500))
   t.ok(feed.isTrusted(1_900))
-  t.strictSame(asked, [1], 'one question at a time')
+  t.strictSame(asked, [1], 'only one request is in flight at a time')
   feed.take({ number: 0, id: 1 })
-  t.ok(feed.isTrusted(1_500 + staleMsMax), 'from when it was asked')
+  t.ok(feed.isTrusted(1_500 + staleMsMax), 'the trust period starts when the request was sent')
   t.notOk(feed.isTrusted(1_501 + staleMsMax))
-  t.ok(asked.length > 1, 'also when no answer came to the last')
+  t.ok(asked.length > 1, 'the request is repeated if no reply came')
 })
 
-test('a number that is missing puts all in doubt that was asked for before', async (t) => {
+test('a gap in the sequence numbers invalidates all earlier entries', async (t) => {
   const rows: [what: string, news: Parameters<InvalidationStream['take']>[0][], isDoubted: boolean][] = [
     [
-      'the next changes',
+      'consecutive changes',
       [
         { number: 1, hash: 7 },
         { number: 2, cache: 'default' },
@@ -35,16 +35,16 @@ test('a number that is missing puts all in doubt that was asked for before', asy
       false,
     ],
     [
-      'an answer without news',
+      'a confirmation without new changes',
       [
         { number: 1, hash: 7 },
         { number: 1, id: 1 },
       ],
       false,
     ],
-    ['a change after one that was not told', [{ number: 2, hash: 7 }], true],
-    ['an answer that tells of one that was not told', [{ number: 1, id: 1 }], true],
-    ['a number without a change', [{ number: 1, hash: 7 }, { number: 2 }], true],
+    ['a change after a missed one', [{ number: 2, hash: 7 }], true],
+    ['a confirmation that reveals a missed change', [{ number: 1, id: 1 }], true],
+    ['a sequence number without a change', [{ number: 1, hash: 7 }, { number: 2 }], true],
   ]
   for (const [what, news, isDoubted] of rows) {
     const { feed } = newFeed()
@@ -53,7 +53,7 @@ test('a number that is missing puts all in doubt that was asked for before', asy
   }
 })
 
-test('a change counts for its key, and for what was asked for before', async (t) => {
+test('an invalidation affects only its own key, and only values requested before it', async (t) => {
   const { near, feed } = newFeed()
   const before = near.order
   feed.take({ number: 1, hash: 7 })

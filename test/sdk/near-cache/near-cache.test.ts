@@ -19,9 +19,9 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
   const other = await connect({})
   const asked = () => near.stats().requests
 
-  await t.test('answers what was read before without asking, in whatever form it is wanted', async (t) => {
+  await t.test('serves every kind of repeated read without a request', async (t) => {
     await near.set('user', { name: 'Ada', roles: ['admin'] }, { ttlMs: 60_000 })
-    // Where processes have to wait for a processor, a node may have to be asked what it has heard.
+    // Retry, because on a busy machine the near cache may have to revalidate with the node.
     await until(async () => {
       const entry = await near.getEntry('user')
       const before = asked()
@@ -29,18 +29,21 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
       t.equal((await near.getEntry('user'))?.version, entry?.version)
       t.match(await near.lookup('user'), { found: true, ttlMs: Number })
       t.equal(await near.has('user'), true)
-      t.strictSame(await near.getOrSet('user', () => t.fail('it is there')), { name: 'Ada', roles: ['admin'] })
+      t.strictSame(await near.getOrSet('user', () => t.fail('the load function was called')), {
+        name: 'Ada',
+        roles: ['admin'],
+      })
       return asked() === before
-    }, 'nobody is asked')
+    }, 'reads without a request')
     t.equal(Buffer.from((await near.getBytes('user'))?.value ?? []).toString(), '{"name":"Ada","roles":["admin"]}')
   })
 
-  await t.test('returns a value and its time to live when the node cannot watch the key', async (t) => {
+  await t.test('returns a value and its TTL when the node cannot watch the key', async (t) => {
     const unwatched = await connect({ nearCache: {}, transport: 'post' })
     await other.set('unwatched', Buffer.from('bytes'), { ttlMs: 600_000 })
     const result = await unwatched.lookup('unwatched')
     t.match(result, { found: true })
-    t.ok(result.found && (result.ttlMs ?? 0) > 300_000, 'the time to live is the one on the node', { result })
+    t.ok(result.found && (result.ttlMs ?? 0) > 300_000, "the TTL matches the node's", { result })
   })
 
   await t.test('keeps an array with more elements than a call can take as arguments', async (t) => {
@@ -56,7 +59,7 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     )
   })
 
-  await t.test('answers many keys at once, and asks for those alone that it lacks', async (t) => {
+  await t.test('serves getMany, and fetches only the keys that it lacks', async (t) => {
     const keys = ['a', 'b', 'absent', 'c', 'a']
     await near.setMany([
       ['a', 1],
@@ -69,17 +72,17 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
       const before = asked()
       t.strictSame(await near.getMany(keys), expected)
       return asked() === before + 1
-    }, 'one key is asked for')
+    }, 'a request for only one key')
     await other.set('b', 'new')
-    await until(async () => (await near.getMany(keys))[1] === 'new', 'it hears of changes')
+    await until(async () => (await near.getMany(keys))[1] === 'new', 'the invalidation')
     t.strictSame(await near.getMany([]), [])
   })
 
-  await t.test('hands out one object, frozen with all that is in it, and of bytes a copy', async (t) => {
+  await t.test('returns one shared, deeply frozen object, but a copy of bytes', async (t) => {
     await near.set('object', { list: [{ deep: 1 }] })
     await near.set('bytes', Buffer.from([1, 2, 3]))
     const first = await near.get<{ list: object[] }>('object')
-    await until(async () => (await near.get('object')) === first, 'it is the same one')
+    await until(async () => (await near.get('object')) === first, 'the same object')
     t.ok(first && [first, first.list, first.list[0]].every(Object.isFrozen))
     for (let time = 0; time < 3; time++) {
       const bytes = await near.get<Buffer>('bytes')
@@ -89,7 +92,7 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     }
   })
 
-  await t.test('shows own writes at once, awaited or not', async (t) => {
+  await t.test("reflects the client's own writes immediately, even before they resolve", async (t) => {
     for (let count = 1; count < 10; count++) {
       await near.set('own', count)
       t.equal(await near.get('own'), count)
@@ -106,7 +109,7 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     t.equal(await near.get('own'), undefined)
   })
 
-  await t.test('hears of what others write, delete and clear', async () => {
+  await t.test('is invalidated when another client writes, deletes or clears', async () => {
     const sees = (value: unknown) => until(async () => (await near.get('shared')) === value, `it is ${value}`)
     await near.set('shared', 0)
     await near.get('shared')
@@ -122,7 +125,7 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     await sees(undefined)
   })
 
-  await t.test('keeps nothing beyond its time to live', async (t) => {
+  await t.test('serves no value beyond its TTL', async (t) => {
     await other.set('short', 1, { ttlMs: 300 })
     const storedMs = performance.now()
     t.equal(await near.get('short'), 1)
@@ -130,7 +133,7 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     t.ok(performance.now() - storedMs < 2_000)
   })
 
-  await t.test('asks by version after its own time, and is not sent the value again', async (t) => {
+  await t.test('revalidates by version after nearCache.ttlMs, without transferring the value again', async (t) => {
     const impatient = near.cache('impatient', { nearCache: { ttlMs: 1 } })
     await impatient.set('page', 'x'.repeat(10_000))
     await impatient.get('page')
@@ -138,10 +141,10 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     await until(async () => {
       t.equal((await impatient.get<string>('page'))?.length, 10_000)
       return near.stats().nearCache.unchanged > unchanged
-    }, 'a value was still right')
+    }, 'a revalidation')
   })
 
-  await t.test('keeps at most so many bytes', async (t) => {
+  await t.test('stays within bytesMax', async (t) => {
     const small = near.cache('small', { nearCache: { bytesMax: 10_000 } })
     const before = near.stats().nearCache.bytes
     for (let key = 0; key < 20; key++) {
@@ -151,7 +154,7 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     t.ok(near.stats().nearCache.bytes - before <= 10_000)
   })
 
-  await t.test('belongs to one key space, and has one size', async (t) => {
+  await t.test('rejects invalid options, and options that differ for the same cache', async (t) => {
     t.equal(near.cache('named', { nearCache: {} }).name, 'named')
     near.cache('named', { nearCache: {} })
     t.throws(() => near.cache('named', { nearCache: { ttlMs: 5 } }), { code: 'RINGHOLD_BAD_OPTION' })
@@ -161,14 +164,14 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
     t.throws(() => near.cache('wrong', { nearCache: { ttlMs: 0 } }), { code: 'RINGHOLD_BAD_TTL' })
   })
 
-  await t.test('keeps nothing where nodes cannot tell of changes', async (t) => {
+  await t.test('caches nothing if the transport cannot deliver invalidations', async (t) => {
     const posting = await connect({ transport: 'post', nearCache: {} })
     await posting.set('posted', 1)
     for (let time = 0; time < 3; time++) t.equal(await posting.get('posted'), 1)
     t.match(posting.stats().nearCache, { hits: 0, misses: 3, entries: 0 })
   })
 
-  await t.test('answers nobody after the client is closed', async (t) => {
+  await t.test('serves no reads after the client is closed', async (t) => {
     const closing = await connect({ nearCache: {} })
     await closing.set('last', 1)
     await closing.get('last')
@@ -177,7 +180,9 @@ test('a near cache', { timeout: 5 * patienceMs }, async (t) => {
   })
 })
 
-test('a clear of a prefix reaches a value that the node has evicted', { timeout: 5 * patienceMs }, async (t) => {
+test('clearing a prefix invalidates a near-cached value that the node has evicted', {
+  timeout: 5 * patienceMs,
+}, async (t) => {
   const node = await addNode(t, [], 'small', { memoryBytesMax: 16 * 2 ** 20 })
   await settle([node])
   const options = { nodes: [node.clientUrl], timeoutMs: 30_000 }
@@ -198,6 +203,9 @@ test('a clear of a prefix reaches a value that the node has evicted', { timeout:
   }, 'the node has evicted it')
   await other.clear({ prefix: 'user:' })
   const staleUntil = performance.now() + staleMsMax
-  await until(async () => (await near.get('user:1')) === undefined || performance.now() > staleUntil, 'it is due')
+  await until(
+    async () => (await near.get('user:1')) === undefined || performance.now() > staleUntil,
+    'the invalidation or its deadline',
+  )
   t.equal(await near.get('user:1'), undefined)
 })

@@ -5,14 +5,14 @@ import { test } from 'tap'
 import { Alarm, Deadlines } from '#sdk/time/deadlines.js'
 import { now } from '#sdk/time/timers.js'
 
-/** Resolves with how long something took that had so many milliseconds. */
+/** Adds a deadline, and resolves with the elapsed milliseconds when it fires. */
 function met(deadlines: Deadlines, timeoutMs: number, begunMs = now()): Promise<number> {
   return new Promise((resolve) => {
     deadlines.add(new Alarm(() => resolve(now() - begunMs)), timeoutMs, begunMs)
   })
 }
 
-test('deadlines are met in time, never early, whatever the order and the length', async (t) => {
+test('deadlines of any length and order all fire, and never early', async (t) => {
   const deadlines = new Deadlines()
   const lengths = [250, 1, 5, 14, 30, 0.5, 30, 75, 85, 170]
   const took = await Promise.all(lengths.map((timeoutMs) => met(deadlines, timeoutMs)))
@@ -20,7 +20,7 @@ test('deadlines are met in time, never early, whatever the order and the length'
     t.ok(tookMs >= (lengths[index] as number), `${lengths[index]}: ${tookMs}`)
 })
 
-test('what was removed does not expire, and removing it twice, or after it expired, changes nothing', async (t) => {
+test('a removed deadline does not fire, and removing it twice or after expiry has no effect', async (t) => {
   for (const removals of fc.sample(fc.array(fc.nat(19), { maxLength: 30 }), 20)) {
     const deadlines = new Deadlines()
     const expired: number[] = []
@@ -37,7 +37,7 @@ test('what was removed does not expire, and removing it twice, or after it expir
   }
 })
 
-test('what expires may remove others and add new ones', async (t) => {
+test('an expiry callback may remove and add deadlines', async (t) => {
   const deadlines = new Deadlines()
   const expired: string[] = []
   const other = new Alarm(() => expired.push('other'))
@@ -53,7 +53,7 @@ test('what expires may remove others and add new ones', async (t) => {
   t.strictSame(expired, ['first'])
 })
 
-test('what is added while others expire is due in its time, also where all of its length have just expired', async (t) => {
+test('a deadline added by an expiry callback fires, even if the list for its timeout has just been emptied', async (t) => {
   const deadlines = new Deadlines()
   const begunMs = now()
   const nothing = () => {}
@@ -67,7 +67,7 @@ test('what is added while others expire is due in its time, also where all of it
   t.equal(isMet, true)
 })
 
-test('everything that there is can be ended at once, and nothing that begins meanwhile', async (t) => {
+test('expireAll fires all existing deadlines, but not those added meanwhile', async (t) => {
   const deadlines = new Deadlines()
   let expired = 0
   const next = new Alarm(() => expired++)
@@ -82,7 +82,7 @@ test('everything that there is can be ended at once, and nothing that begins mea
   deadlines.remove(next)
 })
 
-test('after the event loop stood still, what arrived meanwhile comes before the deadlines', async (t) => {
+test('after an event-loop stall, pending messages are handled before deadlines fire', async (t) => {
   const deadlines = new Deadlines()
   const order: string[] = []
   const { port1, port2 } = new MessageChannel()
@@ -95,7 +95,7 @@ test('after the event loop stood still, what arrived meanwhile comes before the 
   t.strictSame(order, ['message', 'deadline'])
 })
 
-test('while the process stands still a quarter of a second counts at most: the rest of the time is left afterwards', async (t) => {
+test('at most 250 ms of an event-loop stall count towards a timeout', async (t) => {
   const deadlines = new Deadlines()
   await met(deadlines, 1)
   const begunMs = now()
@@ -105,14 +105,17 @@ test('while the process stands still a quarter of a second counts at most: the r
   t.ok(tookMs >= 750, `${tookMs} ms`)
 })
 
-test('what begins after a long time at rest has all of its time', async (t) => {
+test('a deadline added after a long idle period gets its full timeout', async (t) => {
   const deadlines = new Deadlines()
   await met(deadlines, 1)
   await new Promise((resolve) => setTimeout(resolve, 300))
   t.ok((await met(deadlines, 30)) >= 30)
 })
 
-/** Some 10 kB go with each of 10,000 deadlines, of which 8 are open at a time. Prints the most that grew old meanwhile. */
+/**
+ * A script that adds and removes 10,000 deadlines, 8 at a time, each referencing about 10 kB. It prints the peak growth
+ * of V8's old generation in bytes.
+ */
 const littering = `
   import { getHeapSpaceStatistics } from 'node:v8'
   import { Alarm, Deadlines } from ${JSON.stringify(new URL(import.meta.resolve('#sdk/time/deadlines.js')).href)}
@@ -142,10 +145,10 @@ const littering = `
   process.exit()
 `
 
-/** A young generation that neither grows nor shrinks: what is kept depends on the deadlines alone. */
+/** Fix the size of V8's young generation, so that the amount of promoted memory depends only on the deadlines. */
 const flags = ['--expose-gc', '--min-semi-space-size=16', '--max-semi-space-size=16', '--input-type=module', '--eval']
 
-test('what removed deadlines leave behind is gone with the young generation', async (t) => {
+test('removed deadlines are collected in the young generation', async (t) => {
   const most = Number(execFileSync(process.execPath, [...flags, littering], { env: {} }))
   t.ok(most < 4_000_000, `${most} bytes of 100 MB were kept`)
 })

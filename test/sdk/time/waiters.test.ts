@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { Waiters } from '#sdk/time/timers.js'
 
-test('who waits goes on when it happens, or when the time is up', async (t) => {
+test('a waiter resumes on notify or after its timeout', async (t) => {
   const waiters = new Waiters()
   const waits = [waiters.wait(), waiters.wait(60_000)]
   waiters.notify()
@@ -13,7 +13,7 @@ test('who waits goes on when it happens, or when the time is up', async (t) => {
   t.ok(performance.now() - begunMs >= 19)
 })
 
-test('what happened before is not waited for, and who comes back for more is woken the next time', async (t) => {
+test('a notify wakes only current waiters, and a caller that waits again is woken by the next one', async (t) => {
   const waiters = new Waiters()
   waiters.notify()
   let woken = 0
