@@ -97,21 +97,20 @@ export class Invalidator {
   }
 
   /** Returns what the answer to a claim says about invalidations. */
-  forClaim({ fetchesMissedCuts }: PeerRequest & { type: 'claim' }): {
-    invalidations: ReplicatedInvalidation[]
-    missedCutsEnd?: number
-  } {
+  forClaim({
+    fetchesMissedCuts,
+  }: PeerRequest & { type: 'claim' }): Pick<PeerReply & { type: 'released' }, 'cuts' | 'missedCutsEnd'> {
     const clears = this.#clearsSince(Number.NEGATIVE_INFINITY)
     const end = this.#context.store.missedInvalidationsEnd
-    if (end === 0) return { invalidations: clears }
-    if (fetchesMissedCuts) return { invalidations: clears, missedCutsEnd: end }
+    if (end === 0) return { cuts: clears }
+    if (fetchesMissedCuts) return { cuts: clears, missedCutsEnd: end }
     const { invalidations } = missedInvalidations(
       this.#context,
       end - 2 * legacyTagInvalidations,
       2 * legacyTagInvalidations,
     )
     return {
-      invalidations: clears.concat(invalidations.slice(-legacyTagInvalidations)).slice(0, invalidationsPerReply),
+      cuts: clears.concat(invalidations.slice(-legacyTagInvalidations)).slice(0, invalidationsPerReply),
     }
   }
 
