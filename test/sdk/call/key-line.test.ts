@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { KeyQueue, type QueuedCall, type WaitResult } from '#sdk/call/key-queue.js'
 
-/** A line with calls by their numbers, and what became of them. */
+/** Creates a per-key queue with numbered calls of the given types, and records what happens to each call. */
 function lineOf(...types: string[]) {
   const calls = types.map((type, number): QueuedCall => ({ number, command: { type } }))
   const seen = { alone: [] as number[], sent: [] as number[], ended: [] as number[], over: 0 }
@@ -22,7 +22,7 @@ function lineOf(...types: string[]) {
   }
 }
 
-test('one write finds the way, and all follow it at once in the order in which they were begun', async (t) => {
+test('one write goes first, and once it succeeds all queued calls are sent together in their original order', async (t) => {
   const { seen, wait, leave } = lineOf('set', 'set', 'get', 'set')
   await wait(0, 3, 1, 2)
   t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 0 })
@@ -31,7 +31,7 @@ test('one write finds the way, and all follow it at once in the order in which t
   t.strictSame(seen, { alone: [0], sent: [1, 2, 3], ended: [], over: 1 })
 })
 
-test('who ends while waiting lets nobody pass, and after a failure the next write goes alone', async (t) => {
+test('a call that ends while queued releases no other call, and after a failure the next write goes first alone', async (t) => {
   const { seen, wait, leave } = lineOf('set', 'set', 'get', 'set', 'set')
   await wait(0, 1, 2, 3, 4)
   await leave(1)
@@ -40,7 +40,7 @@ test('who ends while waiting lets nobody pass, and after a failure the next writ
   t.strictSame(seen, { alone: [0, 2, 3], sent: [], ended: [1], over: 0 })
 })
 
-test('later calls wait for those that follow to a replica, also when these fail there', async (t) => {
+test('later calls wait for the calls that were sent to a replica, even if those fail there', async (t) => {
   const { seen, wait, leave } = lineOf('set', 'set', 'set', 'set')
   await wait(0, 1, 2)
   await leave(0, 'replica')
@@ -50,7 +50,7 @@ test('later calls wait for those that follow to a replica, also when these fail 
   t.strictSame(seen, { alone: [0, 2], sent: [1, 2], ended: [], over: 0 })
 })
 
-test('nobody passes a call of which it is open whether it is sent again', async (t) => {
+test('calls wait behind an earlier call that may still be retried', async (t) => {
   const { seen, enter, wait } = lineOf('increment', 'set')
   enter(0)
   await wait(1)
@@ -59,7 +59,7 @@ test('nobody passes a call of which it is open whether it is sent again', async 
   t.strictSame(seen.alone, [0])
 })
 
-test('nobody waits for a read or a lease', async (t) => {
+test('a read or a lease request does not block the queue', async (t) => {
   for (const type of ['get', 'lease']) {
     const { seen, wait } = lineOf(type)
     await wait(0)

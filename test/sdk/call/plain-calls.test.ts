@@ -4,7 +4,7 @@ import { Ringhold } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 import { smallFleet } from '../small-fleet.ts'
 
-/** Two nodes that leave it to the test to answer for a key space, and a client that does not look at the ring by itself. */
+/** Starts two fake nodes that let the test answer cache-wide requests, and a client with no periodic topology check. */
 async function silentFleet(t: Test) {
   const fleet = await smallFleet(t, 2)
   const asked: { node: string; response: ServerResponse }[] = []
@@ -16,36 +16,36 @@ async function silentFleet(t: Test) {
   const cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   t.teardown(() => cache.destroy())
   const next = async () => {
-    await until(() => asked.length > 0, 'a node is asked')
+    await until(() => asked.length > 0, 'a node receives the request')
     return asked.shift() as (typeof asked)[number]
   }
   return { fleet, cache, next }
 }
 
-test('a silent node is hung up on when the fleet has declared it dead, and another is asked', async (t) => {
+test('a request to an unresponsive node is aborted and retried elsewhere once the node is declared dead', async (t) => {
   const { fleet, cache, next } = await silentFleet(t)
   const count = cache.count()
   const first = await next()
   fleet.node(first.node).status = 'dead'
   const second = await next()
   t.not(second.node, first.node)
-  await until(() => first.response.destroyed, 'the first is hung up on')
+  await until(() => first.response.destroyed, 'the first request is aborted')
   second.response.end('{"count":7}')
   t.equal(await count, 7)
 })
 
-test('a node that is only slow is the only one to be asked', async (t) => {
+test('a request to a slow but alive node is not retried elsewhere', async (t) => {
   const { fleet, cache, next } = await silentFleet(t)
   const cleared = cache.clear()
   const { response } = await next()
   const { refreshes } = cache.stats()
-  await until(() => cache.stats().refreshes >= refreshes + 2, 'the client has looked at the ring')
+  await until(() => cache.stats().refreshes >= refreshes + 2, 'the client has refreshed the topology')
   response.writeHead(204).end()
   await cleared
   t.equal(fleet.requests('DELETE', '/v1/caches'), 1)
 })
 
-test('close lets an invalidation that is under way end', async (t) => {
+test('close waits for an in-flight invalidation', async (t) => {
   const { cache, next } = await silentFleet(t)
   const invalidated = cache.invalidateTag('prices')
   const closed = cache.close({ timeoutMs: patienceMs })
@@ -57,11 +57,11 @@ test('close lets an invalidation that is under way end', async (t) => {
 
 const calls: Record<string, (cache: Ringhold, options?: object) => Promise<unknown>> = {
   count: (cache, options) => cache.count(options),
-  'a look at one node': (cache, options) => cache.getEntry('a', { node: 'node-1', ...options }),
+  'a read from a specific node': (cache, options) => cache.getEntry('a', { node: 'node-1', ...options }),
 }
 
 for (const [name, call] of Object.entries(calls)) {
-  test(`${name} ends when the client is destroyed`, async (t) => {
+  test(`${name} rejects when the client is destroyed`, async (t) => {
     const { cache, next } = await silentFleet(t)
     const rejected = t.rejects(call(cache), { code: 'RINGHOLD_CLOSED' })
     await next()
@@ -69,7 +69,7 @@ for (const [name, call] of Object.entries(calls)) {
     await rejected
   })
 
-  test(`${name} ends with the reason of its signal, and is not sent if that is aborted already`, async (t) => {
+  test(`${name} rejects with its signal's reason, and is not sent if the signal is already aborted`, async (t) => {
     const { fleet, cache, next } = await silentFleet(t)
     const abort = new AbortController()
     const reason = new Error('the page was left')
@@ -81,7 +81,7 @@ for (const [name, call] of Object.entries(calls)) {
     t.equal(fleet.requests('GET', '/v1/caches'), 1)
   })
 
-  test(`${name} keeps its deadline beside a signal`, async (t) => {
+  test(`${name} still times out when it has a signal`, async (t) => {
     const { cache } = await silentFleet(t)
     await t.rejects(call(cache, { signal: new AbortController().signal, timeoutMs: 300 }), { code: 'RINGHOLD_TIMEOUT' })
   })

@@ -9,35 +9,38 @@ import type { Exchange } from '../small-talk.ts'
 const patient = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
 const stored = { type: 'replaced', version: 1, copies: 1 } as const
 
-/** The node answers nothing by itself; what is returned waits for so many commands, and hands them over. */
+/** Makes the node hold all commands unanswered. The returned function waits for `count` commands and returns them. */
 function holdCommands(node: SmallNode): (count: number) => Promise<Exchange[]> {
   const open: Exchange[] = []
   node.onCommand = (exchange) => open.push(exchange) > 0
   return async (count) => {
-    await until(() => open.length >= count, `${count} commands have come`)
+    await until(() => open.length >= count, `${count} commands have arrived`)
     return open.splice(0)
   }
 }
 
-overBoth('writes of one key that were sent back do not wait for the answer of each other', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
-  const values = Array.from({ length: 200 }, (_, at) => `${at}`)
-  const taken = holdCommands(fleet.owner('a'))
-  const writes = Promise.all(values.map((value) => cache.set('a', value)))
-  for (const exchange of await taken(200)) exchange.answer(new RingholdError('RINGHOLD_RING_UNSETTLED'))
-  const first = await taken(1)
-  t.equal(first.length, 1, 'one finds out whether the node takes them now')
-  first[0]?.answer(stored)
-  const others = await taken(199)
-  for (const exchange of others) exchange.answer(stored)
-  await writes
-  const sent = [...first, ...others].map(({ command }) => command.type === 'set' && `${Buffer.from(command.value)}`)
-  t.strictSame(sent, values)
-  t.equal(cache.stats().retries, 200)
-})
+overBoth(
+  'rejected writes to one key are retried as a pipeline after the first retry succeeds',
+  async (t, transport) => {
+    const fleet = await smallFleet(t, 1)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
+    const values = Array.from({ length: 200 }, (_, at) => `${at}`)
+    const taken = holdCommands(fleet.owner('a'))
+    const writes = Promise.all(values.map((value) => cache.set('a', value)))
+    for (const exchange of await taken(200)) exchange.answer(new RingholdError('RINGHOLD_RING_UNSETTLED'))
+    const first = await taken(1)
+    t.equal(first.length, 1, 'only one write tests whether the node accepts writes again')
+    first[0]?.answer(stored)
+    const others = await taken(199)
+    for (const exchange of others) exchange.answer(stored)
+    await writes
+    const sent = [...first, ...others].map(({ command }) => command.type === 'set' && `${Buffer.from(command.value)}`)
+    t.strictSame(sent, values)
+    t.equal(cache.stats().retries, 200)
+  },
+)
 
-overBoth('without streams the very first write has its identity too', async (t, transport) => {
+overBoth('the first write carries an idempotency key even when streams are unavailable', async (t, transport) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.owner('a')
   node.knows = allCapabilities
@@ -52,7 +55,7 @@ overBoth('without streams the very first write has its identity too', async (t, 
   t.strictSame(identified, [true])
 })
 
-test('by requests a node is sent no command that it does not know, until it is upgraded', async (t) => {
+test('the POST transport does not send an unsupported command until the node is upgraded', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.owner('a')
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls, ...patient })
@@ -63,22 +66,22 @@ test('by requests a node is sent no command that it does not know, until it is u
   t.equal(node.requests('POST', '/v1/caches'), 1)
 })
 
-test('a write that probes a node is not overtaken by way of the replica', async (t) => {
+test('a write that probes a half-open circuit is not reordered with a later write sent to the replica', async (t) => {
   const fleet = await smallFleet(t, 2)
   const node = fleet.owner('a')
-  // To answer for the topology would close its breaker.
+  // Drop topology requests, because a successful response would close the node's circuit breaker.
   node.hook = (request) => request.socket.destroy().destroyed
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   const breaker = () => cache.stats().nodes[node.name]?.breaker
   await node.crash()
-  await until(() => cache.get('a').then(() => breaker() === 'open'), 'the node is shut off')
+  await until(() => cache.get('a').then(() => breaker() === 'open'), 'the circuit breaker is open')
   await node.listen(node.port)
-  await until(() => breaker() === 'half-open', 'it may be probed')
+  await until(() => breaker() === 'half-open', 'the circuit breaker is half-open')
   await Promise.all([cache.set('a', 'first'), cache.set('a', 'second')])
   t.equal(await cache.get('a'), 'second')
 })
 
-test('a refusal for good shows the way as an outcome does', async (t) => {
+test('a non-retryable error releases the queued writes just as a success does', async (t) => {
   const fleet = await smallFleet(t, 1)
   const node = fleet.owner('a')
   node.knows = allCapabilities
@@ -91,7 +94,7 @@ test('a refusal for good shows the way as an outcome does', async (t) => {
   await Promise.all(refusals)
 })
 
-test('a refusal after an attempt that may have been executed does not say that nothing happened', async (t) => {
+test('an error after an attempt that may have been executed reports executed as unknown', async (t) => {
   const fleet = await smallFleet(t, 1)
   fleet.owner('a').knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })

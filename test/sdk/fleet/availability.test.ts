@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { Availability, doubtMs } from '#sdk/fleet/health.js'
 
-test('a fleet is away when no node has served for two seconds, and back with the first that does', async (t) => {
+test('a fleet is unavailable after two seconds without a successful command, and available again after the first success', async (t) => {
   const changes: boolean[] = []
   const availability = new Availability((isAway) => changes.push(isAway))
   for (const afterMs of [0, 1, doubtMs - 1]) availability.failed(1_000 + afterMs)
@@ -11,15 +11,15 @@ test('a fleet is away when no node has served for two seconds, and back with the
   t.strictSame(changes, [true])
   availability.served()
   availability.served()
-  t.strictSame(changes, [true, false], 'one for each change')
+  t.strictSame(changes, [true, false], 'each change is reported once')
   t.notOk(availability.isInDoubt)
 })
 
-test('a node that tells the topology and takes no commands does not serve', async (t) => {
+test('a node that serves the topology but rejects commands does not count as available', async (t) => {
   const availability = new Availability(() => {})
   availability.refused(0)
   availability.answered(doubtMs - 1)
   t.ok(availability.isInDoubt)
   availability.answered(doubtMs)
-  t.notOk(availability.isInDoubt, 'until it has not refused any for a while')
+  t.notOk(availability.isInDoubt, 'it counts again once it has rejected no command for a while')
 })

@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { RetryBudget, refillDelayMs, retryCost, tokensMax, tokensPerMs } from '#sdk/call/retry-budget.js'
 import { Breaker, openMs } from '#sdk/fleet/health.js'
 
-test('a breaker opens after three failures in a row and not after three with a success between', async (t) => {
+test('a circuit breaker opens only after three consecutive failures', async (t) => {
   const breaker = new Breaker()
   for (const step of ['fail', 'fail', 'succeed', 'fail', 'fail'])
     step === 'fail' ? breaker.failed(0, 0) : breaker.succeeded()
@@ -12,22 +12,22 @@ test('a breaker opens after three failures in a row and not after three with a s
   t.notOk(breaker.allows(openMs - 1))
 })
 
-test('after a second one probe goes through, and what becomes of it decides', async (t) => {
+test('after one second the breaker allows one probe, whose result closes or reopens it', async (t) => {
   for (const probe of ['succeed', 'fail', 'no answer'] as const) {
     const breaker = new Breaker()
     for (let count = 0; count < 3; count++) breaker.failed(0, 0)
     t.equal(breaker.state(openMs), 'half-open')
     t.ok(breaker.allows(openMs))
     breaker.sent(openMs)
-    t.notOk(breaker.allows(openMs), 'one at a time')
+    t.notOk(breaker.allows(openMs), 'only one probe is allowed at a time')
     if (probe === 'succeed') breaker.succeeded()
     if (probe === 'fail') breaker.failed(openMs, openMs + 10)
     t.equal(breaker.state(openMs + 20), probe === 'succeed' ? 'closed' : 'open')
-    t.ok(breaker.allows(2 * openMs + 10), 'a probe that never reports does not shut a node for ever')
+    t.ok(breaker.allows(2 * openMs + 10), 'a probe that never completes does not block the node forever')
   }
 })
 
-test('retries are paid for by successes: a hundred from the full budget, then one for five successes', async (t) => {
+test('a full retry budget allows 100 retries, and then one retry per five successes', async (t) => {
   const budget = new RetryBudget()
   let retries = 0
   while (budget.take(0)) retries++
@@ -42,7 +42,7 @@ test('retries are paid for by successes: a hundred from the full budget, then on
   t.equal(budget.tokens, tokensMax)
 })
 
-test('a budget that stays short fills by itself, however often it is asked', async (t) => {
+test('an exhausted retry budget refills over time, however often retries are requested', async (t) => {
   const budget = new RetryBudget()
   while (budget.take(0)) t.ok(budget.tokens >= 0)
   let retries = 0
@@ -52,7 +52,7 @@ test('a budget that stays short fills by itself, however often it is asked', asy
   t.equal(retries, (1_000 * tokensPerMs) / retryCost)
 })
 
-test('failures of attempts that were under way together count as one', async (t) => {
+test('failures of concurrent attempts count as one', async (t) => {
   const breaker = new Breaker()
   for (let attempt = 0; attempt < 100; attempt++) breaker.failed(attempt, 200)
   t.equal(breaker.state(200), 'closed')

@@ -46,7 +46,7 @@ test('a command goes to the coordinator, marked as direct', async (t) => {
   t.strictSame(step({}), { type: 'send', node: owner, isDirect: true })
 })
 
-test('when the coordinator failed or is shut off, the next owner is asked, as one that may act in its stead', async (t) => {
+test('a command fails over to the next owner when the coordinator has failed or its circuit is open', async (t) => {
   const next = { type: 'send', node: replica, isDirect: true }
   t.strictSame(step({ failedNodes: [owner] }), next)
   t.strictSame(step({}, { allows: (name) => name !== owner }), next)
@@ -56,7 +56,7 @@ test('a command that must not run twice is never forwarded', async (t) => {
   t.strictSame(step({ failedNodes: [owner] }, { isRepeatable: false }), { type: 'send', node: replica, isDirect: true })
 })
 
-test('a round tries three nodes, then pauses', async (t) => {
+test('a command tries three nodes and then backs off', async (t) => {
   const passed = [owner, replica]
   const third = step({ failedNodes: passed })
   t.match(third, { type: 'send', isDirect: false })
@@ -65,7 +65,7 @@ test('a round tries three nodes, then pauses', async (t) => {
   t.strictSame(step({ failedNodes: [...passed, 'x'] }), { type: 'pause' })
 })
 
-test('where all nodes are shut off, and on an empty ring, there is nobody to send to', async (t) => {
+test('a command backs off when all circuits are open or the ring is empty', async (t) => {
   t.strictSame(step({}, { allows: () => false }), { type: 'pause' })
   t.strictSame(stepOf(routesOf(topologyOf()), { key, isRepeatable: true, attempts: noAttempts }, all), {
     type: 'pause',
@@ -73,7 +73,7 @@ test('where all nodes are shut off, and on an empty ring, there is nobody to sen
   t.strictSame(step({ failedNodes: [owner] }, { allows: (name) => name === owner }), { type: 'pause' })
 })
 
-test('whatever failed and whatever is shut off, a node is never asked that should not be', async (t) => {
+test('a command is never routed to a node that has failed or whose circuit is open', async (t) => {
   const names = fc.subarray(['a', 'b', 'c', 'd', 'e'])
   holds(
     t,
@@ -102,7 +102,7 @@ function decision(failure: Partial<Failure> & { code?: ErrorCode }, situation: S
   )
 }
 
-test('what a failure means, for a command that may run twice and for one that must not', async (t) => {
+test('each kind of failure leads to the right decision for repeatable and non-repeatable commands', async (t) => {
   const rows: [
     what: string,
     failure: Parameters<typeof decision>[0],
@@ -118,8 +118,8 @@ test('what a failure means, for a command that may run twice and for one that mu
     ['forwarding took too long', { code: 'RINGHOLD_OWNER_TIMEOUT' }, 'pause', 'give-up'],
     ['wrong owner', { code: 'RINGHOLD_WRONG_OWNER', ring: 'r2' }, 'refresh', 'refresh'],
     ['the node failed', { code: 'RINGHOLD_INTERNAL' }, 'give-up', 'give-up'],
-    ['no reply of ours', { code: 'RINGHOLD_BAD_REPLY' }, 'give-up', 'give-up'],
-    ['a mistake of the caller', { code: 'RINGHOLD_BAD_TTL' }, 'give-up', 'give-up'],
+    ['an invalid reply', { code: 'RINGHOLD_BAD_REPLY' }, 'give-up', 'give-up'],
+    ['an invalid argument', { code: 'RINGHOLD_BAD_TTL' }, 'give-up', 'give-up'],
   ]
   for (const [what, failure, repeatable, other] of rows) {
     t.equal(decision(failure).type, repeatable, what)
@@ -127,19 +127,19 @@ test('what a failure means, for a command that may run twice and for one that mu
   }
 })
 
-test('what a node says about execution wins over the table', async (t) => {
+test('the executed field from a node overrides the default in the error table', async (t) => {
   const error = new RingholdError('RINGHOLD_OWNER_UNREACHABLE', { executed: 'no' })
   t.equal(decision({ error }, { isRepeatable: false }).type, 'pause')
 })
 
-test('a node that refuses or does not serve is passed by; one that lost the connection is asked once more first', async (t) => {
+test('a node that refuses the connection or is not ready is skipped, and a lost connection is retried once first', async (t) => {
   for (const failure of [{ type: 'refused' }, { code: 'RINGHOLD_NOT_READY' }] as const)
     t.match(decision(failure), { attempts: { failedNodes: [owner] }, refresh: true, isFree: true })
   t.match(decision({ type: 'lost' }), { attempts: { failedNodes: [], retriedNode: owner } })
   t.match(decision({ type: 'lost' }, { attempts: { retriedNode: owner } }), { attempts: { failedNodes: [owner] } })
 })
 
-test('421 is followed for free: at once where the ring is newer already, else after a fetch, and not for ever', async (t) => {
+test('a 421 is retried a limited number of times without using the budget, after a topology refresh if needed', async (t) => {
   const wrong = { code: 'RINGHOLD_WRONG_OWNER', ring: 'r2' } as const
   t.match(decision(wrong, { ringNow: 'r2' }), {
     type: 'resend',
@@ -149,10 +149,14 @@ test('421 is followed for free: at once where the ring is newer already, else af
   })
   t.match(decision(wrong), { type: 'refresh', attempts: { redirects: 1 } })
   t.match(decision(wrong, { attempts: { redirects: redirectsMax } }), { type: 'pause', refresh: true, isFree: true })
-  t.match(decision({ ...wrong, ring: 'r1' }), { type: 'pause' }, 'a node that has the same ring and still refuses')
+  t.match(
+    decision({ ...wrong, ring: 'r1' }),
+    { type: 'pause' },
+    'a 421 from a node with the same ring causes a backoff',
+  )
 })
 
-test('pauses grow, have full jitter and a bound, and a new round begins with the owner', async (t) => {
+test('backoff grows with full jitter up to a limit, and each new round starts at the coordinator', async (t) => {
   const attempts = { ...noAttempts, failedNodes: ['a'], retriedNode: 'b', redirects: 1 }
   t.match(pauseOf(attempts, 1), {
     pauseMs: pauseBaseMs,
@@ -163,7 +167,7 @@ test('pauses grow, have full jitter and a bound, and a new round begins with the
   t.equal(pauseOf(attempts, 0).pauseMs, 0)
 })
 
-test('an overloaded node is left alone for as long as it asks', async (t) => {
+test('a retry waits for the retry-after time of an overloaded node', async (t) => {
   const error = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 3000 })
   t.match(decision({ error }, { random: 0 }), { type: 'pause', pauseMs: 3000, refresh: false })
 })

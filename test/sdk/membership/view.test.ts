@@ -3,7 +3,9 @@ import { test } from 'tap'
 import { compareMembers, isGone, type Member, mergeViews, statuses, type View, winner } from '#sdk/membership/member.js'
 import { holds } from '../../property.ts'
 
-/** Few values for each field, so that records of one name clash in every way. */
+/**
+ * Generates member records with few values per field, so that records for the same name conflict in every possible way.
+ */
 const member: fc.Arbitrary<Member> = fc.record({
   name: fc.constantFrom('node-1', 'node-2', 'node-3'),
   urls: fc.record({
@@ -56,7 +58,7 @@ test('views form a join-semilattice', async (t) => {
   )
 })
 
-test('records that were heard in any order, any number of times, give one view', async (t) => {
+test('the merged view is the same regardless of the order and repetition of records', async (t) => {
   const heard = fc
     .array(member, { maxLength: 12 })
     .chain((records) =>
@@ -76,12 +78,12 @@ test('old gossip never revives a dead member', async (t) => {
     .map(([dead, old]) => [dead, { ...old, name: dead.name }] as const)
   holds(
     t,
-    'whatever else the record says',
+    'the dead record wins regardless of the other fields',
     fc.property(older, ([dead, old]) => winner(dead, old) === dead && winner(old, dead) === dead),
   )
 })
 
-test('the order of records is total: equal only when the same', async (t) => {
+test('member records are totally ordered, and only identical records compare equal', async (t) => {
   const text = ({ urls, ...rest }: Member): string =>
     JSON.stringify([Object.entries(rest).sort(), urls.client, urls.peer])
   holds(

@@ -3,7 +3,7 @@ import { type ErrorEntry, errorOf, errorTable, isErrorCode, problemOf, RingholdE
 
 const entries = Object.entries(errorTable) as [keyof typeof errorTable, ErrorEntry][]
 
-test('every error has a code of the project, a title without a full stop and advice that is a sentence', async (t) => {
+test('every error has a RINGHOLD_ code, a title without a full stop and advice that is a sentence', async (t) => {
   const bad = entries.filter(
     ([code, { title, advice }]) =>
       !/^RINGHOLD_[A-Z]+(_[A-Z]+)*$/.test(code) || !/^[A-Z].*[^.]$/.test(title) || !/^[A-Z].*\.$/.test(advice),
@@ -11,12 +11,12 @@ test('every error has a code of the project, a title without a full stop and adv
   t.strictSame(bad, [])
 })
 
-test('statuses are those of errors, and no two errors look the same', async (t) => {
+test('every status is 4xx or 5xx, and every title is unique', async (t) => {
   t.ok(entries.every(([, { status }]) => status === undefined || (status >= 400 && status < 600)))
   t.equal(new Set(entries.map(([, { title }]) => title)).size, entries.length)
 })
 
-test('a mistake of the caller is not retryable and was not executed', async (t) => {
+test('client errors are not retryable and were not executed', async (t) => {
   const passing = ['RINGHOLD_WRONG_OWNER', 'RINGHOLD_QUOTA_EXCEEDED']
   for (const [code, { status, retryable, executed }] of entries) {
     if (status === undefined || status >= 500 || passing.includes(code)) continue
@@ -24,7 +24,7 @@ test('a mistake of the caller is not retryable and was not executed', async (t) 
   }
 })
 
-test('where a command may have been executed is said of exactly the errors where it may', async (t) => {
+test('only errors after which the command may have run have executed set to unknown', async (t) => {
   const unknown = entries.filter(([, { executed }]) => executed === 'unknown').map(([code]) => code)
   t.strictSame(unknown, [
     'RINGHOLD_INTERNAL',
@@ -39,7 +39,7 @@ test('where a command may have been executed is said of exactly the errors where
   ])
 })
 
-test('an error says what is wrong and what to do, and facts win over the table', async (t) => {
+test('an error message gives the problem and the advice, and explicit facts override the table', async (t) => {
   const plain = new RingholdError('RINGHOLD_TIMEOUT')
   t.equal(plain.message, 'The call timed out. Retry, or raise `timeoutMs`.')
   t.same([plain.name, plain.status, plain.retryable, plain.executed], ['RingholdError', 500, true, 'unknown'])
@@ -49,7 +49,7 @@ test('an error says what is wrong and what to do, and facts win over the table',
   t.same([error.executed, error.cause], ['no', cause])
 })
 
-test('an error survives the journey as a problem body', async (t) => {
+test('an error round-trips through a problem details body', async (t) => {
   for (const [code, { status }] of entries) {
     if (status === undefined) continue
     const sent = new RingholdError(code, { detail: 'what', ring: 'r1', owner: 'node-2', retryAfterMs: 2000 })
@@ -60,7 +60,7 @@ test('an error survives the journey as a problem body', async (t) => {
   }
 })
 
-test('a reply without a known code is RINGHOLD_BAD_REPLY, whatever it is', async (t) => {
+test('any error response without a known code becomes RINGHOLD_BAD_REPLY', async (t) => {
   for (const body of [
     '',
     '{',

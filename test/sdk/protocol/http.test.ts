@@ -1,14 +1,14 @@
 import { test } from 'tap'
 import { errorOf, etagOf, keyPath, parseEtags, problemOf, RingholdError } from '#sdk/protocol/index.js'
 
-test('any key is one path segment, also where a URL parser would leave the route', async (t) => {
+test('every key is encoded as one path segment, including dot segments and reserved characters', async (t) => {
   t.equal(keyPath('default', '..'), '/v1/caches/default/keys/..')
   t.equal(keyPath('default', '%2F/?#'), '/v1/caches/default/keys/%252F%2F%3F%23')
   t.equal(keyPath('default', 'a\0\r\n'), '/v1/caches/default/keys/a%00%0D%0A')
   t.equal(keyPath('default', 'é😀'), '/v1/caches/default/keys/%C3%A9%F0%9F%98%80')
 })
 
-test('the problem of an error reply is read as the error that it names, with what it tells', async (t) => {
+test('a problem details body is parsed into the error with its code and facts', async (t) => {
   const sent = new RingholdError('RINGHOLD_OVERLOADED', { detail: 'full', node: 'n1', retryAfterMs: 2_000 })
   const body = Buffer.from(JSON.stringify(problemOf(sent)))
   const read = errorOf({ status: sent.status, headers: { 'retry-after': '2' }, body })
@@ -16,19 +16,19 @@ test('the problem of an error reply is read as the error that it names, with wha
   t.match(read.facts, { detail: 'full', retryAfterMs: 2_000 })
 })
 
-test('an error reply without a problem of ours is a bad reply', async (t) => {
+test('an error response without a Ringhold problem body becomes RINGHOLD_BAD_REPLY', async (t) => {
   for (const body of ['', '<html>', '[]', 'null', '{"code":"OTHER"}', '{"code":7}']) {
     t.equal(errorOf({ status: 502, headers: {}, body: Buffer.from(body) }).code, 'RINGHOLD_BAD_REPLY', body)
   }
 })
 
-test('the entity tag of a version is read as that version', async (t) => {
+test('a version round-trips through its ETag', async (t) => {
   for (const version of [0, 1, 445_218_096_906_240, Number.MAX_SAFE_INTEGER]) {
     t.strictSame(parseEtags(etagOf(version), 'strong'), [version])
   }
 })
 
-test('entity tags are read by RFC 9110: lists, weak tags, the star, and tags of others as no version', async (t) => {
+test('ETags are parsed as in RFC 9110, including lists, weak tags and *, and foreign tags match no version', async (t) => {
   const other = Number.NaN
   const rows: [text: string, strong: '*' | number[] | undefined, weak: '*' | number[] | undefined][] = [
     ['*', '*', '*'],

@@ -26,7 +26,7 @@ function isUsable(check: (value: unknown) => void, value: unknown, code: string)
   }
 }
 
-test('the length in UTF-8 is counted as Buffer does it, lone surrogates included', async (t) => {
+test('utf8Length matches Buffer.byteLength, even for lone surrogates', async (t) => {
   holds(
     t,
     'lengths',
@@ -34,7 +34,7 @@ test('the length in UTF-8 is counted as Buffer does it, lone surrogates included
   )
 })
 
-test('a text is well-formed when it comes through UTF-8 unchanged', async (t) => {
+test('a string is well-formed exactly when it round-trips through UTF-8', async (t) => {
   holds(
     t,
     'forms',
@@ -42,7 +42,7 @@ test('a text is well-formed when it comes through UTF-8 unchanged', async (t) =>
   )
 })
 
-test('a key is usable when it is 1 to 512 bytes of well-formed UTF-8', async (t) => {
+test('a valid key is 1 to 512 bytes of well-formed UTF-8', async (t) => {
   const rule = (key: string) => {
     const bytes = Buffer.from(key)
     return bytes.length >= 1 && bytes.length <= 512 && bytes.toString() === key
@@ -91,7 +91,7 @@ test('a key is usable when it is 1 to 512 bytes of well-formed UTF-8', async (t)
   }
 })
 
-test('cache names, times to live and content types are checked', async (t) => {
+test('cache names, TTLs and content types are validated', async (t) => {
   for (const name of ['a', '0', 'default', 'a_b-c', 'x'.repeat(64)]) t.doesNotThrow(() => checkCacheName(name))
   for (const name of ['', '-a', '_a', 'A', 'a b', 'a/b', '..', 'é', 'x'.repeat(65), 1, undefined]) {
     t.throws(() => checkCacheName(name), { code: 'RINGHOLD_BAD_CACHE' }, String(name))
@@ -110,7 +110,7 @@ test('cache names, times to live and content types are checked', async (t) => {
   }
 })
 
-test('bytes are UTF-8 when a strict decoder takes them', async (t) => {
+test('isUtf8 accepts exactly the bytes that a strict decoder accepts', async (t) => {
   const decoder = new TextDecoder('utf-8', { fatal: true })
   const isDecodable = (bytes: Uint8Array): boolean => {
     try {
@@ -120,7 +120,7 @@ test('bytes are UTF-8 when a strict decoder takes them', async (t) => {
       return false
     }
   }
-  // Bytes at the borders of the ranges, where mistakes hide.
+  // Use bytes at the boundaries of the UTF-8 ranges, where bugs are most likely.
   const byte = fc.constantFrom(
     0x00,
     0x7f,
@@ -145,14 +145,14 @@ test('bytes are UTF-8 when a strict decoder takes them', async (t) => {
   const bytes = fc.array(byte, { maxLength: 6 }).map((list) => Uint8Array.from(list))
   holds(
     t,
-    'as the decoder has it',
+    'agrees with TextDecoder',
     fc.property(bytes, (each) => isUtf8(each) === isDecodable(each)),
     20_000,
   )
   const text = fc.string({ unit: 'binary' })
   holds(
     t,
-    'every text',
+    'accepts every encoded string',
     fc.property(text, (each) => isUtf8(new TextEncoder().encode(each))),
   )
   for (const wrong of [[], [0xff], Array(513).fill(0x61)]) {

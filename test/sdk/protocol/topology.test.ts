@@ -16,7 +16,7 @@ function read(value: unknown): Topology {
   return readTopology(Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)))
 }
 
-test('alive and suspect members make the ring, the others do not', async (t) => {
+test('only alive and suspect members are on the ring', async (t) => {
   const statuses = ['joining', 'alive', 'suspect', 'leaving', 'dead', 'left']
   const members = statuses.map((status) => ({ ...member, name: status, status }))
   const ring = ringOf(read({ ...topology, members }))
@@ -26,11 +26,11 @@ test('alive and suspect members make the ring, the others do not', async (t) => 
   )
 })
 
-test('fields that a later release adds do no harm', async (t) => {
+test('unknown fields from a later version are accepted', async (t) => {
   t.match(read({ ...topology, more: 1, members: [{ ...member, more: 2 }] }), { node: 'node-1' })
 })
 
-test('what is no topology is RINGHOLD_BAD_REPLY', async (t) => {
+test('an invalid topology throws RINGHOLD_BAD_REPLY', async (t) => {
   const wrong: unknown[] = [
     '',
     '<html>',

@@ -7,7 +7,7 @@ const ringOf = (names: readonly string[], copies = 2): Ring =>
 
 const fullest = (counts: ReadonlyMap<string, number>): number => Math.max(...counts.values())
 
-test('the fullest member coordinates at most 1.05 times the mean, whatever the members are called', async (t) => {
+test('no member coordinates more than 1.05 times the mean number of tokens, for any naming scheme', async (t) => {
   for (const size of [2, 3, 5, 6, 20, 21, 100, 101]) {
     const shares = nameSchemes.map((scheme) => fullest(ringOf(namesBy(scheme, size)).tokensOf()) / (tokenCount / size))
     const worst = Math.max(...shares)
@@ -16,7 +16,7 @@ test('the fullest member coordinates at most 1.05 times the mean, whatever the m
   }
 })
 
-test('the fullest member holds at most 1.05 times the mean as a replica too', async (t) => {
+test('no member holds more than 1.05 times the mean number of tokens at any replica rank', async (t) => {
   for (const size of [5, 20, 100]) {
     const ring = ringOf(
       namesBy((index) => `node-${index}`, size),
@@ -29,13 +29,13 @@ test('the fullest member holds at most 1.05 times the mean as a replica too', as
   }
 })
 
-test('where the mean is a few tokens, the fullest member has the next whole number of them', async (t) => {
+test('with few tokens per member, no member has more than the mean rounded up', async (t) => {
   const ring = ringOf(namesBy((index) => `node-${index}`, 1000))
   t.equal(fullest(ring.tokensOf()), 17, 'mean 16.4 at 1,000 members')
   t.equal(fullest(ring.tokensOf(1)), 17)
 })
 
-test('a million random keys on five members: the fullest holds at most 1.06 times the mean', async (t) => {
+test('with a million random keys on five members, no member holds more than 1.06 times the mean', async (t) => {
   const keys = 1_000_000
   const random = numbersFrom(2026)
   const rings = nameSchemes.slice(0, 5).map((scheme) => ringOf(namesBy(scheme, 5)))

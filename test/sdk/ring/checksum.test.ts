@@ -15,36 +15,36 @@ test('equal rings have equal checksums of 16 hexadecimal digits', async (t) => {
   t.equal(
     new Ring({ ...input, members: [{ ...a, zone: '', weight: 1 }, b, c] }).checksum,
     ring.checksum,
-    'defaults written out',
+    'with explicit defaults',
   )
   t.equal(
     new Ring({ ...input, copies: 3 }).checksum,
     new Ring({ ...input, copies: 9 }).checksum,
-    'as many copies as members',
+    'copies is capped at the number of members',
   )
 })
 
-test('any difference between two rings shows in the checksum', async (t) => {
+test('any difference between two rings changes the checksum', async (t) => {
   const rows: [difference: string, other: RingInput][] = [
     ['seed', { ...input, seed: 2 }],
     ['copies', { ...input, copies: 1 }],
-    ['a member less', { ...input, members: [a, b] }],
-    ['a member more', { ...input, members: [a, b, c, { name: 'd' }] }],
+    ['one member removed', { ...input, members: [a, b] }],
+    ['one member added', { ...input, members: [a, b, c, { name: 'd' }] }],
     ['a name', { ...input, members: [{ name: 'A' }, b, c] }],
     ['a zone', { ...input, members: [{ ...a, zone: 'z' }, b, c] }],
     ['a zone that changes no owner', { ...input, members: [a, { name: 'b', zone: 'y' }, c] }],
     ['a weight', { ...input, members: [a, b, { ...c, weight: 3 }] }],
-    ['nobody', { ...input, members: [] }],
+    ['no members', { ...input, members: [] }],
   ]
   const seen = new Map([[new Ring(input).checksum, 'the ring itself']])
   for (const [difference, other] of rows) {
     const { checksum } = new Ring(other)
-    t.notOk(seen.has(checksum), `${difference} is told from ${seen.get(checksum) ?? 'all before'}`)
+    t.notOk(seen.has(checksum), `${difference}: the checksum differs from ${seen.get(checksum) ?? 'all previous ones'}`)
     seen.set(checksum, difference)
   }
 })
 
-test('a thousand fleets have a thousand checksums', async (t) => {
+test('a thousand different fleets have distinct checksums', async (t) => {
   const checksums = Array.from(
     { length: 1000 },
     (_, index) => new Ring({ members: [{ name: `node-${index}` }], seed: 1 }).checksum,

@@ -20,14 +20,14 @@ const golden = JSON.parse(readFileSync(file, 'utf8')) as Golden
 for (const { title, checksum, vectors, ...input } of golden.rings) {
   test(`golden ring: ${title}`, async (t) => {
     const ring = new Ring(input)
-    t.equal(ring.checksum, checksum, 'checksum, and with it every owner of every token')
+    t.equal(ring.checksum, checksum, 'the checksum, which covers the owners of every token')
     t.equal(vectors.length, golden.keys.length)
     const computed = golden.keys.map((key) => [hash32(key, input.seed), ring.token(key), ring.owners(ring.token(key))])
     t.strictSame(computed, vectors)
   })
 }
 
-test('the golden keys reach from one byte to 512 and from one byte a character to four', async (t) => {
+test('the golden keys cover lengths from 1 to 512 bytes and characters of 1 to 4 bytes', async (t) => {
   const sizes = golden.keys.map((key) => Buffer.byteLength(key))
   t.equal(Math.min(...sizes), 1)
   t.equal(Math.max(...sizes), 512)

@@ -17,7 +17,7 @@ test('the hash is MurmurHash3 x86_32, so that other languages can compute the ri
   for (const [text, seed, hash] of vectors) t.equal(hash32(text, seed), hash, JSON.stringify(text))
 })
 
-test('any text hashes as its UTF-8 bytes do, wherever the characters fall in the four-byte blocks', async (t) => {
+test('a string hashes like its UTF-8 bytes, however its characters align with the four-byte blocks', async (t) => {
   const bytewise = (bytes: Uint8Array, seed: number): number => {
     const padded = new DataView(new ArrayBuffer((bytes.length + 3) & ~3))
     for (const [at, byte] of bytes.entries()) padded.setUint8(at, byte)
@@ -39,11 +39,11 @@ test('any text hashes as its UTF-8 bytes do, wherever the characters fall in the
   holds(t, 'equal to the hash of the bytes', property, 2_000)
 })
 
-test('bytes have the hash and the token of the text that they are the UTF-8 of', async (t) => {
+test('UTF-8 bytes have the same hash and token as the string that they encode', async (t) => {
   const seed = fc.nat({ max: 0xffff_ffff })
   const property = fc.property(fc.string({ unit: 'binary', maxLength: 64 }), seed, (text, number) => {
     const bytes = new TextEncoder().encode(text)
-    // A view of a larger buffer, as keys are.
+    // Also test a view into a larger buffer, which is how the node receives keys.
     const larger = new Uint8Array(bytes.length + 8).fill(7)
     larger.set(bytes, 3)
     const hashes = [bytes, larger.subarray(3, 3 + bytes.length)].map((each) => hash32Bytes(each, number))

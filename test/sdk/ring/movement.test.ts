@@ -4,11 +4,11 @@ import { namesBy, randomSchemes, usualSchemes } from './names.ts'
 
 const ringOf = (names: readonly string[]): Ring => new Ring({ members: names.map((name) => ({ name })), seed: 7 })
 
-/** What a join costs, as multiples of the two things one can call the unavoidable minimum. */
+/** The number of tokens that a join moves, relative to two definitions of the unavoidable minimum. */
 interface Cost {
-  /** Tokens moved by the tokens that the newcomer coordinates afterwards. */
+  /** Tokens moved, divided by the number of tokens that the new member coordinates. */
   readonly byShare: number
-  /** Tokens moved by an exactly even share. */
+  /** Tokens moved, divided by a perfectly even share of the ring. */
   readonly byEvenShare: number
 }
 
@@ -31,7 +31,7 @@ const kinds = [
 ]
 
 for (const { members, bar } of bars) {
-  test(`from ${members} to ${members + 1} members at most ${bar} times what must move does, on average over usual and over random names`, async (t) => {
+  test(`growing from ${members} to ${members + 1} members moves at most ${bar} times the minimum, averaged over common and random names`, async (t) => {
     for (const { kind, schemes } of kinds) {
       const costs = schemes.map((scheme) => {
         const names = namesBy(scheme, members + 1)
@@ -45,14 +45,14 @@ for (const { members, bar } of bars) {
     }
   })
 
-  test(`from ${members} to ${members + 1} members that are named as the launcher names them the bar of ${bar} holds for itself`, async (t) => {
+  test(`growing from ${members} to ${members + 1} members with the launcher's default names moves at most ${bar} times the minimum`, async (t) => {
     const names = namesBy((index) => `node-${index}`, members + 1)
     const { byShare, byEvenShare } = costOfJoin(ringOf(names.slice(0, -1)), ringOf(names), names.at(-1) as string)
     t.ok(byShare <= bar, `by share: ${byShare}`)
     t.ok(byEvenShare <= bar, `by even share: ${byEvenShare}`)
   })
 
-  test(`when one of ${members} leaves, the first replica becomes the owner of at least 97 % of its tokens`, async (t) => {
+  test(`when one of ${members} members leaves, at least 97% of its tokens go to their first replica`, async (t) => {
     for (const { kind, schemes } of kinds) {
       const kept = schemes.map((scheme) => {
         const names = namesBy(scheme, members)
@@ -72,7 +72,7 @@ test('a member that joins and leaves again changes nothing', async (t) => {
   t.equal(ringOf(['a', 'b', 'c', 'd'].filter((name) => name !== 'd')).checksum, before.checksum)
 })
 
-test('taking the hash modulo the number of members, as the naive way, moves about four of five keys where the ring moves one of six', async (t) => {
+test('adding a sixth member moves about one key in six, while modulo hashing moves over 80%', async (t) => {
   const before = ringOf(namesBy((index) => `node-${index}`, 5))
   const after = ringOf(namesBy((index) => `node-${index}`, 6))
   const keys = Array.from({ length: 20_000 }, (_, index) => `key:${index}`)

@@ -8,13 +8,13 @@ test('nothing moves between equal rings', async (t) => {
   t.strictSame(moves(ringOf(), ringOf()), [])
 })
 
-test('the first member takes everything from nobody, and the last leaves it to nobody', async (t) => {
+test('all tokens move when the first member joins or the last member leaves', async (t) => {
   const all = Array.from({ length: tokenCount }, (_, token) => token)
   t.strictSame(moves(ringOf(), ringOf('a')), [{ from: undefined, to: 'a', tokens: all }])
   t.strictSame(moves(ringOf('a'), ringOf()), [{ from: 'a', to: undefined, tokens: all }])
 })
 
-test('a second member takes from the first what it coordinates', async (t) => {
+test('a second member takes all its tokens from the first', async (t) => {
   const after = ringOf('a', 'b')
   const [move, ...others] = moves(ringOf('a'), after)
   t.strictSame(others, [])

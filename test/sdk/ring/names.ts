@@ -1,4 +1,4 @@
-/** Ways in which people name their nodes. The ring has a constant that was chosen with ways like these in mind (scores.ts). */
+/** Common naming schemes for nodes. A constant in the ring's scores.ts was tuned with schemes like these. */
 export const usualSchemes: readonly ((index: number) => string)[] = [
   (index) => `node-${index}`,
   (index) => `node-${index - 1}`,
@@ -22,27 +22,27 @@ export const usualSchemes: readonly ((index: number) => string)[] = [
   (index) => `緩存🧊${index}`,
 ]
 
-/** Random names, which had no part in any choice: what they show is what to expect of names that nobody has tried. */
+/** Random names. They were not used for tuning, so they predict the results for untested names. */
 export const randomSchemes: readonly ((index: number) => string)[] = Array.from(
   { length: 40 },
   (_, salt) => (index: number) => containerId(index * 7_919 + salt),
 )
 
-/** Balance and movement depend on the names alone, so they are judged over all of these. */
+/** All naming schemes. Balance and token movement depend only on member names, so the tests cover many schemes. */
 export const nameSchemes = [...usualSchemes, ...randomSchemes]
 
-/** namesBy gives the first names of a scheme. */
+/** Returns the first `count` names of a scheme. */
 export function namesBy(scheme: (index: number) => string, count: number): string[] {
   return Array.from({ length: count }, (_, index) => scheme(index + 1))
 }
 
-/** Twelve hexadecimal digits, as container engines name their containers. */
+/** Returns twelve hexadecimal digits, like a Docker container ID. */
 function containerId(seed: number): string {
   const random = numbersFrom(seed)
   return Array.from({ length: 12 }, () => Math.floor(random() * 16).toString(16)).join('')
 }
 
-/** numbersFrom returns a generator of evenly spread numbers from 0 up to 1, the same for the same seed (mulberry32). */
+/** Returns a seeded generator of uniform numbers in [0, 1) (mulberry32). */
 export function numbersFrom(seed: number): () => number {
   let state = seed | 0
   return () => {

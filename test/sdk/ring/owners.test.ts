@@ -8,7 +8,7 @@ const every = (ring: Ring, holdsFor: (owners: string[], token: number) => boolea
   return true
 }
 
-test('a ring of nobody has no owners', async (t) => {
+test('an empty ring has no owners', async (t) => {
   const ring = new Ring({ members: [], seed: 1 })
   t.equal(ring.ownersPerToken, 0)
   t.equal(ring.coordinator(0), undefined)
@@ -16,18 +16,18 @@ test('a ring of nobody has no owners', async (t) => {
   t.strictSame([...ring.tokensOf()], [])
 })
 
-test('a single member owns everything, once', async (t) => {
+test('a single member is the only owner of every token', async (t) => {
   const ring = new Ring({ members: [{ name: 'a' }], seed: 1, copies: 3 })
   t.ok(every(ring, (owners) => owners.join() === 'a'))
   t.strictSame([...ring.tokensOf()], [['a', tokenCount]])
 })
 
-test('of two members each is the replica of the other', async (t) => {
+test('with two members, each is the replica of the other', async (t) => {
   const ring = new Ring({ members: [{ name: 'a' }, { name: 'b' }], seed: 1 })
   t.ok(every(ring, (owners) => owners.join() === 'a,b' || owners.join() === 'b,a'))
 })
 
-test('of three members with three copies everybody owns everything, in different orders', async (t) => {
+test('with three members and three copies, every member owns every token, in varying order', async (t) => {
   const ring = new Ring({ members: [{ name: 'a' }, { name: 'b' }, { name: 'c' }], seed: 1, copies: 3 })
   const orders = new Map<string, number>()
   for (let token = 0; token < tokenCount; token++) {
@@ -35,7 +35,7 @@ test('of three members with three copies everybody owns everything, in different
     orders.set(order, (orders.get(order) ?? 0) + 1)
   }
   t.strictSame([...orders.keys()].sort(), ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
-  t.ok(Math.min(...orders.values()) > (tokenCount / 6) * 0.9, 'all six about equally often')
+  t.ok(Math.min(...orders.values()) > (tokenCount / 6) * 0.9, 'all six orders are about equally frequent')
 })
 
 test('a key belongs to the owners of its token', async (t) => {
@@ -48,7 +48,7 @@ test('a key belongs to the owners of its token', async (t) => {
   }
 })
 
-test('the seed moves keys among tokens and leaves the owners of the tokens alone', async (t) => {
+test('the seed changes the tokens of keys but not the owners of tokens', async (t) => {
   const members = [{ name: 'a' }, { name: 'b' }, { name: 'c' }]
   const one = new Ring({ members, seed: seedOfFleet('one') })
   const two = new Ring({ members, seed: seedOfFleet('two') })
@@ -56,7 +56,7 @@ test('the seed moves keys among tokens and leaves the owners of the tokens alone
   t.not(one.token('user:42'), two.token('user:42'))
 })
 
-test('a member of weight three coordinates what three members of weight one would', async (t) => {
+test('a member of weight three coordinates three times as many tokens as one of weight one', async (t) => {
   const ring = new Ring({ members: [{ name: 'a', weight: 3 }, { name: 'b' }, { name: 'c' }, { name: 'd' }], seed: 1 })
   const tokens = ring.tokensOf()
   const even = tokenCount / 6
@@ -64,14 +64,14 @@ test('a member of weight three coordinates what three members of weight one woul
   for (const name of ['b', 'c', 'd']) t.ok(Math.abs((tokens.get(name) as number) / even - 1) <= 0.05, name)
 })
 
-test('a member that grows from weight one to two takes tokens and gives none', async (t) => {
+test('a member whose weight grows from one to two keeps all its tokens', async (t) => {
   const names = ['a', 'b', 'c', 'd', 'e']
   const before = new Ring({ members: names.map((name) => ({ name })), seed: 1 })
   const after = new Ring({ members: names.map((name) => ({ name, weight: name === 'c' ? 2 : 1 })), seed: 1 })
   t.ok(every(before, ([owner], token) => owner !== 'c' || after.coordinator(token) === 'c'))
 })
 
-test('a replica stands in another zone than its coordinator, whenever zones are of one size', async (t) => {
+test('with equally sized zones, a replica is always in a different zone from its coordinator', async (t) => {
   for (const zones of [2, 3, 5]) {
     const members = Array.from({ length: zones * 3 }, (_, at) => ({ name: `node-${at}`, zone: `zone-${at % zones}` }))
     const ring = new Ring({ members, seed: 1 })
@@ -83,7 +83,7 @@ test('a replica stands in another zone than its coordinator, whenever zones are 
   }
 })
 
-test('with three copies in three zones each copy stands in a zone of its own', async (t) => {
+test('with three copies and three zones, each copy is in a different zone', async (t) => {
   const members = Array.from({ length: 9 }, (_, at) => ({ name: `node-${at}`, zone: 'abc'[at % 3] as string }))
   const ring = new Ring({ members, seed: 1, copies: 3 })
   const zoneOf = new Map(members.map(({ name, zone }) => [name, zone]))
@@ -94,7 +94,7 @@ test('with three copies in three zones each copy stands in a zone of its own', a
   t.equal(together, 0)
 })
 
-test('a small zone is not overfilled for the sake of zones', async (t) => {
+test('zone spreading does not overload a small zone', async (t) => {
   const members = [{ name: 'a', zone: 'small' }, ...['b', 'c', 'd', 'e'].map((name) => ({ name, zone: 'large' }))]
   const ring = new Ring({ members, seed: 1 })
   t.ok((ring.tokensOf(1).get('a') as number) <= (tokenCount / 5) * 1.05)
@@ -102,18 +102,21 @@ test('a small zone is not overfilled for the sake of zones', async (t) => {
   const apart = Array.from({ length: tokenCount }, (_, token) => ring.owners(token)).filter(
     ([coordinator, replica]) => zoneOf.get(coordinator as string) !== zoneOf.get(replica as string),
   )
-  t.ok(apart.length >= (tokenCount / 5) * 1.9, 'yet used as far as it has room, and always by its own tokens')
+  t.ok(
+    apart.length >= (tokenCount / 5) * 1.9,
+    'tokens still span both zones as far as the capacity of the small zone allows',
+  )
 })
 
-test('what is no ring is refused', async (t) => {
+test('invalid ring input throws a TypeError', async (t) => {
   const rows: [why: string, members: RingMember[], copies?: number][] = [
-    ['two members of one name', [{ name: 'a' }, { name: 'b' }, { name: 'a' }]],
+    ['duplicate names', [{ name: 'a' }, { name: 'b' }, { name: 'a' }]],
     ['weight zero', [{ name: 'a', weight: 0 }]],
-    ['half a weight', [{ name: 'a', weight: 1.5 }]],
-    ['a weight above the largest', [{ name: 'a', weight: maxWeight + 1 }]],
-    ['no weight at all', [{ name: 'a', weight: Number.NaN }]],
+    ['a fractional weight', [{ name: 'a', weight: 1.5 }]],
+    ['a weight above the maximum', [{ name: 'a', weight: maxWeight + 1 }]],
+    ['a weight of NaN', [{ name: 'a', weight: Number.NaN }]],
     ['no copies', [{ name: 'a' }], 0],
-    ['half a copy', [{ name: 'a' }], 1.5],
+    ['a fractional number of copies', [{ name: 'a' }], 1.5],
     ['more members than tokens', Array.from({ length: maxMembers + 1 }, (_, index) => ({ name: `n${index}` }))],
   ]
   for (const [why, members, copies] of rows) {
@@ -131,7 +134,7 @@ const anyMembers = fc.uniqueArray(
 )
 const anyCopies = fc.integer({ min: 1, max: 4 })
 
-test('every token has as many distinct owners as copies are asked for and members there are', async (t) => {
+test('every token has min(copies, members) distinct owners', async (t) => {
   const property = fc.property(anyMembers, anyCopies, (members, copies) => {
     const ring = new Ring({ members, seed: 1, copies })
     const names = new Set(members.map(({ name }) => name))
@@ -143,13 +146,13 @@ test('every token has as many distinct owners as copies are asked for and member
   holds(t, 'distinct owners, all of them members', property, 150)
 })
 
-test('nobody coordinates more than 1.05 times what its weight stands for', async (t) => {
+test('no member coordinates more than 1.05 times its weighted share', async (t) => {
   const property = fc.property(anyMembers, anyCopies, (members, copies) => {
     const tokens = new Ring({ members, seed: 1, copies }).tokensOf()
     const places = members.reduce((sum, { weight }) => sum + weight, 0)
     return members.every(({ name, weight }) => (tokens.get(name) as number) <= ((tokenCount * weight) / places) * 1.05)
   })
-  holds(t, 'within its room', property, 150)
+  holds(t, 'within its share', property, 150)
 })
 
 test('the order in which members are listed makes no difference', async (t) => {

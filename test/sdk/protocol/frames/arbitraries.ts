@@ -1,4 +1,4 @@
-/** Any command, answer and greeting that the protocol can express. */
+/** fast-check generators for the commands, replies and handshakes of the binary protocol. */
 import fc from 'fast-check'
 import {
   type ByteCommand,
@@ -28,12 +28,12 @@ const maybe = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: und
 const ack = fc.constantFrom('one' as const, 'none' as const, undefined)
 const cache = fc.stringMatching(/^[a-z0-9][a-z0-9_-]{0,63}$/)
 
-/** anyTags are those of an entry. */
+/** Generates the packed tags of an entry. */
 export const anyTags: fc.Arbitrary<Uint8Array> = fc
   .array(fc.string({ unit: 'binary', minLength: 1, maxLength: 64 }), { minLength: 1, maxLength: 128 })
   .map((tags) => packTags(tags) as Uint8Array)
 
-/** anyKey is a key as text. */
+/** Generates string keys. */
 export const anyKey = fc.string({ unit: 'binary', minLength: 1, maxLength: 128 })
 
 export const anyCommand: fc.Arbitrary<ByteCommand> = fc.oneof(

@@ -21,7 +21,7 @@ import { anyCommand, anyOutcome } from './arbitraries.ts'
 const frameBytesMax = 100_000
 const newReader = () => new FrameReader({ frameBytesMax, fault: 'RINGHOLD_BAD_REQUEST' })
 
-/** Everything that a reader finds in the chunks, as plain values. */
+/** Decodes all frames in the chunks into plain values. */
 function framesIn(chunks: readonly Uint8Array[], reader = newReader()): unknown[] {
   const found: unknown[] = []
   const names = new Names()
@@ -38,7 +38,7 @@ function framesIn(chunks: readonly Uint8Array[], reader = newReader()): unknown[
   return found
 }
 
-/** Copies views, which the test would otherwise compare after their buffer was used again. */
+/** Deep-copies a decoded frame, because its byte views become invalid when the reader reuses its buffer. */
 function plain(value: object): object {
   const copyOf = (_key: string, part: unknown) => {
     if (typeof part === 'bigint') return `${part}n`
@@ -61,7 +61,7 @@ const anyStream = fc.array(fc.oneof(anyCommand, anyOutcome), { minLength: 1, max
   return writer.take()
 })
 
-test('wherever a stream is cut, the same frames come out', async (t) => {
+test('a stream decodes to the same frames however it is split into chunks', async (t) => {
   holds(
     t,
     'the same frames',
@@ -76,7 +76,7 @@ test('wherever a stream is cut, the same frames come out', async (t) => {
   t.equal(framesIn([...bytes].map((byte) => Uint8Array.of(byte))).length, 2, 'byte by byte')
 })
 
-test('a frame within one chunk is read where it lies', async (t) => {
+test('a frame that fits in one chunk is read without copying', async (t) => {
   const writer = new FrameWriter()
   const value = new Uint8Array(50)
   writeOutcome(writer, 1, { type: 'hit', value, contentType: 'x/y', version: 1, ttlMs: undefined })
@@ -88,7 +88,7 @@ test('a frame within one chunk is read where it lies', async (t) => {
   t.equal(hit.value.buffer, bytes.buffer)
 })
 
-test('any bytes at all are read or refused with the code of that side, never with another error', async (t) => {
+test('arbitrary bytes are either decoded or rejected with the configured error code', async (t) => {
   const refusedOrRead = (chunks: Uint8Array[]) => {
     try {
       framesIn(chunks)
@@ -102,11 +102,11 @@ test('any bytes at all are read or refused with the code of that side, never wit
     'any bytes',
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => refusedOrRead([bytes])),
   )
-  // A right length, so that what comes behind it is looked at.
+  // Use a valid length prefix, so that the reader goes on to parse the body.
   const anyBody = fc.tuple(fc.integer({ min: 0, max: 40 }), fc.uint8Array({ minLength: 6, maxLength: 200 }))
   holds(
     t,
-    'right length',
+    'valid length',
     fc.property(anyBody, ([type, rest]) => {
       const bytes = new Uint8Array(4 + rest.length)
       bytes[0] = rest.length
@@ -125,7 +125,7 @@ test('any bytes at all are read or refused with the code of that side, never wit
   )
 })
 
-test('a stream that ends within a frame is told from one that ends between two', async (t) => {
+test('finish throws only if the stream ends in the middle of a frame', async (t) => {
   holds(
     t,
     'the end of a stream',
@@ -146,7 +146,7 @@ function endsBetween(bytes: Uint8Array, length: number): boolean {
   return at === length
 }
 
-test('a frame that is announced too long or too short is refused as soon as its length is there', async (t) => {
+test('a frame with an invalid length is rejected as soon as its length prefix arrives', async (t) => {
   for (const length of [0, 5, frameBytesMax + 1, 0x7fff_ffff, 0xffff_ffff]) {
     const bytes = new Uint8Array(4)
     new DataView(bytes.buffer).setUint32(0, length, true)
@@ -155,7 +155,7 @@ test('a frame that is announced too long or too short is refused as soon as its 
   }
 })
 
-test('memory follows what came, not what was announced', async (t) => {
+test('the reader allocates memory for the bytes received, not for the declared length', async (t) => {
   const big = new FrameReader({ frameBytesMax: 0x7fff_ffff, fault: 'RINGHOLD_BAD_REPLY' })
   const before = process.memoryUsage().arrayBuffers
   const bytes = new Uint8Array(20)
@@ -165,7 +165,7 @@ test('memory follows what came, not what was announced', async (t) => {
   t.ok(process.memoryUsage().arrayBuffers - before < 1_000_000)
 })
 
-test('a reader whose chunks are used up keeps nothing of them', async (t) => {
+test('the reader releases a chunk once it has been consumed', async (t) => {
   const writer = new FrameWriter()
   for (let id = 1; id <= 100; id++) writeOutcome(writer, id, { type: 'miss' })
   const reader = newReader()
@@ -176,7 +176,7 @@ test('a reader whose chunks are used up keeps nothing of them', async (t) => {
   t.equal(reader.bytes.length, 0)
 })
 
-test('a large frame in many chunks arrives whole', async (t) => {
+test('a large frame is reassembled from many chunks', async (t) => {
   const value = Uint8Array.from({ length: 1_048_576 }, (_, index) => index * 7)
   const writer = new FrameWriter()
   writeCommand(writer, { type: 'set', cache: 'c', key: 'k', value, contentType: 'x/y' }, { id: 1, isDirect: true })

@@ -21,7 +21,7 @@ const command = fc.record({
   key: fc.string({ minLength: 1, maxLength: 20 }),
 })
 
-test('the keys ahead are those of the frames that are read next, one by one, and reading goes on as if nobody had looked', (t) => {
+test('look-ahead returns the keys of the next frames in order, without affecting the reader', (t) => {
   const property = fc.property(fc.array(command, { minLength: 1, maxLength: 80 }), fc.nat(4_000), (commands, cut) => {
     const { reader, chunks, names } = receive(commands, cut)
     const ahead = new KeysAhead()
@@ -62,7 +62,7 @@ test('the keys ahead are those of the frames that are read next, one by one, and
   t.end()
 })
 
-test('no command within the chunk is left out', async (t) => {
+test('look-ahead finds every remaining command in the chunk', async (t) => {
   const commands = Array.from({ length: 10 }, (_, index) => ({ type: 'get', cache: 'default', key: `k${index}` }))
   const { reader, chunks, names } = receive(commands, 0)
   reader.feed(chunks[0] as Uint8Array)
@@ -73,11 +73,11 @@ test('no command within the chunk is left out', async (t) => {
   ahead.visit(reader, names)
   const keys = ahead.keys.slice(0, ahead.frames).map(({ bytes, from, to }) => text(bytes.subarray(from, to)))
   t.same(keys, ['k1', 'k2', 'k3', 'k4', 'k5', 'k6', 'k7', 'k8', 'k9'])
-  t.ok(ahead.keys[0]?.isAllOf(reader), 'the first is that of the frame in which the reader stands')
+  t.ok(ahead.keys[0]?.isAllOf(reader), 'the first key belongs to the current frame')
   t.notOk(ahead.keys[1]?.isAllOf(reader))
 })
 
-test('bytes that are no frames are left alone', (t) => {
+test('look-ahead tolerates bytes that are not valid frames', (t) => {
   const property = fc.property(fc.uint8Array({ maxLength: 200 }), (junk) => {
     const { reader, chunks, names } = receive([{ type: 'get', cache: 'default', key: 'k' }], 0)
     reader.feed(Buffer.concat([chunks[0] as Uint8Array, junk]))

@@ -33,15 +33,15 @@ const id = fc.nat({ max: 0xffff_ffff })
 function onlyFrame(writer: FrameWriter): FrameReader {
   const reader = new FrameReader({ frameBytesMax: 1e6, fault: 'RINGHOLD_BAD_REQUEST' })
   reader.feed(writer.take())
-  if (!reader.next()) throw new Error('there is no whole frame')
+  if (!reader.next()) throw new Error('the writer does not hold a complete frame')
   return reader
 }
 
-test('every command comes back as it was, with its id and its route', async (t) => {
+test('every command round-trips with its ID and direct flag', async (t) => {
   const names = new Names()
   holds(
     t,
-    'every command comes back',
+    'every command round-trips',
     fc.property(anyCommand, id, fc.boolean(), (command, number, isDirect) => {
       const writer = new FrameWriter(1)
       writeCommand(writer, command, { id: number, isDirect })
@@ -54,11 +54,11 @@ test('every command comes back as it was, with its id and its route', async (t) 
   )
 })
 
-test('a write is followed by which it is and how long it may be begun, where that is told', async (t) => {
+test('a write carries its sequence number and deadline when they are given', async (t) => {
   const sending = { id: 7, isDirect: true, sequence: 2 ** 32 - 1, sentMs: 12_345.6, leftMs: 1_999.5 }
   holds(
     t,
-    'identities travel',
+    'idempotency keys round-trip',
     fc.property(anyCommand, (command) => {
       const writer = new FrameWriter(1)
       writeCommand(writer, command, sending)
@@ -72,11 +72,11 @@ test('a write is followed by which it is and how long it may be begun, where tha
   )
 })
 
-test('keys and values of text travel as their UTF-8 bytes', async (t) => {
+test('string keys and values are encoded as UTF-8', async (t) => {
   const anyText = fc.oneof(fc.string({ unit: 'binary', maxLength: 2_000, size: 'max' }), fc.string({ maxLength: 100 }))
   holds(
     t,
-    'text travels',
+    'strings round-trip',
     fc.property(anyKey, anyText, fc.nat(100), (keyText, valueText, before) => {
       const [key, value] = [keyText, valueText].map((text) => Buffer.from(text).toString()) as [string, string]
       const writer = new FrameWriter(1)
@@ -97,7 +97,7 @@ test('keys and values of text travel as their UTF-8 bytes', async (t) => {
   )
 })
 
-test('every outcome comes back as it was', async (t) => {
+test('every outcome round-trips', async (t) => {
   holds(
     t,
     'every outcome',
@@ -111,7 +111,7 @@ test('every outcome comes back as it was', async (t) => {
   )
 })
 
-test('an outcome that is received without its value says the same, and has its value when asked', async (t) => {
+test('a lazily decoded outcome equals the original, and provides its value on demand', async (t) => {
   holds(
     t,
     'every outcome',
@@ -127,13 +127,13 @@ test('an outcome that is received without its value says the same, and has its v
         assert.deepEqual(found, { ttlMs: undefined, ...outcome })
         const kept = (received as ReceivedHit).kept()
         value.fill(0)
-        assert.deepEqual(kept, { ttlMs: undefined, ...outcome }, 'also when what was received is overwritten')
+        assert.deepEqual(kept, { ttlMs: undefined, ...outcome }, 'the copy survives overwriting the receive buffer')
       }
     }),
   )
 })
 
-test('every error comes back with its code and facts', async (t) => {
+test('every error round-trips with its code and facts', async (t) => {
   holds(
     t,
     'every error',
@@ -149,10 +149,10 @@ test('every error comes back with its code and facts', async (t) => {
   )
 })
 
-test('greetings and news come back as they were; a later release may add to its greeting', async (t) => {
+test('handshake and ring frames round-trip, and extra handshake bytes from a later version are ignored', async (t) => {
   holds(
     t,
-    'greetings',
+    'handshakes',
     fc.property(anyHello, (hello) => {
       const writer = new FrameWriter(1)
       writeHello(writer, hello)
@@ -168,7 +168,7 @@ test('greetings and news come back as they were; a later release may add to its 
   )
 })
 
-test('names are remembered without ever being mixed up', async (t) => {
+test('interned cache names are never confused with each other', async (t) => {
   const names = new Names()
   holds(
     t,
