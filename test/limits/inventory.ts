@@ -159,25 +159,23 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/net/buffer-pool': {
-    'who holds room without progress is evicted when others wait, and not before': ['net/buffer-pools#idleTicksMax'],
+    'a stalled borrower is evicted only when other users wait': ['net/buffer-pools#idleTicksMax'],
   },
   'node/net/buffer-pools': {
-    'a large command waits for room that others hold; small ones do not': ['net/buffer-pools#bytesMax'],
+    'a large command waits for a buffer that others hold, and small commands do not': ['net/buffer-pools#bytesMax'],
   },
   'node/net/listener': {
     'a connection beyond the limit of the listener is closed, and the open ones are still served': [
       'net/listener#connectionsMax',
     ],
-    'who says nothing, or stops in the middle of a request, is cut off in bounded time': [
+    'a client that sends nothing, or stalls within a request, gets 408 and is disconnected': [
       'net/listener#headMs',
       'net/listener#requestMs',
     ],
-    'replies say how long a connection without requests stays, and it is closed then': ['net/listener#silenceMs'],
+    'replies announce the idle timeout, after which the connection is closed': ['net/listener#silenceMs'],
   },
   'node/net/peer-buffer-pool': {
-    'what fits into the block comes from it, and what does not has memory of its own: nobody waits': [
-      'net/peer-buffer-pool#bytesMax',
-    ],
+    'a full pool allocates buffers separately instead of making callers wait': ['net/peer-buffer-pool#bytesMax'],
   },
   'node/peers/gossip-server': {
     'who does not read its answers is not answered any more, and again when it does': [

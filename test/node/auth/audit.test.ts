@@ -21,7 +21,7 @@ test('the first refusal of a kind is logged at once, the others once a minute', 
   t.equal(lines.length, 5)
 })
 
-test('a token is good for its commands a second, and hears when there are more', async (t) => {
+test('an access token is held to its rate limit, and the error says when to retry', async (t) => {
   let now = 0
   const quotas = new Quotas(() => now)
   const pass = { name: 'shop', scope: 'read', caches: new Map(), perSecond: 10 } as const
@@ -36,7 +36,7 @@ test('a token is good for its commands a second, and hears when there are more',
       if (!(retryAfterMs > 0 && retryAfterMs <= 100)) t.fail(`retry after ${retryAfterMs} ms`)
     }
   }
-  t.ok(taken >= 105 && taken <= 110, `${taken} in ten seconds, and what was saved up`)
+  t.ok(taken >= 105 && taken <= 110, `${taken} commands in ten seconds, including the initial burst`)
 })
 
 test('kinds of audit lines beyond the limit are counted as one kind', async (t) => {

@@ -1,4 +1,4 @@
-/** What clients of the SDK meet at nodes that ask for tokens, and speak TLS. */
+/** Tests SDK clients against nodes that require access tokens or TLS. */
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
@@ -31,7 +31,7 @@ async function connect(t: Test, options: RingholdOptions): Promise<Ringhold> {
   return client
 }
 
-/** What each method needs, by itself and in a stream with others. */
+/** The scope that each SDK method requires. */
 const methods: readonly [scope: 'read' | 'write' | 'admin', call: (cache: Cache) => Promise<unknown>][] = [
   ['read', (cache) => cache.get('k')],
   ['read', (cache) => cache.getMany(['k', 'l'])],
@@ -46,7 +46,7 @@ const methods: readonly [scope: 'read' | 'write' | 'admin', call: (cache: Cache)
   ['admin', (cache) => cache.clear()],
 ]
 
-test('each command of a stream and of a request with frames is judged by itself', async (t) => {
+test('each command is authorized separately, over both transports', async (t) => {
   const tokens = join(folderOf(t), 'tokens')
   const scopes = ['none', 'read', 'write', 'admin']
   writeFileSync(tokens, scopes.map((scope) => lineOf(scope, `token-${scope}`, ['admin', `k:${scope}`])).join('\n'))
@@ -65,7 +65,7 @@ test('each command of a stream and of a request with frames is judged by itself'
       })
       await Promise.all(calls)
       await client.set('other', 1)
-      t.equal(await client.get('other'), 1, 'the stream goes on')
+      t.equal(await client.get('other'), 1, 'the connection stays usable')
     }
     const wrong = { nodes: node.clientUrl, transport, timeoutMs: 20_000, connectTimeoutMs: 20_000 }
     await t.rejects(Ringhold.connect(wrong), { code: 'RINGHOLD_UNAUTHORIZED' })
@@ -73,7 +73,7 @@ test('each command of a stream and of a request with frames is judged by itself'
   }
 })
 
-test('a token is replaced under load without a failed call, and a removed one ends its streams', async (t) => {
+test('an access token can be rotated under load without failures, and removing one closes its streams', async (t) => {
   const tokens = join(folderOf(t), 'tokens')
   const [before, after] = [lineOf('before', 'token-1', ['write']), lineOf('after', 'token-2', ['write'])]
   writeFileSync(tokens, before)
@@ -102,7 +102,7 @@ test('a token is replaced under load without a failed call, and a removed one en
   await t.rejects(old.set('old', 2), { code: 'RINGHOLD_UNAUTHORIZED' })
 })
 
-test('a removed token ends whatever goes on with it, and nothing else', async (t) => {
+test('removing an access token ends its streams, subscriptions and long polls, and no others', async (t) => {
   const tokens = join(folderOf(t), 'tokens')
   const lines = ['gone', 'kept'].map((name) => lineOf(name, `token-${name}`, ['read']))
   writeFileSync(tokens, lines.join('\n'))
@@ -126,7 +126,7 @@ test('a removed token ends whatever goes on with it, and nothing else', async (t
     headers: { ...headers, 'content-type': framesContentType },
   })
   slow.write(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
-  await until(() => node.feed.waiting === 2 && node.streams === 1, 'all of them are there')
+  await until(() => node.feed.waiting === 2 && node.streams === 1, 'all connections are open')
 
   writeFileSync(tokens, lines[1] as string)
   await node.gate.files?.look(silent)
@@ -144,7 +144,7 @@ test('a removed token ends whatever goes on with it, and nothing else', async (t
   t.match(Buffer.from((await kept?.read())?.value ?? []).toString(), /pages/)
 })
 
-test('a client speaks TLS with nodes whose authority it trusts', async (t) => {
+test('a client connects over TLS to nodes whose CA it trusts', async (t) => {
   const folder = folderOf(t)
   await makeCertificates(folder, [['n1']])
   const [cert, key, ca] = ['n1.pem', 'n1-key.pem', 'ca.pem'].map((name) => join(folder, name)) as [

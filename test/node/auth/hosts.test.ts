@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { isForeign, isServed } from '#node/auth/hosts.js'
 
-test('a node serves under addresses, names that nobody else can have, and those it was given', async (t) => {
+test('a node accepts IP addresses, private names and configured names as Host', async (t) => {
   const names = new Set(['cache.example.com'])
   const own = ['127.0.0.1:7001', '10.0.0.5', '[::1]:7001', 'localhost:7001', 'LOCALHOST', 'ringhold-1:7000', 'ringhold']
   const given = ['cache.example.com:7001', 'Cache.Example.com.', 'ringhold.shop.svc.cluster.local', 'a.b.internal:1']
@@ -16,7 +16,7 @@ test('a node serves under addresses, names that nobody else can have, and those 
   for (const host of [...foreign, '', 'evil.example:7001:', '[evil.example]']) t.notOk(isServed(host, names), host)
 })
 
-test('only pages of the node itself have its origin', async (t) => {
+test('an Origin is foreign unless it matches the Host header', async (t) => {
   const host = '127.0.0.1:7001'
   t.notOk(isForeign('http://127.0.0.1:7001', host))
   t.notOk(isForeign('https://127.0.0.1:7001', host))

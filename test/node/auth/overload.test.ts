@@ -1,14 +1,17 @@
 import { test } from 'tap'
 import { acceptingMsMax, lateMsMax, Overload, overloadTickMs, requestsMin } from '#node/net/load-shedding.js'
 
-/** Node is an event loop in virtual time. */
+/** Simulates a node's event loop in virtual time. */
 class Node {
   now = 5
   readonly turns = { iteration: 0 }
   readonly overload = new Overload({ loop: this.turns, now: () => this.now })
   #nextBeatAt = this.now + overloadTickMs
 
-  /** take has so many requests come at once, each of which takes so long unless it is sent away, and returns how many were taken. */
+  /**
+   * Runs one event-loop iteration with `requests` requests, and returns how many were accepted. An accepted request
+   * takes `workMs`, and a shed one takes `refusalMs`.
+   */
   take(requests: number, workMs: number, refusalMs = 0): number {
     let taken = 0
     this.turns.iteration++
@@ -44,7 +47,7 @@ test('requests are shed once the event loop stays behind, not for one pause', as
   }
 })
 
-test('with three times as many requests as it has time for, a node goes on answering what it can, and soon', async (t) => {
+test('at three times its capacity, a node keeps most of its throughput and answers promptly', async (t) => {
   const [workMs, refusalMs, durationMs, patienceMs] = [6, 0.5, 60_000, 2_000]
   const node = new Node()
   let [served, longestMs, arrived] = [0, 0, 0]
@@ -54,11 +57,11 @@ test('with three times as many requests as it has time for, a node goes on answe
     arrived += come
     const taken = node.take(come, workMs, refusalMs)
     if (come === 0) node.now++
-    // Who is taken waited for the turn before, and for those in front.
+    // An accepted request waited for the previous iteration and for the requests ahead of it in this one.
     const ms = node.now - begunAt
     if (ms < patienceMs / 2) served += taken
     if (begunAt > durationMs / 2) longestMs = Math.max(longestMs, ms)
   }
   t.ok(served > (0.7 * durationMs) / workMs, `${served} of ${durationMs / workMs}`)
-  t.ok(longestMs < patienceMs / 2, `turns of ${Math.round(longestMs)} ms`)
+  t.ok(longestMs < patienceMs / 2, `iterations of ${Math.round(longestMs)} ms`)
 })

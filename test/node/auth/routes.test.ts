@@ -1,4 +1,4 @@
-/** Every route that a node has, asked with every kind of token. */
+/** Tests every route of a node with every kind of access token. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -26,7 +26,7 @@ async function guarded(t: Test, extra: readonly string[] = []): Promise<{ node: 
 }
 
 interface Need {
-  /** The least scope that is enough; 'none': any token is. */
+  /** The lowest scope that is sufficient. With 'none', any valid access token is. */
   readonly scope: 'none' | 'read' | 'write' | 'admin'
   readonly body?: object
 }
@@ -34,7 +34,9 @@ interface Need {
 const key = '/v1/caches/:cache/keys/:key'
 const any: Need = { scope: 'none' }
 
-/** What each route needs. A route that is missing here fails the test: say what it needs, and whether the node sees to it. */
+/**
+ * The scope that each route requires. A route that is missing here fails the test, so that no new route goes unchecked.
+ */
 const needs: Readonly<Record<string, Need>> = {
   [`GET ${key}`]: { scope: 'read' },
   [`HEAD ${key}`]: { scope: 'read' },
@@ -48,7 +50,7 @@ const needs: Readonly<Record<string, Need>> = {
   'GET /v1/caches/:cache/count': { scope: 'read' },
   'DELETE /v1/caches/:cache/keys': { scope: 'admin' },
   'POST /v1/caches/:cache/tags/:tags/invalidate': { scope: 'write' },
-  // Each command in it is judged by itself.
+  // Each command in a batch is authorized separately.
   'POST /v1/caches/:cache/batch': { scope: 'none', body: { commands: [{ type: 'delete', key: 'k' }] } },
   'POST /v1/commands': any,
   'GET /v1/stream': any,
@@ -74,7 +76,7 @@ async function routesOf(node: CacheNode): Promise<{ method: string; url: string 
   return routes
 }
 
-test('every route refuses who has no token, a wrong one, or too few rights, and changes nothing then', async (t) => {
+test('every route rejects a missing, wrong or insufficient access token without changing anything', async (t) => {
   const { node } = await guarded(t)
   const routes = await routesOf(node)
   t.ok(routes.length > 25)
@@ -107,7 +109,7 @@ test('every route refuses who has no token, a wrong one, or too few rights, and 
     }
     for (const wrong of [undefined, 'Bearer token-nobody', 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
       t.equal(await ask(wrong), 401, `${name} with ${wrong}`)
-    // What goes on for ever says who it takes by the same gate.
+    // Skip the event stream, whose reply never ends. It uses the same authorizer as the other routes.
     if (url === '/v1/events') continue
     const scopes = ['none', 'read', 'write', 'admin']
     for (const scope of scopes.slice(0, scopes.indexOf(need.scope)))
@@ -118,7 +120,7 @@ test('every route refuses who has no token, a wrong one, or too few rights, and 
   }
 })
 
-test('each command of a batch is judged by itself', async (t) => {
+test('each command of a batch is authorized separately', async (t) => {
   const { node } = await guarded(t, [lineOf('shop', 'token-shop', ['read', 'stock:write', '1000/s'])])
   const types = ['get', 'set', 'delete', 'increment', 'touch', 'get-and-touch', 'take']
   const commands = types.map((type) => ({
@@ -139,7 +141,7 @@ test('each command of a batch is judged by itself', async (t) => {
   t.strictSame(await ask('stock'), [404, 201, 404, 201, 404, 404, 404])
 })
 
-test('no web page can talk to a node, by a name of its own or from another origin', async (t) => {
+test('a web page cannot reach a node through DNS rebinding or a cross-origin request', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', hosts: ['cache.example.com'] })
   t.teardown(() => node.cut())
   const ask = async (headers: Record<string, string>, path = '/v1/caches/default/keys/k') =>

@@ -12,7 +12,7 @@ const list = new TokenList(
   ].join('\r\n'),
 )
 
-test('a line gives a token its rights, and what it says of a cache holds there', async (t) => {
+test('each line grants its permissions, and a per-cache scope overrides the general one', async (t) => {
   const may = (pass: Principal | undefined, type: AccessRequest['type'], cache: string) =>
     pass !== undefined && allowed(pass, { type, cache })
   const rows: [pass: Principal | undefined, cache: string, scope: Scope][] = [
@@ -34,7 +34,7 @@ test('a line gives a token its rights, and what it says of a cache holds there',
   t.equal(list.passOf('token-of-reports')?.perSecond, 500)
 })
 
-test('a pass outlives the reading of the file as long as its line stands there', async (t) => {
+test('a principal stays valid across a reload if its line is unchanged', async (t) => {
   const [shop, reports] = [lineOf('shop', 's', ['write']), lineOf('reports', 'r', ['read'])]
   const before = new TokenList(`${shop}\n${reports}`)
   const after = new TokenList(`${lineOf('reports', 'r', ['admin'])}\n${shop}`, before)
@@ -45,7 +45,7 @@ test('a pass outlives the reading of the file as long as its line stands there',
   )
 })
 
-test('a line that is not usable is named', async (t) => {
+test('an invalid line is reported with its number and the reason', async (t) => {
   const hash = `sha256:${'0'.repeat(64)}`
   const rows: [text: string, message: RegExp][] = [
     ['shop write', /line 1: "shop" must be followed by/],

@@ -2,7 +2,10 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { test } from 'tap'
 import { AcceptBacklog, iterationsToRead, waitedMsMin } from '#node/net/load-shedding.js'
 
-/** Plays turns of a tenth of the time that counts as long: `+` is one with a connection. */
+/**
+ * Simulates one event-loop iteration per character, each a tenth of `waitedMsMin` long, and returns whether the backlog
+ * then counts as long. A `+` accepts a connection.
+ */
 async function isLongAfter(turns: string): Promise<boolean> {
   let now = 0
   const backlog = new AcceptBacklog(() => now)
@@ -14,14 +17,14 @@ async function isLongAfter(turns: string): Promise<boolean> {
   return backlog.isLong
 }
 
-test('connections may have waited as long as each turn brings one, however short the turns are', async (t) => {
-  t.notOk(await isLongAfter('+'.repeat(10)), 'a few that come together')
+test('the backlog counts as long while every iteration accepts a connection, however short the iterations are', async (t) => {
+  t.notOk(await isLongAfter('+'.repeat(10)), 'a short burst')
   t.ok(await isLongAfter('+'.repeat(11)))
-  t.ok(await isLongAfter('+'.repeat(1_000)), 'for however long that goes on')
-  t.notOk(await isLongAfter('+++++.'.repeat(20)), 'many, of which none finds many before it')
+  t.ok(await isLongAfter('+'.repeat(1_000)), 'a sustained burst')
+  t.notOk(await isLongAfter('+++++.'.repeat(20)), 'many short bursts with gaps between them')
 })
 
-test('that holds until the last of them has been read', async (t) => {
+test('the backlog stays long until the last accepted connection has been read', async (t) => {
   t.ok(await isLongAfter(`${'+'.repeat(20)}..`))
   t.notOk(await isLongAfter('+'.repeat(20) + '.'.repeat(iterationsToRead)))
 })

@@ -5,9 +5,9 @@ import { holds } from '../../property.ts'
 
 const kib = 1_024
 
-/** A user that notes what it is told. */
+/** A pool user that records the notifications it receives. */
 class Guest implements PoolUser {
-  /** What it wants, and what it has of it. */
+  /** The number of bytes that the user requests. `piece` is the buffer that it holds. */
   wanted = 0
   piece: Uint8Array | undefined
   isTold = false
@@ -20,7 +20,7 @@ class Guest implements PoolUser {
   }
 }
 
-test('what is lent stays within the room, never overlaps, and of those who wait the newest gets it first', async (t) => {
+test('buffers stay within the pool and never overlap, and the newest waiting user is served first', async (t) => {
   const step = fc.tuple(fc.constantFrom('ask', 'give', 'leave'), fc.nat(7), fc.integer({ min: 1, max: 100 * kib }))
   const property = fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
     const room = new BufferPool({ bytes: 100 * kib, spareBytes: 10 * kib, idleTicksMax: 8 })
@@ -36,7 +36,7 @@ test('what is lent stays within the room, never overlaps, and of those who wait 
         guest.wanted = bytes
         if (!ask(room, guest)) queue.push(guest)
       }
-      // Whoever is told takes at once; nobody is told before it is the newest.
+      // A notified user borrows at once. Only the newest waiting user may be notified.
       for (
         let told = guests.find(({ isTold }) => isTold);
         told !== undefined;
@@ -48,7 +48,7 @@ test('what is lent stays within the room, never overlaps, and of those who wait 
       }
       if (room.waiting !== queue.length || !isSound(room, guests)) return false
     }
-    // All that is given back lets all go on: there is no deadlock.
+    // Returning all buffers lets every waiting user proceed, so there is no deadlock.
     for (let rounds = 0; rounds < 100 && room.borrowedBytes + queue.length > 0; rounds++) {
       for (const guest of guests) if (guest.piece !== undefined) giveBack(room, guest)
       while (queue.at(-1)?.isTold) {
@@ -59,16 +59,16 @@ test('what is lent stays within the room, never overlaps, and of those who wait 
     }
     return room.borrowedBytes === 0 && room.waiting === 0
   })
-  holds(t, 'a room under any interleaving', property)
+  holds(t, 'a pool under any interleaving', property)
 })
 
-test('who comes new finds room that is spared from those who wait, and of these the newest goes first', async (t) => {
+test('reserved capacity goes to new arrivals, and waiting users are served newest first', async (t) => {
   const room = new BufferPool({ bytes: 100 * kib, spareBytes: 20 * kib, idleTicksMax: 8 })
   const [first, second, oldest, newest, fresh] = [new Guest(), new Guest(), new Guest(), new Guest(), new Guest()]
   const pieces = [first, second].map((guest) => room.take(48 * kib, guest) as Uint8Array)
   for (const guest of [oldest, newest]) t.equal(room.take(48 * kib, guest), undefined)
   room.give(pieces[0] as Uint8Array)
-  t.notOk(oldest.isTold || newest.isTold, 'it would take what is spared')
+  t.notOk(oldest.isTold || newest.isTold, 'serving a waiting user would use the reserve')
   const piece = room.take(48 * kib, fresh) as Uint8Array
   t.ok(piece)
   room.give(pieces[1] as Uint8Array)
@@ -77,7 +77,7 @@ test('who comes new finds room that is spared from those who wait, and of these 
   t.notOk(oldest.isTold)
 })
 
-test('who holds room without progress is evicted when others wait, and not before', async (t) => {
+test('a stalled borrower is evicted only when other users wait', async (t) => {
   const room = new BufferPool({ bytes: 100 * kib, idleTicksMax: 8 })
   const [idle, busy, other] = [new Guest(), new Guest(), new Guest()]
   const piece = room.take(48 * kib, idle) as Uint8Array
@@ -89,7 +89,7 @@ test('who holds room without progress is evicted when others wait, and not befor
     }
   }
   look(100)
-  t.notOk(idle.isEvicted, 'nobody wants it')
+  t.notOk(idle.isEvicted, 'no user is waiting')
   room.progress(piece)
   room.take(1, other)
   look(5)
@@ -101,7 +101,7 @@ test('who holds room without progress is evicted when others wait, and not befor
   t.ok(other.isTold)
 })
 
-test('the more wait, the sooner it is taken from who makes no progress', async (t) => {
+test('the more users wait, the sooner a stalled borrower is evicted', async (t) => {
   const looksWith = (waiting: number): number => {
     const room = new BufferPool({ bytes: 100 * kib, idleTicksMax: 8 })
     const holder = new Guest()
@@ -114,7 +114,7 @@ test('the more wait, the sooner it is taken from who makes no progress', async (
   t.strictSame([1, 3, 1_000].map(looksWith), [5, 3, 3])
 })
 
-test('what cannot be lent is a mistake of the caller: more than there is, nothing, what was not lent', async (t) => {
+test('borrowing an invalid size, or returning a buffer that is not borrowed, throws a TypeError', async (t) => {
   const room = new BufferPool({ bytes: 100 * kib, idleTicksMax: 8 })
   const guest = new Guest()
   for (const bytes of [0, -1, Number.NaN, 100 * kib + 1]) t.throws(() => room.take(bytes, guest), TypeError)

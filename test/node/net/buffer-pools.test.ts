@@ -1,4 +1,6 @@
-/** Conversations that share the rooms of their node: large commands and large values wait for each other, small ones for nobody. */
+/**
+ * Tests sessions that share a node's buffer pools. Large commands and values wait for buffers, and small ones never do.
+ */
 import fc from 'fast-check'
 import { test } from 'tap'
 import type { BufferPool } from '#node/net/buffer-pool.js'
@@ -17,7 +19,10 @@ const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
 const created: CommandResult = { outcome: { type: 'created', version: 1, copies: 1 }, by: 'n1' }
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
-/** A node whose gets are hits of as many bytes as their keys say, and which remembers the sum of what was set. */
+/**
+ * Returns a fake session handler. A get hits with as many bytes as the number in its key, and a set records the sum of
+ * its value's bytes.
+ */
 function newFace(pools: BufferPools) {
   const sums = new Map<string, number>()
   const hit = (key: string, sink: HitSink) => {
@@ -46,7 +51,7 @@ function newFace(pools: BufferPools) {
   return { handler, sums }
 }
 
-/** A session whose other side is the test, and takes what is sent only when it reads. */
+/** A session with a fake client, whose output stays unsent while `isReading` is false. */
 class Talk {
   readonly listener = new Listener()
   readonly session: Session
@@ -101,7 +106,7 @@ class Talk {
   }
 }
 
-test('a large command waits for room that others hold; small ones do not', async (t) => {
+test('a large command waits for a buffer that others hold, and small commands do not', async (t) => {
   const pools = new BufferPools(0)
   const { handler, sums } = newFace(pools)
   const [first, second, third] = [new Talk(handler), new Talk(handler), new Talk(handler)]
@@ -110,7 +115,7 @@ test('a large command waits for room that others hold; small ones do not', async
   const [a, b] = [bytesOf([commands.set('a', value)]), bytesOf([commands.set('b', value)])]
   first.session.receive(a.slice(0, 500_000))
   second.session.receive(b.slice(0, 500_000))
-  t.ok(second.isPaused, 'it is not read from any more')
+  t.ok(second.isPaused, 'the waiting session is paused')
   t.notOk(first.isPaused)
   third.session.receive(bytesOf([commands.set('c', 'small'), commands.get('5')]))
   t.equal(third.listener.answers.length, 2)
@@ -124,7 +129,7 @@ test('a large command waits for room that others hold; small ones do not', async
   t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
 })
 
-test('a sender that stops within a large command is cut off when others wait for room, and these go on', async (t) => {
+test('a client that stalls within a large command is disconnected when others wait, and they proceed', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const [slow, other] = [new Talk(handler), new Talk(handler)]
@@ -132,7 +137,7 @@ test('a sender that stops within a large command is cut off when others wait for
   const bytes = bytesOf([commands.set('a', new Uint8Array(large))])
   slow.session.receive(bytes.slice(0, 10_000))
   look(pools, 100)
-  t.notOk(slow.isDestroyed, 'as long as nobody waits it may take its time')
+  t.notOk(slow.isDestroyed, 'it may stall while no other session waits')
   slow.session.receive(bytes.slice(10_000, 10_001))
   for (const part of [bytes.slice(0, 10_000), bytes.slice(10_000)]) other.session.receive(part)
   look(pools, 2)
@@ -144,14 +149,14 @@ test('a sender that stops within a large command is cut off when others wait for
   t.equal(pools.commands.borrowedBytes, held)
 })
 
-test('a length that is only announced holds no room', async (t) => {
+test('a frame that only announces a large length borrows no buffer', async (t) => {
   const pools = new BufferPools(0)
   const { session } = new Talk(newFace(pools).handler)
   session.receive(bytesOf([commands.set('a', new Uint8Array(large))]).slice(0, 4_096))
   t.equal(pools.commands.borrowedBytes, 0)
 })
 
-test('a large value waits for room that readers hold who do not read; small ones do not, and the order stays', async (t) => {
+test('a large reply waits for a buffer that a slow client holds, small replies do not, and order is kept', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const [slow, other, third] = [new Talk(handler), new Talk(handler), new Talk(handler)]
@@ -163,7 +168,7 @@ test('a large value waits for room that readers hold who do not read; small ones
   t.strictSame(said(other), ['hit 1'])
   t.ok(other.isPaused)
   third.session.receive(bytesOf(Array.from({ length: 100 }, () => commands.get('1000'))))
-  t.equal(third.listener.answers.length, 100, 'also where they are many')
+  t.equal(third.listener.answers.length, 100, 'even many small replies do not wait')
   slow.read()
   await nextTurn()
   t.strictSame(said(other), ['hit 1', `hit ${large}`, 'hit 2'])
@@ -171,7 +176,7 @@ test('a large value waits for room that readers hold who do not read; small ones
   t.strictSame([pools.replies.borrowedBytes, pools.replies.waiting, pools.unpooledBytes], [held, 0, 0])
 })
 
-test('a reader that does not read is cut off when others wait for its room', async (t) => {
+test('a client that does not read is disconnected when others wait for its buffer', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const [slow, other] = [new Talk(handler), new Talk(handler)]
@@ -185,7 +190,7 @@ test('a reader that does not read is cut off when others wait for its room', asy
   t.strictSame(said(other), [`hit ${large}`])
 })
 
-test('who waits for room and is closed waits no more, and gives back what it has', async (t) => {
+test('a closed session leaves the wait queue and returns its buffer', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const [holder, waiting, last] = [new Talk(handler), new Talk(handler), new Talk(handler)]
@@ -203,7 +208,7 @@ test('who waits for room and is closed waits no more, and gives back what it has
   t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
 })
 
-test('however many readers do not read, what lies ready for them is bounded for all together', async (t) => {
+test('the total unsent output stays bounded however many clients do not read', async (t) => {
   const pools = new BufferPools(0)
   const { handler } = newFace(pools)
   const talks = Array.from({ length: 200 }, () => new Talk(handler))
@@ -213,7 +218,7 @@ test('however many readers do not read, what lies ready for them is bounded for 
     for (let at = 0; at < 20; at++) talk.session.receive(bytesOf(gets.slice(at * 20, at * 20 + 20)))
   }
   const bytes = talks.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0)
-  // 262 kB each would be 52 MB.
+  // At the normal high-water mark of 262 kB per session, the total would be 52 MB.
   t.ok(bytes <= 200 * 90_000, `${bytes} bytes`)
   for (let rounds = 0; rounds < 20; rounds++) {
     for (const talk of talks) talk.read()
@@ -223,7 +228,7 @@ test('however many readers do not read, what lies ready for them is bounded for 
   t.strictSame([pools.replies.borrowedBytes, pools.unpooledBytes], [0, 0])
 })
 
-test('whatever is sent in whatever pieces, and read or not: all is answered, and the bounds are kept', async (t) => {
+test('with any chunking and read pattern, all commands are answered within the memory limits', async (t) => {
   const size = fc.oneof(fc.nat(300), fc.nat(60_000), fc.nat(1_048_576))
   const command = fc.record({ isSet: fc.boolean(), size })
   const script = fc.record({
@@ -271,7 +276,7 @@ test('whatever is sent in whatever pieces, and read or not: all is answered, and
   t.ok(!details.failed, fc.defaultReportMessage(details) ?? '60 runs')
 })
 
-test('a reader with room lends what a frame takes, when more came of it than is kept anyway, and gives it back', async (t) => {
+test('a frame reader borrows a buffer only for a large partial frame, and returns it', async (t) => {
   const lent: number[] = []
   const room = {
     isFull: true,
@@ -289,11 +294,11 @@ test('a reader with room lends what a frame takes, when more came of it than is 
   reader.feed(small.slice(9))
   t.ok(reader.next())
   t.equal(reader.type, frameTypes.set)
-  t.strictSame(lent, [], 'small frames take none')
+  t.strictSame(lent, [], 'small frames borrow nothing')
   t.notOk(reader.next())
   reader.feed(large.slice(0, 20_000))
   t.notOk(reader.next())
-  t.ok(reader.isWaiting, 'it waits with the rest of the chunk')
+  t.ok(reader.isWaiting, 'the reader waits for a buffer')
   room.isFull = false
   t.notOk(reader.next())
   t.notOk(reader.isWaiting)
@@ -308,7 +313,7 @@ function look(pools: BufferPools, times: number): void {
   for (let at = 0; at < times; at++) pools.tick()
 }
 
-/** Takes so much for good that one large thing fits at a time. */
+/** Permanently borrows so much of a pool that only one large buffer still fits. Returns the bytes borrowed. */
 function hold(room: BufferPool): number {
   room.take(room.bytes - 2 * large + 500_000, { onAvailable: () => {}, evicted: () => {} })
   return room.borrowedBytes

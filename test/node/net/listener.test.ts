@@ -6,7 +6,7 @@ import { type Test, test } from 'tap'
 import { connectionsMax, type ListenerTimeouts, newListener } from '#node/net/listener.js'
 import { sendBytes } from '../http/wire.ts'
 
-/** More than the system takes of what nobody reads. */
+/** A reply that is too large for the kernel's socket buffers, so it blocks if the client does not read. */
 const large = Buffer.alloc(32 * 1_048_576)
 
 const patience: ListenerTimeouts = { headMs: 150, requestMs: 300, silenceMs: 60_000, checkMs: 20 }
@@ -36,7 +36,7 @@ function urlOf(app: FastifyInstance): string {
   return `http://127.0.0.1:${(app.server.address() as AddressInfo).port}`
 }
 
-test('a request that came in time is answered, though the process stood still meanwhile', async (t) => {
+test('a request that arrived in time is answered, even if the process was paused', async (t) => {
   const app = await impatientListener(t, {})
   const accepted = once(app.server, 'connection')
   const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
@@ -48,10 +48,10 @@ test('a request that came in time is answered, though the process stood still me
   const [reply] = await once(socket, 'data')
   t.match(String(reply), /^HTTP\/1.1 200 /)
   socket.write('PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n')
-  t.match(String(await once(socket, 'data')), /^HTTP\/1.1 200 /, 'and the connection goes on')
+  t.match(String(await once(socket, 'data')), /^HTTP\/1.1 200 /, 'the connection stays usable')
 })
 
-test('who says nothing, or stops in the middle of a request, is cut off in bounded time', async (t) => {
+test('a client that sends nothing, or stalls within a request, gets 408 and is disconnected', async (t) => {
   const url = await impatient(t)
   const rows: [what: string, bytes: string][] = [
     ['nothing at all', ''],
@@ -64,17 +64,17 @@ test('who says nothing, or stops in the middle of a request, is cut off in bound
   }
 })
 
-test('replies say how long a connection without requests stays, and it is closed then', async (t) => {
+test('replies announce the idle timeout, after which the connection is closed', async (t) => {
   const url = await impatient(t, { silenceMs: 1_000 })
   const asked = 'PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1'
   const begun = performance.now()
   t.match(await sendBytes(url, asked), /^HTTP\/1\.1 200 OK\r\n.*keep-alive: timeout=1\r\n/is)
-  t.ok(performance.now() - begun > 900, 'not before')
+  t.ok(performance.now() - begun > 900, 'not before the timeout')
   const last = await sendBytes(url, asked.replace('Host', 'Connection: close\r\nHost'))
-  t.notMatch(last, /keep-alive/i, 'but for one that ends')
+  t.notMatch(last, /keep-alive/i, 'no Keep-Alive header on a closing connection')
 })
 
-test('who does not read its reply is cut off', async (t) => {
+test('a client that does not read its reply is disconnected', async (t) => {
   const app = await impatientListener(t, { silenceMs: 300 })
   const connection = connect((app.server.address() as AddressInfo).port, '127.0.0.1').pause()
   t.teardown(() => connection.destroy())
@@ -85,10 +85,11 @@ test('who does not read its reply is cut off', async (t) => {
   t.ok(theirs.bytesWritten > 0 && connection.bytesRead < large.length)
 })
 
-test('who reads slowly gets all of its reply, which takes several times the silence', async (t) => {
+test('a slow reader gets its whole reply, even if that takes several idle timeouts', async (t) => {
   const silenceMs = 1_000
   const url = new URL(await impatient(t, { silenceMs }))
-  // By the clock: the system tells what it has sent in pieces of some 1.5 MiB, each of which must take less than the silence.
+  // Pace the reads by time. The kernel reports progress in steps of about 1.5 MiB, and each step must take less than
+  // the idle timeout.
   const bytesPerMs = large.length / (5 * silenceMs)
   const connection = connect(Number(url.port), url.hostname)
   const begun = performance.now()
@@ -107,7 +108,7 @@ test('who reads slowly gets all of its reply, which takes several times the sile
   t.ok(performance.now() - begun > 3 * silenceMs)
 })
 
-test('an error of ours tells nothing of the inside', async (t) => {
+test('an internal error reveals no details', async (t) => {
   const url = await impatient(t)
   const reply = await fetch(`${url}/fails`)
   t.equal(reply.status, 500)
@@ -116,7 +117,7 @@ test('an error of ours tells nothing of the inside', async (t) => {
   t.notMatch(body, /secret/)
 })
 
-test('one address has so many connections at a time, and another place when one of them ends', async (t) => {
+test('connections per address are limited, and closing one frees a slot', async (t) => {
   const refused: string[] = []
   const addressLimit = { connectionsMax: 2, onRefused: (address: string) => refused.push(address) }
   const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), addressLimit })

@@ -3,7 +3,7 @@ import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
 
 const mebibyte = 2 ** 20
 
-test('what fits into the block comes from it, and what does not has memory of its own: nobody waits', async (t) => {
+test('a full pool allocates buffers separately instead of making callers wait', async (t) => {
   const room = new PeerBufferPool(0)
   const pieces = Array.from({ length: 10 }, () => room.take(mebibyte))
   t.equal(room.bytes, 8 * mebibyte)
@@ -11,17 +11,17 @@ test('what fits into the block comes from it, and what does not has memory of it
   t.equal(new Set(pieces.map(({ buffer }) => buffer)).size, 3)
   for (const piece of pieces) room.give(piece)
   t.equal(room.borrowedBytes, 0)
-  t.equal(pieces.filter(({ length }) => length === 0).length, 2, 'memory of their own went back at once')
+  t.equal(pieces.filter(({ length }) => length === 0).length, 2, 'separately allocated buffers are freed at once')
   t.throws(() => room.give(pieces[0] as Uint8Array), TypeError)
   t.throws(() => room.give(new Uint8Array(mebibyte)), TypeError)
 })
 
-test('the block grows with the memory for entries, up to 64 MiB', async (t) => {
+test('the pool grows with the memory for entries, up to 64 MiB', async (t) => {
   const sizes = [64 * mebibyte, 1_024 * mebibyte, 100_000 * mebibyte].map((bytes) => new PeerBufferPool(bytes).bytes)
   t.strictSame(sizes, [8 * mebibyte, 32 * mebibyte, 64 * mebibyte])
 })
 
-test('copies of values are what they were made of; small ones are left to the collector', async (t) => {
+test('copies equal their source, and only large ones are pooled', async (t) => {
   const room = new PeerBufferPool(0)
   for (const [bytes, lent] of [
     [0, 0],
@@ -47,7 +47,7 @@ test('small copies share memory, and none overwrites another', async (t) => {
   t.ok(new Set(copies.map(({ buffer }) => buffer)).size < 10)
 })
 
-test('what a writer borrows doubles while it is little, and grows in steps then', async (t) => {
+test('writer buffers double while they are small, and then grow in fixed steps', async (t) => {
   const { writers } = new PeerBufferPool(0)
   t.strictSame(
     [1, 32_769, 200_000, 262_145, 1_100_000].map((bytes) => writers.take(bytes).length),

@@ -57,13 +57,13 @@ async function ask(port: number, options: RequestOptions = {}): Promise<{ body: 
   return { body: await text(reply), by }
 }
 
-test('who trusts the authority is served, and who does not finds no trust', async (t) => {
+test('a client connects only if it trusts the CA', async (t) => {
   const { port } = await listen(t)
   t.match(await ask(port), { body: 'here', by: 'n1' })
   await t.rejects(ask(port, { ca: [] }))
 })
 
-test('whoever comes without TLS hears what it takes, or is served while a fleet changes over', async (t) => {
+test('a plaintext client gets an explanation, or is served if TLS is optional', async (t) => {
   const asked = 'GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
   const { port } = await listen(t)
   t.match(await sendBytes(`http://127.0.0.1:${port}`, asked), /^HTTP\/1.1 400 .*RINGHOLD_BAD_REQUEST.*https:\/\//s)
@@ -72,20 +72,20 @@ test('whoever comes without TLS hears what it takes, or is served while a fleet 
   t.match(await ask(both.port), { body: 'here' })
 })
 
-test('who says nothing, or stops in the handshake, is cut off in bounded time', async (t) => {
+test('a client that sends nothing, or stalls in the TLS handshake, is disconnected', async (t) => {
   const { port } = await listen(t)
   for (const bytes of ['', '\x16\x03\x01'])
     t.equal(await sendBytes(`http://127.0.0.1:${port}`, Buffer.from(bytes, 'latin1')), '', JSON.stringify(bytes))
 })
 
-test('with mutual TLS a client needs a certificate of the authority', async (t) => {
+test('with mutual TLS, a client needs a certificate signed by the CA', async (t) => {
   const { port } = await listen(t, { isMutual: true })
   const own = { cert: readFileSync(file('client.pem')), key: readFileSync(file('client-key.pem')) }
   t.match(await ask(port, own), { body: 'here' })
   await t.rejects(ask(port))
 })
 
-test('an upgrade that is declined over TLS is answered as a request, with what is pipelined behind', async (t) => {
+test('a declined upgrade over TLS is served as plain HTTP, as are the requests pipelined after it', async (t) => {
   const { port } = await listen(t)
   const socket = connectTls({ host: '127.0.0.1', port, ca: readFileSync(file('ca.pem')) })
   socket.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n')
@@ -93,7 +93,7 @@ test('an upgrade that is declined over TLS is answered as a request, with what i
   t.equal((await text(socket)).split('here').length, 3)
 })
 
-test('a renewed certificate is shown once its key is there too', async (t) => {
+test('a renewed certificate is used once its key has been replaced too', async (t) => {
   const files = { cert: file('own.pem'), key: file('own-key.pem'), ca: undefined }
   copyFileSync(file('n1.pem'), files.cert)
   copyFileSync(file('n1-key.pem'), files.key)
@@ -104,14 +104,14 @@ test('a renewed certificate is shown once its key is there too', async (t) => {
   copyFileSync(file('n2.pem'), files.cert)
   await certificates.files.look(logger)
   await certificates.files.look(logger)
-  t.equal(errors.length, 1, 'told once')
+  t.equal(errors.length, 1, 'the mismatch is logged once')
   t.match(await ask(port), { by: 'n1' })
   copyFileSync(file('n2-key.pem'), files.key)
   await certificates.files.look(logger)
   await until(async () => (await ask(port)).by === 'n2', 'the new certificate')
 })
 
-test('files that are missing or do not fit are told at the start', async (t) => {
+test('missing or mismatched certificate files are reported at startup', async (t) => {
   const row = (cert: string, key: string) => () => new Certificates({ cert: file(cert), key: file(key), ca: undefined })
   t.throws(row('none.pem', 'n1-key.pem'), { code: 'RINGHOLD_BAD_CONFIG', message: /RINGHOLD_TLS_CERT=.*none.pem/ })
   t.throws(row('n1.pem', 'n2-key.pem'), { code: 'RINGHOLD_BAD_CONFIG', message: /RINGHOLD_TLS_KEY/ })

@@ -7,7 +7,7 @@ import { send } from '../http/wire.ts'
 
 const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
 
-/** A listener whose log is kept, with a route that fails. */
+/** Starts a listener with a failing route, and captures its log lines. */
 async function listening(t: Test, level: string) {
   const lines: Record<string, unknown>[] = []
   const log = new Writable({
@@ -24,14 +24,14 @@ async function listening(t: Test, level: string) {
   return { lines, url: await app.listen({ host: '127.0.0.1', port: 0 }) }
 }
 
-test('what is logged about a request has its traceparent, if that is one', async (t) => {
+test('the error log of a request includes its traceparent, if that is well formed', async (t) => {
   const { lines, url } = await listening(t, 'error')
   for (const headers of [{ traceparent }, { traceparent: 'a\\nb' }, {}]) await send(url, { path: '/fail', headers })
   const traces = lines.filter(({ msg }) => msg === 'a request failed').map((line) => line.traceparent)
   t.strictSame(traces, [traceparent, undefined, undefined])
 })
 
-test('with the level debug there is a line for each request of a trace, without its key', async (t) => {
+test('at level debug, each traced request is logged without its key', async (t) => {
   const { lines, url } = await listening(t, 'debug')
   const path = '/v1/caches/sessions/keys/secret?copy=secret'
   await send(url, { path })
