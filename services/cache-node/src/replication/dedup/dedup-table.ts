@@ -2,12 +2,12 @@
  * The deduplication table holds the outcomes of recent writes by their idempotency keys. A write that is retried after
  * a lost reply or a broken connection is answered from here instead of being executed again.
  *
- *      numbers    1, 2, 3 …                in the order in which they were noted; the last ones are kept, in a ring
- *      chains     head ─► number ─► number of the one before with the same head …
+ * Entries are numbered 1, 2, 3 … in insertion order and stored in a ring buffer. They are found through hash chains
+ * that link each entry to the previous one in its bucket.
  *
- * The ring grows while the entry that it would overwrite is younger than `dedupWindowMs`, up to `dedupWritesMax`. A
- * write that leaves the window or the ring raises the floor of its client (sequence-floors.ts), so that its retry is
- * refused and never taken for a new write. The coordinator and the replicas each note a write. The reply to a claim
+ * The buffer grows, up to `dedupWritesMax`, while the entry that it would overwrite is younger than `dedupWindowMs`. A
+ * write that leaves the window or the buffer raises its client's sequence floor (sequence-floors.ts), so that its retry
+ * is refused rather than executed again. The coordinator and the replicas each record a write. The reply to a claim
  * passes the outcomes of its tokens, and all floors, to the next coordinator.
  */
 import { capabilities, type Outcome, type Version } from '@ringhold/sdk/protocol'
@@ -25,21 +25,27 @@ export type DedupSettings = Pick<
 const initialSize = 256
 const checkpointIntervalMs = 1_000
 
-/** The outcomes by their numbers on the wire. 'under way' is not known yet; 'floor' carries a floor in a handover. */
+/**
+ * The outcome types, indexed by their number on the wire. 'in-flight' is a write whose outcome is not known yet, and
+ * 'floor' carries a client's sequence floor to the next coordinator.
+ */
 export const outcomeTypes = ['under way', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
-/** Identity is what a write is known by, however often and on whatever way it comes. */
+/** Identifies a write across retries, whichever node they arrive through. */
 export interface IdempotencyKey {
-  /** The number of the client. */
+  /** The id of the client that sent the write. */
   readonly client: number
-  /** Which of its writes it is; 0: it has no identity. They count up to 2^32 and begin anew. */
+  /**
+   * The client's sequence number for this write, which wraps around at 2^32. 0 means that the write has no idempotency
+   * key.
+   */
   readonly sequence: number
-  /** What its caller hears, where that does not follow from the type and the version. */
+  /** The reply to send to a retry, if it cannot be rebuilt from the outcome type and version. */
   readonly savedReply?: Outcome | undefined
 }
 
-/** Noted is what is known of one write. */
+/** The deduplication table's record of one write. */
 export interface DedupEntry extends IdempotencyKey {
   readonly token: number
   readonly version: Version
@@ -60,11 +66,14 @@ export class DedupTable {
   readonly #sizeMax: number
   readonly #replies: SavedReplies
   readonly #floors = new SequenceFloors()
-  /** How far the numbers had come, and when. Versions tell no age: they leap with the clock of any peer. */
+  /**
+   * Periodic samples of the latest entry number, used to find entries older than the window. Versions cannot give an
+   * entry's age, because any peer's clock can make them jump.
+   */
   readonly #checkpoints: { readonly at: number; readonly last: number }[] = []
-  /** The last number that is older than `dedupWindowMs`. */
+  /** The number of the newest entry that is older than `dedupWindowMs`. */
   #lastOld = 0
-  /** The last number that has raised the floor of its client. */
+  /** The number of the newest entry that has been folded into its client's sequence floor. */
   #lastRetired = 0
 
   constructor(settings: DedupSettings = defaultReplicationSettings) {
@@ -87,12 +96,12 @@ export class DedupTable {
     this.#replies.forget(this.#last - this.#size)
   }
 
-  /** Returns whether a write that `find` does not know may have been executed all the same. */
+  /** Returns whether a write that is not in the table could have been executed and then dropped from it. */
   mayBeForgotten({ client, sequence }: IdempotencyKey): boolean {
     return this.#floors.covers(client, sequence)
   }
 
-  /** find returns the number of a write; 0: it is not known. */
+  /** Returns the entry number of the write with this idempotency key, or 0 if it is not in the table. */
   find({ client, sequence }: IdempotencyKey): number {
     const forgotten = this.#last - this.#size
     let number = this.#heads[this.#headOf(client, sequence)] as number
@@ -104,7 +113,7 @@ export class DedupTable {
     return 0
   }
 
-  /** note keeps a write and returns its number; 0 for one without an identity. */
+  /** Records a write and returns its entry number. Returns 0 if the write has no idempotency key. */
   add(
     { client, sequence, savedReply: answer }: IdempotencyKey,
     token: number,
@@ -122,14 +131,14 @@ export class DedupTable {
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
-    // A count may come with the copy of a later one.
+    // An increment can arrive with the record of a later increment, so use the version in its own reply.
     this.#versions[at] = answer?.type === 'counted' ? answer.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)
     return number
   }
 
-  /** settle says what a write came to; undefined: to nothing, and it may be executed when it comes again. */
+  /** Records the outcome of an in-flight write. Undefined means that it failed, so a retry may execute it again. */
   complete(number: number, type: OutcomeType | undefined): void {
     if (number === 0 || number <= this.#last - this.#size) return
     const at = number & (this.#size - 1)
@@ -155,7 +164,8 @@ export class DedupTable {
     const counts = new Uint32Array(tokenCount)
     const leftOut = new SequenceFloors()
     const forgotten = Math.max(this.#lastOld, this.#last - this.#size)
-    // Tens of thousands are looked at for a few: it is asked seldom, so that the engine hardly gets to know the loop.
+    // This loop scans tens of thousands of entries and runs too rarely for V8 to optimize it, so skip other tokens
+    // early.
     for (let number = this.#last; number > forgotten; number--) {
       const at = number & (this.#size - 1)
       const token = this.#tokens[at] as number
@@ -175,7 +185,7 @@ export class DedupTable {
     return [...entries.reverse(), ...floorEntries(this.#floors), ...floorEntries(leftOut)]
   }
 
-  /** learn takes over what another node knows. */
+  /** Adds the entries and sequence floors that a token's previous coordinator exported. */
   importEntries(others: readonly DedupEntry[]): void {
     for (const other of others) {
       if (other.type === 'floor') this.#floors.raise(other.client, other.sequence)
@@ -219,12 +229,15 @@ export class DedupTable {
   }
 }
 
-/** Returns the part of a handover that a peer with these capabilities can read. */
+/** Returns the exported deduplication entries that a peer with these capabilities can parse. */
 export function readableBy(peerCapabilities: number, entries: readonly DedupEntry[]): readonly DedupEntry[] {
   return (peerCapabilities & capabilities.exactReplies) === 0 ? entries.filter(({ type }) => type !== 'floor') : entries
 }
 
-/** Shortens a handover that does not fit into a message: the older half of its outcomes is replaced by floors. */
+/**
+ * Shortens a list of deduplication entries that does not fit into a message, by replacing its older half with sequence
+ * floors.
+ */
 export function halved(entries: readonly DedupEntry[]): DedupEntry[] {
   const outcomes = entries.filter(({ type }) => type !== 'floor')
   if (outcomes.length === 0) return entries.slice(Math.ceil(entries.length / 2))

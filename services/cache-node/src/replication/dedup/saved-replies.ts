@@ -1,11 +1,13 @@
 /**
- * Kept answers: what the callers of increments, touches and takes heard, by the numbers of their outcomes.
+ * Stores the replies to increments, touches and takes by their entry number in the deduplication table, so that a retry
+ * gets the same reply.
  *
- * Counts and touches come by the hundred thousand, so they lie in columns outside the heap, whose pages take memory once they are written to.
+ * There can be hundreds of thousands of increments and touches, so their replies are kept in off-heap typed arrays,
+ * whose pages use memory only once they are written.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
-/** overheadBytes is the heap memory of one kept take, without its value. */
+/** The heap memory used by the saved reply of one take, excluding its value. */
 export const overheadBytes = 384
 const kinds = { counted: 0, created: 1, touched: 2 } as const
 
@@ -15,16 +17,21 @@ export class SavedReplies {
   #columns: ReplyColumns | undefined
   readonly #others = new Map<number, Outcome>()
   #bytes = 0
-  /** None of the others has a lower number. A Map that is asked for its first entry walks over all that were deleted. */
+  /**
+   * A lower bound on the entry numbers in `#others`. It is tracked separately because asking a Map for its first entry
+   * walks over all deleted ones.
+   */
   #oldest = 0
 
-  /** `size` is the capacity of the deduplication table, and `bytesMax` bounds the taken values. */
+  /**
+   * `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for values returned by takes.
+   */
   constructor(size: number, bytesMax: number) {
     this.#bytesMax = bytesMax
     this.#size = size
   }
 
-  /** keep takes answers in the order of their numbers. */
+  /** Saves a reply. Entry numbers must be passed in increasing order. */
   save(number: number, reply: Outcome): void {
     if (reply.type === 'counted' || reply.type === 'replaced') {
       this.#columns ??= new ReplyColumns(this.#size)
@@ -41,7 +48,7 @@ export class SavedReplies {
     return this.#columns?.get(number, version) ?? this.#others.get(number)
   }
 
-  /** forget frees those up to a number. */
+  /** Frees the saved replies up to and including this entry number. */
   forget(number: number): void {
     while (this.#others.size > 0 && this.#oldest <= number) this.#dropOldest()
   }
@@ -55,7 +62,7 @@ export class SavedReplies {
 class ReplyColumns {
   readonly #numbers: Float64Array
   readonly #values: BigInt64Array
-  /** NaN: it does not expire. */
+  /** The TTL in each saved increment reply, or NaN if the counter does not expire. */
   readonly #ttlsMs: Float64Array
   readonly #kinds: Uint8Array
 

@@ -6,9 +6,12 @@
  * raise theirs first. They have to expire, because sequence numbers have 32 bits and wrap around.
  */
 
-/** The number of clients in one generation. */
+/** The maximum number of clients in one generation of sequence floors. */
 export const floorClientsMax = 16_384
-/** The length of one generation, in milliseconds. No client makes 2^31 calls in a few of these. */
+/**
+ * The length of one generation of sequence floors, in milliseconds. It is short enough that no client can send 2^31
+ * writes while its floor is kept.
+ */
 export const floorKeptMs = 120_000
 
 export interface SequenceFloor {
@@ -21,7 +24,8 @@ export class SequenceFloors {
   #previous = new Map<number, SequenceFloor>()
   #rotateAt: number | undefined
   /**
-   * The floor of the current generation that was used last. Writes come in runs of one client, so this saves lookups.
+   * The most recently used floor of the current generation. Consecutive writes usually come from one client, so this
+   * saves Map lookups.
    */
   #recent: SequenceFloor | undefined
 

@@ -3,24 +3,24 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
-/** Called once. `isComplete` is false if a member went away before it confirmed. */
+/** Called once when a broadcast ends. `isComplete` is false if a member died or left before it confirmed. */
 export type BroadcastDone = (error: RingholdError | undefined, isComplete: boolean) => void
 
 interface Broadcast {
   readonly invalidations: readonly ReplicatedInvalidation[]
   /** The capabilities that each member must have. */
   readonly requiredCapabilities: number
-  /** Whether it goes to all members, including those that join meanwhile. */
+  /** Whether the broadcast goes to all members, including those that join while it is in progress. */
   readonly isToAll: boolean
   readonly addressed: Set<string>
-  /** The members that have not confirmed, and when to retry each; never while a request is in flight. */
+  /** The members that have not confirmed, and when to retry each. The time is Infinity while a request is in flight. */
   readonly pending: Map<string, number>
   readonly dueAt: number
   readonly done: BroadcastDone
   isComplete: boolean
 }
 
-/** How long a broadcast waits: as long as it may take until a silent member is declared dead. */
+/** The timeout of a broadcast, which is long enough for an unresponsive member to be declared dead. */
 export const broadcastMsMax = 10_000
 
 export class Broadcasts {
@@ -43,7 +43,10 @@ export class Broadcasts {
     this.#begin({ invalidations, requiredCapabilities: 0, isToAll: true, done }, this.#context.peers)
   }
 
-  /** Checks that some members have capabilities, by sending them an empty list that requires these. */
+  /**
+   * Checks that the named members have certain capabilities, by sending them an empty invalidation request that
+   * requires those capabilities.
+   */
   checkCapabilities(names: readonly string[], requiredCapabilities: number, done: BroadcastDone): void {
     this.#begin({ invalidations: [], requiredCapabilities, isToAll: false, done }, names)
   }
@@ -81,7 +84,7 @@ export class Broadcasts {
     const { invalidations, requiredCapabilities, isToAll } = broadcast
     broadcast.addressed.add(name)
     broadcast.pending.set(name, Number.POSITIVE_INFINITY)
-    // A joining member has handed nothing to anyone, and may not know the whole ring yet.
+    // Skip the ring check for a joining member, which has handed over no entries and may not know the whole ring yet.
     const checked = isToAll && view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
     this.#context.sendRequest(
       name,

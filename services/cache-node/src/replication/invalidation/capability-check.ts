@@ -1,35 +1,43 @@
 /**
- * Keepers are the members that can keep a kind of entry: during an upgrade some are of a release that would lose or refuse it.
- * So nothing of that kind is written before each of them has said that it can.
+ * Checks that every member supports a feature, such as tags, before an entry that needs it is written. During a rolling
+ * upgrade, nodes of the older version would lose or refuse such entries.
  */
 import type { View } from '@ringhold/sdk/membership'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 
-/** Asks members whether they can; `done` has the error of one that cannot, or did not say. */
+/**
+ * Asks the named members whether they support a feature. `done` receives an error if one does not, or does not reply.
+ */
 type CapabilityQuery = (names: readonly string[], done: (error?: RingholdError) => void) => void
 
-/** How long it is believed that a member cannot. */
+/** How long a failed capability check is cached before the members are asked again. */
 const refusedMs = 1_000
 
 export class CapabilityCheck {
   readonly #context: ReplicationContext
   readonly #feature: string
   readonly #query: CapabilityQuery
-  /** In which incarnation members have said that they can, and the last view of which all had. */
+  /**
+   * The incarnation in which each member confirmed its support. `#confirmedView` is the last view in which all members
+   * had confirmed.
+   */
   readonly #confirmed = new Map<string, number | undefined>()
   #confirmedView: View | undefined
   #isQuerying = false
   #refusal: { readonly error: RingholdError; readonly until: number } | undefined
 
-  /** `what` names what they keep. */
+  /** `feature` is the name of the feature in error messages. */
   constructor(context: ReplicationContext, feature: string, query: CapabilityQuery) {
     this.#context = context
     this.#feature = feature
     this.#query = query
   }
 
-  /** areAll tells whether all members are keepers; false: that is being asked. Throws the error of one that is not. */
+  /**
+   * Returns true if all members support the feature. Otherwise starts asking them and returns false, or throws the
+   * error of a check that failed recently.
+   */
   isConfirmed(): boolean {
     const { view, now } = this.#context
     if (this.#confirmedView === view) return true
@@ -46,7 +54,10 @@ export class CapabilityCheck {
     return areAllConfirmed
   }
 
-  /** ensure asks those that have not said it yet; `done` has the error of one that is no keeper, or did not say. */
+  /**
+   * Asks the members that have not yet confirmed the feature. `done` receives an error if one lacks it or does not
+   * reply.
+   */
   ensure(done: (error?: RingholdError) => void): void {
     const { view } = this.#context
     const unconfirmed = this.#unconfirmed()

@@ -1,22 +1,22 @@
 /**
- * Fetches the tag invalidations that were made while this node was away. Each peer has them in a log, which this node
- * reads page by page and only once: before it coordinates what that peer released, and whenever either has returned.
+ * Fetches the tag invalidations that were made while this node was away. Each peer keeps them in a log, which this node
+ * reads incrementally: before it coordinates tokens that the peer released, and whenever either node has rejoined.
  *
- * Normally only the invalidations that some member missed are read. A process that this node has never seen did not know
- * that this node was missing, as when one side of a partition has restarted. If this node has entries, it therefore also
- * reads that process's whole log once. The log of a node that has just joined is short.
+ * Normally only the invalidations that some member missed are read. But a process that this node has never seen did not
+ * know that this node was missing, as when one side of a partition has restarted. If this node has entries, it
+ * therefore also reads that process's whole log once. The log of a node that has just joined is short.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerReply, PeerRequest, ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
-/** Invalidations in one page, about 120 KB. */
+/** The number of invalidations in one page of the log, about 120 KB. */
 const invalidationsPerPage = 4_096
 
 interface LogReader {
-  /** The process whose log this is. */
+  /** The id of the peer process whose log is being read. */
   readonly instance: string | undefined
-  /** Where the next page begins. */
+  /** The log position at which the next page begins. */
   position: number
   /** The incarnations of the peer and of this node when the log was last read to its end. */
   readUnder: string
@@ -29,11 +29,11 @@ export class CatchUp {
   readonly #context: ReplicationContext
   readonly #apply: (invalidations: readonly ReplicatedInvalidation[]) => void
   readonly #readers = new Map<string, LogReader>()
-  /** Whether some log may have to be read. */
+  /** Whether the next tick must check for peer logs with unread invalidations. */
   #isDue = false
-  /** The process of each member in the last view. */
+  /** The process id of each member in the previous membership view. */
   #instances = new Map<string, string>()
-  /** The processes whose whole logs are still to be read, by name. */
+  /** The read progress for each newly seen peer whose whole log must be read, by member name. */
   readonly #wholeLogs = new Map<string, Pick<LogReader, 'position' | 'retryAt'>>()
 
   constructor(context: ReplicationContext, apply: (invalidations: readonly ReplicatedInvalidation[]) => void) {
@@ -41,7 +41,10 @@ export class CatchUp {
     this.#apply = apply
   }
 
-  /** Calls `done`, perhaps at once, when a peer's log has been read up to `end`. It is not called if the peer goes. */
+  /**
+   * Calls `done`, possibly synchronously, once a peer's log has been read up to `end`. It is never called if the peer
+   * dies or leaves.
+   */
   until(peer: string, end: number, done: () => void): void {
     const reader = this.#readerOf(peer)
     if (reader.position >= end) {
@@ -77,7 +80,7 @@ export class CatchUp {
     }
   }
 
-  /** Answers a peer that reads this node's log. */
+  /** Returns a page of this node's tag invalidation log for a peer. */
   serve({ from, isWholeLog }: PeerRequest & { type: 'missed-cuts' }): PeerReply {
     const { invalidations, position } = missedInvalidations(this.#context, from, invalidationsPerPage, isWholeLog)
     return { type: 'cuts', cuts: invalidations, position }
@@ -137,7 +140,7 @@ export class CatchUp {
     const { now, settings } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined
     if (reply?.type !== 'cuts') {
-      // A node of version 0.1.0 has no such log, and sends its invalidations with every answer to a claim.
+      // A node of version 0.1.0 has no invalidation log, and sends its invalidations with every reply to a claim.
       if (reply?.type === 'refused') reader.readUnder = under
       reader.retryAt = now + settings.claimRetryMs
       this.#isDue = true
@@ -154,7 +157,10 @@ export class CatchUp {
   }
 }
 
-/** Returns up to `max` of the tag invalidations that some member has missed, or of all, as they are sent to a peer. */
+/**
+ * Returns up to `max` tag invalidations from the local log, in the form sent to peers. Without `isWholeLog`, only those
+ * that some member missed are included.
+ */
 export function missedInvalidations(
   { store, now }: ReplicationContext,
   from: number,

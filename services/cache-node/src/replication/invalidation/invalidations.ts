@@ -1,16 +1,16 @@
 /**
- * Invalidates a whole cache, or all entries with a tag, on every node. An invalidation (a `Cut`) says that these entries
- * count as deleted up to a version. Stores check it on every lookup and free the memory later.
+ * Invalidates a whole cache, or all entries with a tag, on every node. An invalidation says that these entries count as
+ * deleted up to a version. Stores check it on every lookup and free the memory later.
  *
  *     phase 1   every node deletes what it holds now, and replies with its clock
  *     phase 2   every node gets the final version, which is above all of those clocks
  *
- * What was acknowledged before the call began is gone on every node when it returns, and does not come back. What is
- * written afterwards stays, because a node that has the invalidation issues higher versions.
+ * Writes that were acknowledged before the call began are gone from every node when it returns, and never reappear.
+ * Later writes are kept, because a node that has the invalidation issues higher versions.
  *
- * If every member confirmed, nothing needs the invalidation once each store has swept its entries. Otherwise it is marked
- * as missed. A node that was away then fetches it before it coordinates anything (catch-up.ts), and a version floor
- * replaces it if it has to be dropped before its grace period ends.
+ * If every member confirmed, the invalidation can be dropped once each store has swept its entries. Otherwise it is
+ * marked as missed. A node that was away then fetches it before it coordinates anything (catch-up.ts), and a version
+ * floor replaces it if it has to be dropped before its grace period ends.
  */
 import { type CommandView, capabilities, defaultLimits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
@@ -20,10 +20,10 @@ import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
 import { CapabilityCheck } from './capability-check.ts'
 import { CatchUp, missedInvalidations } from './catch-up.ts'
 
-/** Cutting is a request to delete everything in a cache, or the entries that have one of some tags. */
+/** A request to delete all entries in a cache, or those that have any of the given tags. */
 export interface InvalidationRequest {
   readonly cache: string
-  /** See tag-hash.ts. */
+  /** The hashes of the tags to invalidate (see `tagHash`). If omitted, the whole cache is cleared. */
   readonly tags?: readonly number[]
   /** The caller's connection. A request that has not begun when it closes is not executed. */
   readonly caller?: CommandView['caller']
@@ -36,21 +36,26 @@ interface QueuedRequest extends InvalidationRequest {
   readonly done: InvalidationCallback
 }
 
-/** Clear is an invalidation of a whole cache that this node remembers. */
+/** A remembered invalidation of a whole cache. */
 interface Clear {
   readonly version: Version
   readonly keptUntil: number
   readonly receivedAt: number
 }
 
-/** Rounds of the two phases in flight. Further requests wait, and then share a round. */
+/**
+ * The maximum number of two-phase invalidation rounds in flight. Further requests wait and are batched into one round.
+ */
 export const invalidationRoundsMax = 8
-/** A round takes no further requests once it has this many invalidations. */
+/** An invalidation round accepts no further requests once it has this many invalidations. */
 const invalidationsPerRound = 4_096
-/** Invalidations in the answer to a claim: what a node of version 0.1.0 can hold of tags, and what the frame can count. */
+/**
+ * Limits on the invalidations in the reply to a claim: the number of tags that a node of version 0.1.0 can hold, and
+ * the largest count that the frame can encode.
+ */
 const legacyTagInvalidations = 32_768
 const invalidationsPerReply = 65_535
-/** For how long a clear is gossiped after it was received. */
+/** How long a node keeps gossiping a cache clear after receiving it. */
 const gossipedMs = 60_000
 
 export class Invalidator {
@@ -77,7 +82,7 @@ export class Invalidator {
     )
   }
 
-  /** Whether nothing is in flight. */
+  /** Whether no invalidation broadcast is in flight. */
   get isQuiet(): boolean {
     return this.#broadcasts.size === 0
   }
@@ -88,7 +93,7 @@ export class Invalidator {
     this.#beginRounds()
   }
 
-  /** Answers a peer that sends invalidations, or asks for those that it missed. */
+  /** Handles a peer's request to apply invalidations, or to read those that it missed. */
   serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
     if (request.type === 'missed-cuts') return this.#catchUp.serve(request)
     this.#apply(request.cuts)
@@ -96,7 +101,7 @@ export class Invalidator {
     return (request.ring ?? checksum) === checksum ? { type: 'noted' } : { type: 'other-ring', ring: checksum }
   }
 
-  /** Returns what the answer to a claim says about invalidations. */
+  /** Returns the invalidation fields of the reply to a claim. */
   forClaim({
     fetchesMissedCuts,
   }: PeerRequest & { type: 'claim' }): Pick<PeerReply & { type: 'released' }, 'cuts' | 'missedCutsEnd'> {
@@ -114,7 +119,10 @@ export class Invalidator {
     }
   }
 
-  /** Applies the invalidations that a peer's answer to a claim names, and then calls `done`, perhaps at once. */
+  /**
+   * Applies the invalidations in a peer's reply to a claim, reads any that this node missed, and then calls `done`,
+   * possibly synchronously.
+   */
   fromClaim(
     peer: string,
     { cuts: invalidations = [], missedCutsEnd = 0 }: PeerReply & { type: 'released' },
@@ -125,8 +133,8 @@ export class Invalidator {
   }
 
   /**
-   * Returns whether all members can store what a command writes; false while they are being asked. Throws
-   * RINGHOLD_UNSUPPORTED if one cannot.
+   * Returns whether all members support the tags and value size of a write, or false while they are still being asked.
+   * Throws RINGHOLD_UNSUPPORTED if one does not.
    */
   isSupportedByAll({ type, tags, value }: CommandView): boolean {
     if (type !== 'set') return true
@@ -184,7 +192,8 @@ export class Invalidator {
       for (const { done } of requests) done(error)
       this.#beginRounds()
     }
-    // An invalidation that one member refuses must not have deleted anything on the others.
+    // Check that all members support invalidations first, so that a refused one has not deleted anything on the other
+    // nodes.
     this.#tagSupport.ensure((unsupported) => {
       if (unsupported !== undefined) return end(unsupported)
       this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
@@ -211,8 +220,9 @@ export class Invalidator {
   }
 
   /**
-   * Applies invalidations that were made without this node. After a partition, the side that made them answers for
-   * them. They must not raise floors on this side, which does not have the other side's writes yet.
+   * Applies invalidations that were made without this node. After a partition, the side that made them is responsible
+   * for delivering them. They must not raise version floors on this side, which does not have the other side's writes
+   * yet.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
     this.#apply(
@@ -226,7 +236,8 @@ export class Invalidator {
     for (const invalidation of invalidations) {
       const { cache, tag, ttlMs, isComing = false } = invalidation
       if (ttlMs <= 0 || (isComing && this.#isFinished(invalidation))) continue
-      // Otherwise an entry that is touched between the two phases would get a version above the final one.
+      // Cover everything up to the local clock. Otherwise an entry that is touched between the two phases would get a
+      // version above the final one.
       const version = isComing ? Math.max(invalidation.version, clock.last) : invalidation.version
       if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
       this.#context.observeVersion(version)
@@ -257,7 +268,7 @@ export class Invalidator {
         ? { version: store.clearedVersion(cache), isComing: false }
         : store.tagInvalidationOf(cache, tag)
     if (known === undefined || known.isComing || known.version < version) return false
-    // The lowest bits of a version name the node that issued it.
+    // The lowest bits of a version identify the node that issued it.
     return known.version % nodeIdsMax === version % nodeIdsMax
   }
 

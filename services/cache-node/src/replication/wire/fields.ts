@@ -1,4 +1,7 @@
-/** The parts that several kinds of message have: who speaks, copies, stamps, digests, sets of tokens. */
+/**
+ * Encodes and decodes the fields that several peer messages share: envelopes, records, key versions, invalidations,
+ * digests and token sets. See layout.ts for the format.
+ */
 import {
   capabilities,
   checkCacheName,
@@ -43,9 +46,9 @@ import type {
 } from './messages.ts'
 
 export const tokenSetBytes = tokenCount / 8
-/** An answer without its value. */
+/** An upper bound on the encoded size of a saved reply, excluding its value. */
 const replyHeadBytesMax = 512
-/** The bit of the type of an outcome that an answer follows. */
+/** The bit in a deduplication entry's type byte that says that a saved reply follows. */
 const savedReplyBit = 128
 
 export function envelopeBytes({ from }: PeerEnvelope): number {
@@ -59,7 +62,7 @@ export function writeEnvelope(writer: FrameWriter, { from, incarnation, clock }:
   writer.latin1(from)
 }
 
-/** How much room an answer takes at most. */
+/** Returns an upper bound on the encoded size of an idempotency key's saved reply. */
 export function savedReplyBytes(idempotencyKey: IdempotencyKey | undefined): number {
   const answer = idempotencyKey?.savedReply
   if (answer === undefined) return 0
@@ -72,13 +75,15 @@ export function recordBytes(record: ReplicatedRecord): number {
   return head + own + savedReplyBytes(record.identity)
 }
 
-/** `knows`: what the other side reads, see capabilities.ts. */
+/**
+ * Encodes a record for a peer, leaving out the fields that `peerCapabilities` does not include (see capabilities.ts).
+ */
 export function writeRecord(writer: FrameWriter, record: ReplicatedRecord, peerCapabilities: number): void {
   const { cache, key, version, ttlMs } = record
   const tags = record.type === 'tombstone' ? undefined : record.tags
   const isLarge = record.type === 'entry' && record.value.length > defaultLimits.valueBytesMax
-  // Who keeps no tags would keep the entry when one of them is invalidated, and who takes no large values would read nothing more.
-  // It is as good as deleted there.
+  // Send a tombstone to a peer that cannot store this entry. Without tag support it would keep the entry after an
+  // invalidation, and without large-value support it would stop reading the connection.
   const needed = (tags === undefined ? 0 : capabilities.cuts) | (isLarge ? capabilities.largeValues : 0)
   if ((peerCapabilities & needed) !== needed) {
     writeRecord(writer, { type: 'tombstone', cache, key, version, ttlMs: ttlMs ?? ttlMsMax }, peerCapabilities)
@@ -95,7 +100,7 @@ export function writeRecord(writer: FrameWriter, record: ReplicatedRecord, peerC
   writer.u16(key.length)
   writer.u32(record.type === 'tombstone' ? 0 : record.value.length)
   writer.u53(version)
-  // Whole milliseconds, never fewer than there are: an entry may not expire early.
+  // Round the TTL up to whole milliseconds, so that the entry never expires early.
   if (ttlMs !== undefined) writer.u53(Math.max(0, Math.ceil(ttlMs)))
   if (idempotencyKey !== undefined) writeIdempotencyKey(writer, idempotencyKey)
   if (idempotencyKey?.savedReply !== undefined) writeSavedReply(writer, idempotencyKey.savedReply)
@@ -111,7 +116,7 @@ function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: Idempote
   writer.u32(sequence)
 }
 
-/** For the frames of answers. */
+/** A scratch writer for the nested frame of a saved reply. */
 const inner = new FrameWriter()
 
 function writeSavedReply(writer: FrameWriter, answer: Outcome): void {
@@ -201,7 +206,10 @@ function parseSavedReply(frame: Uint8Array): Outcome | RingholdError {
   }
 }
 
-/** Fields reads these parts from where a reader stands. Keys and values are views of what was received. */
+/**
+ * Decodes the shared fields of peer messages at a frame reader's current position. Keys and values are views into the
+ * receive buffer.
+ */
 export class FieldReader {
   readonly #reader: FrameReader
   readonly #limits: Limits
@@ -215,7 +223,7 @@ export class FieldReader {
     this.#limits = limits
   }
 
-  /** more tells whether the frame goes on. */
+  /** Whether the current frame has unread bytes. */
   get more(): boolean {
     return this.#reader.at < this.#reader.end
   }
@@ -281,7 +289,7 @@ export class FieldReader {
   }
 
   #savedReply(): Outcome {
-    // A copy: it is kept for longer than what was received.
+    // Copy the bytes, because the saved reply outlives the receive buffer.
     const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
     const answer = parseSavedReply(bytes)
     if (answer instanceof RingholdError) throw this.#reader.bad('it holds no outcome')
@@ -318,7 +326,7 @@ export class FieldReader {
     })
   }
 
-  /** Reads digests up to the end of the frame, and gives each its floor. */
+  /** Reads digests up to the end of the frame, and attaches each token's version floor to its digest. */
   digests(floors: readonly TokenFloor[] = []): TokenDigest[] {
     const floorOf = new Map(floors.map((floor) => [floor.token, floor]))
     const digests: TokenDigest[] = []

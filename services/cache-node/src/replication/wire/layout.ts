@@ -1,50 +1,59 @@
 /**
- * What nodes say to each other about copies, as frames on a stream (sdk/src/protocol/frames has their head). All numbers
- * are little-endian; a u53 is a whole number up to 2^53 − 1 in eight bytes.
+ * The binary format of replication messages between nodes. Frames have the same header as in the client protocol
+ * (sdk/src/protocol/frame-layout.ts). Numbers are little-endian, and a u53 is an integer up to 2^53 − 1 in eight bytes.
  *
- *      every frame   envelope · body             envelope   name chars u8 · incarnation u53 · clock u53 · name
+ * Every frame holds an envelope (name chars u8 · incarnation u53 · clock u53 · name) and then one of these bodies:
  *
- *      command              [client u53] · the frame of a client, whole (flag: failover). When it was sent stands for how far
- *                           below the clock the version is that was reserved for it; 0: none was
- *      answer               the frame of its outcome or error, whole
- *      apply, copies        [cursor u53] · copy …
- *      fetch, evict, stamps [cursor u53] · stamp …            a spot is a stamp of version 0
- *      claim, recall        [checksum chars u8 · checksum] · token set
- *      list, pull           [cursor u53] · bytes at most u32 · token set
- *      compare              digest …
- *      compared             differing u16 · digest … · digest …     so many that differ, then those that are known
- *      compare-blocks       checksum chars u8 · checksum · width u16 · (block u16 · low u32 · high u32) …
- *      compared-blocks      block u16 …
- *      released             [position u53] · [cuts u16 · cut …] · token set · [outcomes u32 · outcome …] · digest …
- *      applied              result u8 …
- *      other-ring           checksum chars u8 · checksum
- *      noted                nothing
- *      scan                 checksum chars u8 · checksum · token u16 · keys at most u32 · cache chars u8 · cache ·
- *                           prefix bytes u16 · prefix · after bytes u16 · after           no bytes: before all keys of the token
- *      scanned              to token u16 · (key bytes u16 · key) …
+ *      command           [client u53] · a complete client frame (flag: failover). Its send time holds the envelope's
+ *                        clock minus the write's reserved version, or 0 if no version was reserved
+ *      answer            the complete frame of the command's outcome or error
+ *      apply, copies     [cursor u53] · record …
+ *      fetch, evict,
+ *      keyVersions       [cursor u53] · key version …              a fetch sends version 0
+ *      claim, reclaim    [checksum chars u8 · checksum] · token set
+ *      list, pull        [cursor u53] · max bytes u32 · token set
+ *      compare           digest …
+ *      compared          differing u16 · digest … · digest …       the differing digests, then the known ones
+ *      compare-buckets   checksum chars u8 · checksum · width u16 · (bucket u16 · low u32 · high u32) …
+ *      compared-buckets  bucket u16 …
+ *      released          [position u53] · [count u16 · invalidation …] · token set · [count u32 · dedup entry …] ·
+ *                        digest …
+ *      applied           result u8 …
+ *      other-ring        checksum chars u8 · checksum
+ *      noted             empty
+ *      scan              checksum chars u8 · checksum · token u16 · max keys u32 · cache chars u8 · cache ·
+ *                        prefix bytes u16 · prefix · after bytes u16 · after      empty after: the token's first key
+ *      scanned           to token u16 · (key bytes u16 · key) …
+ *      cut               [checksum chars u8 · checksum] · invalidation …
+ *      missed-cuts       position u53 · whole log u53
+ *      cuts              position u53 · invalidation …
  *
- *      cut                  cut …
+ * The bodies are made of these fields:
  *
- *      cut        cache chars u8 · cache · flags u8 (see cutFlags) · tag u32 · version u53 · ttl u53
- *      copy       flags u8 · cache chars u8 · content type chars u8 · key bytes u16 · value bytes u32 · version u53 ·
- *                 [ttl u53] · [client u53 · sequence u32] · [answer] · [tags bytes u16 · tags] · cache · key · content type · value
- *      outcome    client u53 · sequence u32 · version u53 · token u16 · type u8 · [answer]        there is one where the type is above 127
- *      answer     bytes u32 · the frame of an outcome
- *      stamp      cache chars u8 · key bytes u16 · version u53 · cache · key
- *      digest     token u16 · entries u32 · low u32 · high u32
- *      token set  bitmap of 2,048 bytes
+ *      invalidation  cache chars u8 · cache · flags u8 (invalidationFlags) · tag u32 · version u53 · ttl u53
+ *      record        flags u8 · cache chars u8 · content type chars u8 · key bytes u16 · value bytes u32 ·
+ *                    version u53 · [ttl u53] · [client u53 · sequence u32] · [saved reply] ·
+ *                    [tags bytes u16 · tags] · cache · key · content type · value
+ *      dedup entry   client u53 · sequence u32 · version u53 · token u16 · type u8 · [saved reply, if type > 127]
+ *      saved reply   bytes u32 · the frame of an outcome
+ *      key version   cache chars u8 · key bytes u16 · version u53 · cache · key
+ *      digest        token u16 · entries u32 · low u32 · high u32
+ *      token set     a bitmap of 2,048 bytes
  *
- * With the flag `floors`, a frame that has digests or is the last page of a list or pull begins with floors u16 · floor …,
- * after its cursor. A floor is token u16 · version u53 · dropped u53 · ttl u32, and belongs to its token's digest.
+ * With the flag `floors`, a frame that has digests or is the last page of a list or pull begins with count u16 · floor
+ * …, after its cursor. A floor is token u16 · version u53 · dropped u53 · ttl u32, and belongs to its token's digest.
  *
- * What is in brackets is there when its flag is set. Lists end with their frame. The id is the asker's and comes back with
- * the reply; replies come in any order.
+ * Fields in brackets are present only if their flag is set. Lists without a count run to the end of the frame. A reply
+ * carries the id of its request, and replies may arrive in any order.
  */
 
-/** messageBytesMax is the longest frame: the stamps of all that a node may have evicted since it told last, and room to spare. */
+/**
+ * The maximum size of a peer frame. It fits the key versions of everything that a node can evict between two eviction
+ * notices, with space to spare.
+ */
 export const messageBytesMax = 16_777_216
 
-/** peerFrames are the numbers of the types on the wire. They never change their meaning. */
+/** The frame type numbers of peer messages. A number's meaning never changes between versions. */
 export const peerFrames = {
   command: 64,
   apply: 65,
@@ -72,7 +81,7 @@ export const peerFrames = {
   cuts: 106,
 } as const
 
-/** Of frames: the flags of what is in brackets, or of what is asked. */
+/** The flag bits of a peer frame's header. They mark optional fields and failover requests. */
 export const frameFlags = {
   cursor: 1,
   failover: 2,
@@ -83,19 +92,19 @@ export const frameFlags = {
   ring: 64,
 } as const
 
-/** Of copies. */
+/** The flag bits of an encoded record. */
 export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
 
-/** Of invalidations. */
+/** The flag bits of an encoded invalidation. */
 export const invalidationFlags = { tag: 1, coming: 2, delivered: 4 } as const
 
 /** The bit in the key length of a listed key that marks a tombstone. */
 export const tombstoneBit = 0x8000
 
-/** results are the numbers of what became of a copy. */
+/** The results of applying a replicated record, indexed by their number on the wire. */
 export const applyResults = ['held', 'too-large', 'full'] as const
 
-/** Bytes of what has a fixed size. */
+/** The sizes in bytes of the fixed-length parts of peer messages. */
 export const invalidationBytes = 22
 export const envelopeHeadBytes = 17
 export const recordHeadBytes = 17

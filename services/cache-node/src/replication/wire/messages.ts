@@ -1,22 +1,22 @@
 /**
- * What nodes ask each other about entries, as plain values. Each request has exactly one reply; the wire is another
- * file's business. Times to live travel as what remains, in milliseconds, so that clocks never matter to expiry.
+ * The replication messages that nodes exchange, as plain values; layout.ts describes their encoding. Each request has
+ * exactly one reply. TTLs are sent as remaining milliseconds, so that clock skew never affects expiry.
  */
 import type { ByteCommand, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
 import type { Digest, StoreInvalidation } from '../../store/store.ts'
 import type { DedupEntry, IdempotencyKey } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 
-/** KeyReference is a key of a cache. Its token follows from the key. */
+/** A key and the name of its cache. The ring token is computed from the key. */
 export interface KeyReference {
   readonly cache: string
   readonly key: Uint8Array
 }
 
-/** Copy is what a node holds of a key, on its way to another. */
+/** A key's entry or tombstone, in the form in which it is sent to another node. */
 export type ReplicatedRecord = KeyReference & {
   readonly version: Version
-  /** Of the write that made it, where that has one and was executed just now. */
+  /** The idempotency key of the write that produced this record. It is set only for recent writes that have one. */
   readonly identity?: IdempotencyKey | undefined
 } & (
     | {
@@ -24,59 +24,70 @@ export type ReplicatedRecord = KeyReference & {
         readonly value: Uint8Array
         readonly contentType: string
         readonly tags?: Uint8Array | undefined
-        /** undefined: it does not expire. */
+        /** The remaining TTL in milliseconds, or undefined if the entry does not expire. */
         readonly ttlMs: number | undefined
       }
-    /** `ttlMs`: what is left of its grace. */
+    /** A deleted key. `ttlMs` is the rest of the tombstone's grace period. */
     | { readonly type: 'tombstone'; readonly ttlMs: number }
   )
 
-/** KeyVersion is a key and the version that it has, of an entry or a tombstone. */
+/** A key and the version of its entry or tombstone. */
 export type KeyVersion = KeyReference & {
   readonly version: Version
-  /** Set in lists only, and only for peers that know version floors. */
+  /**
+   * Whether the key is deleted. It is set only in replies to 'list', and only for peers that support version floors.
+   */
   readonly isTombstone?: boolean
 }
 
-/** TokenFloor says that a node has dropped deletion records of a token. See floor-exchange.ts. */
+/** A version floor, which says that a node has dropped deletion records of a token. See floor-exchange.ts. */
 export interface TokenFloor {
   readonly token: number
   /** An entry below this version that the node does not hold has been deleted. 0 if its copy was never complete. */
   readonly version: Version
   /** Deletion records below this version may be missing. It is at least `version`. */
   readonly dropped: Version
-  /** How long the floor lasts. */
+  /** The remaining lifetime of the floor in milliseconds. */
   readonly ttlMs: number
 }
 
-/** TokenDigest is the digest of a token as one node holds it. With a floor, it leaves out the tombstones. */
+/** The digest of one node's entries in a token. If it has a floor, it leaves out tombstones. */
 export type TokenDigest = Digest & { readonly token: number; readonly floor?: TokenFloor }
 
-/** BucketSum stands for what one node holds of a block of tokens: the sums of their digests, modulo 2³². */
+/** The sum, modulo 2³², of one node's digests over a bucket of consecutive tokens. */
 export interface BucketSum {
   readonly block: number
   readonly low: number
   readonly high: number
 }
 
-/** Cut says that all entries of a cache up to a version are deleted, or those with a tag. */
+/**
+ * An invalidation as it is sent between nodes. It deletes a cache's entries up to a version, either all of them or
+ * those with a tag.
+ */
 export interface ReplicatedInvalidation extends Pick<StoreInvalidation, 'cache' | 'tag' | 'version'> {
-  /** How long it is to be remembered. */
+  /** How long the receiver must remember the invalidation, in milliseconds. */
   readonly ttlMs: number
-  /** Whether a higher one is to follow in a moment: whoever takes this one deletes all that it has now. */
+  /**
+   * Whether this is the first phase of an invalidation. The receiver deletes all matching entries that it holds now,
+   * and the final version follows shortly.
+   */
   readonly isComing?: boolean
-  /** Whether every member has confirmed its first phase, so that none will need it later. */
+  /** Whether every member confirmed the invalidation's first phase, so that none will have to fetch it later. */
   readonly isDelivered?: boolean
 }
 
-/** KeyPlace is a place among all keys, in the order of their tokens and then of their bytes. */
+/** A position in a scan, which orders keys by token and then by their bytes. */
 export interface ScanPosition {
   readonly token: number
-  /** The key of that token that lies before it; undefined: it is before all of them. */
+  /** The last key already returned from this token, or undefined to start at the token's first key. */
   readonly after: Uint8Array | undefined
 }
 
-/** Envelope is what every request and reply carries besides: who speaks, and its hybrid clock, which the receiver merges. */
+/**
+ * The header of every peer request and reply: the sender, and its hybrid logical clock, which the receiver merges into
+ * its own.
+ */
 export interface PeerEnvelope {
   readonly from: string
   readonly incarnation: number
@@ -85,30 +96,38 @@ export interface PeerEnvelope {
 
 export type PeerRequest =
   /**
-   * Execute this for me: you coordinate its token. `failover`: I cannot reach the coordinator; you own a copy, so pass it
-   * on to the coordinator, or coordinate in its stead.
+   * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
+   * a replica to forward the command or to take over the token.
    */
   | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean }
-  /** Take over these copies where their version is higher than yours. */
+  /** Replicates records. The receiver stores each one that is newer than its own version. */
   | { readonly type: 'apply'; readonly copies: readonly ReplicatedRecord[] }
-  /** I am about to coordinate these tokens, by the ring with this checksum: finish and release what you hold of them. */
+  /**
+   * Announces that the sender is about to coordinate these tokens, under the ring with this checksum. The receiver
+   * finishes its writes to them and releases them.
+   */
   | {
       readonly type: 'claim'
       readonly ring: string
       readonly tokens: TokenSet
-      /** Whether the sender fetches missed tag invalidations itself, so that the answer need not contain them. */
+      /** Whether the sender fetches missed tag invalidations itself, so that the reply need not contain them. */
       readonly fetchesMissedCuts?: boolean
     }
   /**
-   * These I coordinate. If they are yours I do it in your stead, since I could not reach you: claim them anew. If they are
-   * mine you may do it in my stead, should I go.
+   * Announces that the sender coordinates these tokens. If the receiver is their regular coordinator, the sender has
+   * failed them over and the receiver should claim them again. Otherwise the receiver may fail them over if the sender
+   * disappears.
    */
   | { readonly type: 'reclaim'; readonly tokens: TokenSet }
-  /** This is what I hold of these tokens. Which of them differ from what you hold? You will want to pull those. */
+  /**
+   * Sends the digests of some tokens for anti-entropy repair. The receiver reports the tokens in which it differs, and
+   * pulls them.
+   */
   | { readonly type: 'compare'; readonly digests: readonly TokenDigest[] }
   /**
-   * This is what I hold of blocks of the tokens that I coordinate and you own, by the ring with this checksum. Which blocks
-   * differ from what you hold? `width`: token t is in block ⌊t / width⌋, a power of two.
+   * Sends bucket sums of the tokens that the sender coordinates and the receiver owns, under the ring with this
+   * checksum. The receiver reports the buckets that differ. Token `t` is in bucket ⌊t / width⌋, and `width` is a power
+   * of two.
    */
   | {
       readonly type: 'compare-buckets'
@@ -116,31 +135,46 @@ export type PeerRequest =
       readonly width: number
       readonly sums: readonly BucketSum[]
     }
-  /** A page of the keys and versions, or of the copies themselves, that you hold of these tokens. */
+  /**
+   * Requests a page of the receiver's data in these tokens: keys and versions for 'list', or whole records for 'pull'.
+   */
   | {
       readonly type: 'list' | 'pull'
       readonly tokens: TokenSet
       readonly cursor: number | undefined
       readonly bytesMax: number
     }
-  /** Your copies of these keys. */
+  /** Requests the receiver's records of these keys. */
   | { readonly type: 'fetch'; readonly references: readonly KeyReference[] }
   /**
-   * I coordinate these, and evicted them at these versions: do the same. What of them you hold as deletes I take over. To
-   * who is no owner: these versions were evicted or written here, and what you hold of them up to there is out of date.
+   * Reports that the coordinator evicted these keys at these versions, so that a replica evicts them too. The
+   * coordinator adopts any tombstones that the replica holds for them. For a receiver that is not an owner, it means
+   * that its copies up to these versions are obsolete.
    */
   | { readonly type: 'evict'; readonly keyVersions: readonly KeyVersion[] }
-  /** Take over these cuts. The reply, 'noted', brings your clock as every reply does. `needs`: what else you must know to be asked, see capabilities.ts. */
+  /**
+   * Asks the receiver to apply invalidations. It replies with 'noted', whose envelope carries its clock. `needs` lists
+   * further capabilities that the receiver must have (see capabilities.ts).
+   */
   | {
       readonly type: 'cut'
       readonly cuts: readonly ReplicatedInvalidation[]
       readonly needs?: number
-      /** The sender's ring. Under another one, the invalidations are applied, but the reply is 'other-ring'. */
+      /**
+       * The checksum of the sender's ring. A receiver with a different ring still applies the invalidations, but
+       * replies with 'other-ring'.
+       */
       readonly ring?: string
     }
-  /** Requests a page of the tag invalidations that some member has missed, or of all, from a position of the receiver's log on. */
+  /**
+   * Requests a page of the receiver's tag invalidation log, starting at position `from`. Without `isWholeLog`, only
+   * invalidations that some member missed are returned.
+   */
   | { readonly type: 'missed-cuts'; readonly from: number; readonly isWholeLog: boolean }
-  /** The next keys of a cache after this place, of the tokens that you coordinate by the ring with this checksum. */
+  /**
+   * Requests a cache's next keys after a scan position, from the tokens that the receiver coordinates under the ring
+   * with this checksum.
+   */
   | {
       readonly type: 'scan'
       readonly ring: string
@@ -150,7 +184,10 @@ export type PeerRequest =
       readonly keysMax: number
     }
 
-/** PageEnd says where the next page begins. The last page has no cursor, and has the floors of the requested tokens. */
+/**
+ * The cursor at which the next page begins. The last page has no cursor, and carries the version floors of the
+ * requested tokens.
+ */
 export interface PageEnd {
   readonly cursor: number | undefined
   readonly floors?: readonly TokenFloor[]
@@ -158,17 +195,21 @@ export interface PageEnd {
 
 export type PeerReply =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
-  /** One for each copy, in order: 'held' when the receiver now has that version or a higher one. */
+  /**
+   * The reply to 'apply', with one result per record, in order. 'held' means that the receiver now has that version or
+   * a newer one.
+   */
   | { readonly type: 'applied'; readonly results: readonly ('held' | 'too-large' | 'full')[] }
   /**
-   * The answer to a claim under the same ring. `held`: the tokens that the answering node coordinated until now and has
-   * released. `digests`: what it holds of the claimed tokens, where that is anything. `cuts`: the clears that it knows of.
+   * The reply to a claim when both nodes have the same ring. `held` lists the tokens that the replying node coordinated
+   * and has now released, `digests` covers the claimed tokens in which it has data, and `cuts` lists the cache clears
+   * that it remembers.
    */
   | {
       readonly type: 'released'
       readonly held: TokenSet
       readonly digests: readonly TokenDigest[]
-      /** Writes on these tokens that were executed a moment ago, and may come again. */
+      /** Deduplication entries for recent writes to these tokens, which clients may still retry. */
       readonly outcomes?: readonly DedupEntry[]
       readonly cuts?: readonly ReplicatedInvalidation[]
       /** The position up to which the claimant must read the log of missed tag invalidations. */
@@ -176,25 +217,41 @@ export type PeerReply =
     }
   /** The reply to 'missed-cuts', with the position at which the next page begins. */
   | { readonly type: 'cuts'; readonly cuts: readonly ReplicatedInvalidation[]; readonly position: number }
-  /** The answer to a claim under another ring: views are exchanged, then it is claimed again. */
+  /**
+   * The reply to a request made under a different ring. The nodes exchange membership views, and the sender then
+   * retries.
+   */
   | { readonly type: 'other-ring'; readonly ring: string }
   /**
-   * What the answering node holds of the tokens that differ. `known`: those of which it has gone through all that the asking
-   * node holds, and can do nothing about the difference; it may still hold something that the asking node lacks.
+   * The reply to 'compare', with the replying node's digests of the tokens that differ. `known` lists tokens in which
+   * it has already examined all of the requester's entries and cannot close the difference; it may still hold entries
+   * that the requester lacks.
    */
   | { readonly type: 'compared'; readonly differing: readonly TokenDigest[]; readonly known: readonly TokenDigest[] }
-  /** `differing`: the numbers of the blocks that differ. The answer under another ring is 'other-ring'. */
+  /**
+   * The reply to 'compare-buckets', with the numbers of the buckets that differ. If the rings differ, the reply is
+   * 'other-ring' instead.
+   */
   | { readonly type: 'compared-buckets'; readonly differing: readonly number[] }
   | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
-  /** The reply to 'pull' and 'fetch'; with 'fetch' there is no cursor, and a key that is not there is left out, unless a floor covers it. */
+  /**
+   * The reply to 'pull' and 'fetch'. A reply to 'fetch' has no cursor, and omits missing keys unless a version floor
+   * covers them.
+   */
   | ({ readonly type: 'copies'; readonly copies: readonly ReplicatedRecord[] } & PageEnd)
-  /** In order. There are no others below token `to`; of that one there may be more after the last. The answer under another ring is 'other-ring'. */
+  /**
+   * The reply to 'scan', with keys in scan order. It is complete for all tokens below `to`, and token `to` may have
+   * more keys. If the rings differ, the reply is 'other-ring' instead.
+   */
   | { readonly type: 'scanned'; readonly keys: readonly Uint8Array[]; readonly to: number }
-  /** Taken note of; nothing to say. */
+  /** An acknowledgement without data. */
   | { readonly type: 'noted' }
   | { readonly type: 'refused'; readonly error: RingholdError }
 
-/** AskSettled is how a request ended. 'refused': nothing listens there. 'failed': no answer in time, or the connection broke: whether it was executed is unknown. */
+/**
+ * The result of a request to a peer. 'refused' means that the connection was refused. 'failed' means a timeout or a
+ * broken connection, so the request may or may not have been executed.
+ */
 export type RpcResult =
   | { readonly type: 'reply'; readonly reply: PeerReply }
   | { readonly type: 'refused' }

@@ -1,8 +1,8 @@
 /**
- * A peer reader finds requests and replies in the chunks of a stream. What it returns has been checked as far as it can be
- * without knowing the node: sizes, numbers, names. Copies are views of the chunk, good until next(); all else has memory of
- * its own.
- * What cannot be read throws a RingholdError of the given code, and the reader is of no use then.
+ * Decodes peer requests and replies from the chunks of a stream, and validates their sizes, numbers and names. Records
+ * are views into the chunk and are valid only until `next()`; everything else is copied.
+ *
+ * A malformed frame throws a RingholdError with the configured code, after which the reader cannot be used.
  */
 import {
   type ByteCommand,
@@ -35,28 +35,28 @@ import type {
 
 export interface PeerReaderOptions {
   readonly limits: Limits
-  /** Code of the errors: whose fault a bad frame is depends on the side. */
+  /** The error code for malformed frames, which depends on whether this side reads requests or replies. */
   readonly fault: ErrorCode
-  /** Lends the memory for messages across chunks. Default: each gets memory of its own. */
+  /** Provides the buffers for messages that span several chunks. Default: each such message allocates its own. */
   readonly room?: FrameRoom
 }
 
-/** The requests that name keys which are looked at again when they are answered. */
+/** The request types whose keys are used after the frame has been read, so their bytes must be retained. */
 const requestsWithKeys: ReadonlySet<number> = new Set([
   peerFrames.command,
   peerFrames.fetch,
   peerFrames.evict,
   peerFrames.scan,
 ])
-/** The replies that are done with when they are taken: copies are in the store then. */
+/** The reply types that are fully processed on arrival, so their bytes need not be retained. */
 const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.copies])
 
 export class PeerReader extends FrameReader {
   readonly #fields: FieldReader
-  /** For the frames within frames. */
+  /** Reads the client frames that are nested in peer frames. */
   readonly #inner: FrameReader
   readonly #names = new Names()
-  /** Copies to apply, and results of that, read since the last chunk was fed. */
+  /** The number of replicated records and apply results read from the current chunk. */
   copiesRead = 0
 
   constructor({ limits, fault, room }: PeerReaderOptions) {
@@ -65,13 +65,13 @@ export class PeerReader extends FrameReader {
     this.#fields = new FieldReader(this, limits)
   }
 
-  /** feed adds a chunk. The one before must be used up: next() has returned false. */
+  /** Adds a chunk. The previous chunk must be fully consumed, which means that `next()` has returned false. */
   override feed(chunk: Uint8Array): void {
     super.feed(chunk)
     this.copiesRead = 0
   }
 
-  /** request reads the request in which the reader stands. */
+  /** Decodes the current frame as a request. */
   request(): { readonly envelope: PeerEnvelope; readonly request: PeerRequest } {
     if (requestsWithKeys.has(this.type)) this.keep()
     const envelope = this.#fields.envelope()
@@ -80,7 +80,7 @@ export class PeerReader extends FrameReader {
     return { envelope, request }
   }
 
-  /** reply reads the reply in which the reader stands. */
+  /** Decodes the current frame as a reply. */
   reply(): { readonly envelope: PeerEnvelope; readonly reply: PeerReply } {
     if (!transientReplies.has(this.type)) this.keep()
     const envelope = this.#fields.envelope()

@@ -1,4 +1,4 @@
-/** A peer writer puts requests and replies one behind the other, for one write to the socket. */
+/** Encodes peer requests and replies into one buffer, so that they can be sent with a single socket write. */
 import {
   type ByteCommand,
   CommandView,
@@ -48,13 +48,13 @@ import type {
   TokenFloor,
 } from './messages.ts'
 
-/** What the number of digests that differ takes: there are no more than tokens. */
+/** The size of a count field. Two bytes are enough for the number of ring tokens. */
 const countBytes = 2
 
 type FrameKind = keyof typeof peerFrames
 type Versioned = KeyReference & { readonly version?: number; readonly isTombstone?: boolean }
 
-/** Extras is what only some frames have. */
+/** The optional header fields of a peer frame. */
 interface Extras {
   readonly cursor?: number | undefined
   readonly flags?: number
@@ -63,25 +63,25 @@ interface Extras {
 
 const none: Extras = {}
 const noBytes = new Uint8Array(0)
-/** Of a command without an identity, or for who does not read it. */
+/** The values to encode for a command without an idempotency key, or for a peer that does not support them. */
 const withoutIdempotencyKey = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
 const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 
 export class PeerWriter extends FrameWriter {
-  /** For the frames within frames. */
+  /** Encodes the client frames that are nested in peer frames. */
   readonly #inner = new FrameWriter()
-  /** What the other side knows, see capabilities.ts; nothing else is written. */
+  /** The capability bits of the peer (see capabilities.ts). Fields that it does not support are left out. */
   knows = 0
-  /** Of the message at hand. */
+  /** The id and envelope of the message being encoded. */
   #id = 0
   #envelope = noEnvelope
 
-  /** `memory` lends what is needed beyond 16 KiB. Default: it gets memory of its own. */
+  /** `memory` provides the buffers for output beyond 16 KiB. Default: the writer allocates its own. */
   constructor(memory?: WriterMemory) {
     super(undefined, memory)
   }
 
-  /** request appends a request; false, and nothing is written, when it is longer than messageBytesMax. */
+  /** Appends a request. Returns false, and writes nothing, if it would exceed `messageBytesMax`. */
   request(
     id: number,
     { envelope, request }: { readonly envelope: PeerEnvelope; readonly request: PeerRequest },
@@ -117,7 +117,10 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  /** reply appends the reply to the request of this id; false, and nothing is written, when it is longer than messageBytesMax. */
+  /**
+   * Appends the reply to the request with this id. Returns false, and writes nothing, if it would exceed
+   * `messageBytesMax`.
+   */
   reply(id: number, { envelope, reply }: { readonly envelope: PeerEnvelope; readonly reply: PeerReply }): boolean {
     this.#id = id
     this.#envelope = envelope
@@ -168,7 +171,7 @@ export class PeerWriter extends FrameWriter {
     return this.#appendInner('command', client > 0 ? flags | frameFlags.idempotencyKey : flags, client)
   }
 
-  /** Appends what the inner writer has. */
+  /** Appends a peer frame that wraps the client frame in `#inner`. */
   #appendInner(kind: FrameKind, flags = 0, client = 0): boolean {
     const { bytes } = this.#inner
     const fits = this.#begin(kind, bytes.length + u53Bytes, { flags })
@@ -212,7 +215,10 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  /** What the other side does not know is left out, and the oldest outcomes where they would make it too long. */
+  /**
+   * Encodes the reply to a claim. It omits fields that the peer does not support, and drops the oldest deduplication
+   * entries if the frame would be too long.
+   */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
     const { held, digests, outcomes: dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
     const entries = this.#supportsIdempotencyKeys ? readableBy(this.knows, dedupEntries) : []
