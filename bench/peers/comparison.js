@@ -9,10 +9,10 @@ import { startServers } from './servers.js'
 const rounds = 3
 
 /**
- * Runs the comparison for one replication factor, prints the results and returns them.
+ * Runs the comparison for one replication factor, prints the results and returns them. Only scenarios whose names
+ * contain `part` are run.
  *
  * @param {1 | 2} copies
- *
  * @param {{ serversEach: number, chosen: readonly string[], part: string, pace: object }} options
  */
 export async function compare(copies, { serversEach, chosen, part, pace }) {

@@ -27,7 +27,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     [],
   ],
   [
-    'a read during a write may see either',
+    'a read during a write may see the old or the new value',
     [
       ['set', 0, 1, 'a', 1],
       ['set', 2, 5, 'b', 2],
@@ -37,7 +37,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     [],
   ],
   [
-    'a read after a write must not see the one before',
+    'a read after a write must not see the previous value',
     [
       ['set', 0, 1, 'a', 1],
       ['set', 2, 3, 'b', 2],
@@ -46,7 +46,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     ['stale'],
   ],
   [
-    'a read must not see less than an earlier read',
+    'a read must not see an older version than an earlier read',
     [
       ['set', 0, 1, 'a', 1],
       ['set', 2, 9, 'b', 2],
@@ -56,7 +56,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     ['stale'],
   ],
   [
-    'a miss before any write is one',
+    'a miss before any write is valid',
     [
       ['get', 0, 1],
       ['set', 2, 3, 'a', 1],
@@ -64,7 +64,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     [],
   ],
   [
-    'a miss after a write is false',
+    'a miss after a write is a false miss',
     [
       ['set', 0, 1, 'a', 1],
       ['get', 2, 3],
@@ -80,7 +80,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     ['overtaken'],
   ],
   [
-    'writes at the same time may be ordered either way',
+    'concurrent writes may be ordered either way',
     [
       ['set', 0, 3, 'a', 5],
       ['set', 1, 2, 'b', 4],
@@ -88,7 +88,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
     [],
   ],
   [
-    'a value that nobody wrote is wrong',
+    'a value that was never written is wrong',
     [
       ['set', 0, 1, 'a', 1],
       ['get', 2, 3, 'x', 2],
@@ -106,7 +106,7 @@ const histories: readonly (readonly [why: string, rows: readonly Row[], offences
   ],
 ]
 
-test('the register checker tells what one register can have done from what it cannot', async (t) => {
+test('the register checker accepts linearizable histories and reports violations', async (t) => {
   for (const [why, rows, offences] of histories) {
     const violations = checkRegisters(rows.map((row) => operation(row)))
     t.same(
@@ -119,11 +119,11 @@ test('the register checker tells what one register can have done from what it ca
   t.same(
     checkRegisters([unsure, operation(['get', 2, 3, 'a', 7]), operation(['get', 4, 5, 'a', 7])]),
     [],
-    'an unsure write may be there',
+    'a write with an unknown result may be visible',
   )
 })
 
-test('the set checker finds what is lost, resurrected and made up', async (t) => {
+test('the set checker finds lost, resurrected and phantom values', async (t) => {
   const read = (value?: string, version?: number) => [operation(['get', 90, 91, value, version])]
   const set = operation(['set', 0, 1, 'a', 1])
   const later = operation(['set', 2, 3, 'b', 2])
@@ -137,13 +137,13 @@ test('the set checker finds what is lost, resurrected and made up', async (t) =>
   t.same(
     checkSet([set, { ...deleted, result: 'unknown' }], read('a', 1)),
     clean,
-    'an unsure delete may have done nothing',
+    'a delete with an unknown result may have had no effect',
   )
   t.same(checkSet([set], read('x', 9)), { ...clean, phantoms: ['k'] })
   t.same(checkSet([set], [operation(['get', 90, 91], { result: 'unknown' })]), { ...clean, unread: ['k'] })
 })
 
-test('seconds are counted by when operations were due, and waiting counts', async (t) => {
+test('operations are grouped by their scheduled second, and latency includes the delay before they start', async (t) => {
   const stale = operation(['get', 1_500, 1_510, 'a', 1])
   const late = operation(['get', 1_200, 1_900, 'a', 1], { dueMs: 100 })
   const failed = operation(['set', 10, 20, 'b'], { result: 'failed' })

@@ -1,31 +1,36 @@
-/** Scenarios of `npm run chaos` in their short versions, as tests. */
+/** Runs the short versions of the `npm run chaos` scenarios as tests. */
 import t, { test } from 'tap'
 import { Network } from '#chaos/network.js'
 import { tableOf } from '#chaos/per-second.js'
 import { runScenario } from '#chaos/scenario.js'
 import { scenarioOf } from '#chaos/scenarios/index.js'
 
-/** Many times what a play takes where it has the cores for itself. */
+/** Timeout per scenario. It is many times the duration on an idle machine. */
 const timeoutMs = 600_000
 
-/** plays makes each scenario a test, one after another. */
+/** Registers the named scenarios as tests that run one at a time. */
 export function plays(...names: readonly string[]): void {
   playAll(names, 1)
 }
 
-/** playsTwoAtOnce does the same for scenarios that wait for most of their time, and do not count how soon clients are served. */
+/**
+ * Registers the named scenarios as tests that run two at a time. Use it for scenarios that mostly wait and do not
+ * measure latency.
+ */
 export function playsTwoAtOnce(...names: readonly string[]): void {
   playAll(names, 2)
 }
 
-/** What needs a network of its own is left out where this process may not make one. */
+/**
+ * Registers the scenarios as tests. Those that need a virtual network are skipped if this process cannot create one.
+ */
 function playAll(names: readonly string[], atOnce: number): void {
   t.setTimeout(timeoutMs * names.length)
   t.jobs = atOnce
   for (const { name, title, needsNetwork = false, play } of names.map(scenarioOf)) {
     test(`${name}: ${title}`, { timeout: timeoutMs, buffered: atOnce > 1 }, async (t) => {
       if (needsNetwork && !(await Network.isPossible())) {
-        t.pass('left out: it needs root, ip and iptables')
+        t.pass('skipped: requires root, ip and iptables')
         return
       }
       const run = await runScenario({ name, title, play }, { isLong: false, log: () => undefined })

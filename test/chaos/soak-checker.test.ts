@@ -16,7 +16,7 @@ import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
 import { decodeValue, encodeValue, valueBytesMax } from '#chaos/soak/values.js'
 import { rowsOf } from '#chaos/soak/verdict.js'
 
-/** A model of one key in virtual time, where every look at the clock takes a millisecond. */
+/** A model of one key in virtual time, where each clock read advances the time by one millisecond. */
 class History {
   nowMs = 0
   readonly model: Model

@@ -1,4 +1,4 @@
-/** Docker and Compose for tests: the five containers of docker-compose.yml, under a project name of their own. */
+/** Docker and Compose helpers that run docker-compose.yml under a separate project name for tests. */
 import { execFile, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -8,12 +8,12 @@ const root = fileURLToPath(new URL('../../../', import.meta.url))
 const run = promisify(execFile)
 const outputBytesMax = 16 * 1024 * 1024
 
-/** Compose runs one project of the compose file. */
+/** Runs Compose commands for one project. */
 export class Compose {
   readonly project: string
   readonly #command: readonly string[]
 
-  /** Throws when there is no engine or no Compose, saying what to do. */
+  /** Throws if Docker is not running or Compose is not installed. */
   constructor(project: string) {
     this.project = project
     this.#command = findCompose()
@@ -25,23 +25,23 @@ export class Compose {
     return await output(program as string, before)
   }
 
-  /** id returns the container of a service, running or not. */
+  /** Returns the ID of a service's container, whether or not it is running. */
   async id(service: string): Promise<string> {
     const ids = await docker('ps', '--all', '--quiet', ...this.#filters(service))
     return ids.split('\n')[0] as string
   }
 
-  /** network is the name of the network that the containers share. */
+  /** The name of the network that the containers share. */
   get network(): string {
     return `${this.project}_default`
   }
 
-  /** address returns the address of a service's container inside the network; '' when it does not run. */
+  /** Returns the IP address of a service's container, or '' if it is not running. */
   async address(service: string): Promise<string> {
     return await addressOf(await this.id(service))
   }
 
-  /** health returns what the health check says of a service: starting, healthy or unhealthy. */
+  /** Returns a service's health status: starting, healthy or unhealthy. */
   async health(service: string): Promise<string> {
     return await docker('inspect', '--format', '{{.State.Health.Status}}', await this.id(service))
   }
@@ -52,17 +52,17 @@ export class Compose {
   }
 }
 
-/** docker runs a command of the engine's client and returns what it prints. */
+/** Runs a `docker` command and returns its stdout. */
 export async function docker(...args: string[]): Promise<string> {
   return await output('docker', args)
 }
 
-/** addressOf returns a container's address inside its only network; '' when it does not run. */
+/** Returns a container's IP address in its only network, or '' if it is not running. */
 export async function addressOf(container: string): Promise<string> {
   return await docker('inspect', '--format', '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}', container)
 }
 
-/** takenPort returns the first of some ports of 127.0.0.1 on which somebody else listens. */
+/** Returns the first of the given ports that is in use on 127.0.0.1. */
 export async function takenPort(ports: readonly number[]): Promise<number | undefined> {
   for (const port of ports) if (!(await isFree(port))) return port
   return undefined
@@ -75,7 +75,9 @@ async function output(program: string, args: readonly string[]): Promise<string>
 
 function findCompose(): readonly string[] {
   if (!succeeds('docker', 'info')) {
-    throw new Error('no container engine answers: start Docker, or let scripts/docker-engine.sh install and start one')
+    throw new Error(
+      'no container engine is running: start Docker, or run scripts/docker-engine.sh to install and start one',
+    )
   }
   const found = [['docker', 'compose'], ['docker-compose']].find(([program, ...args]) => {
     return succeeds(program as string, ...args, 'version')

@@ -1,6 +1,6 @@
 /**
- * The fleet of docker-compose.yml, from the build to the clean-up, seen from the host. Not part of `npm test`, since it
- * needs a container engine: `npm run test:docker`.
+ * Tests the docker-compose.yml fleet from the host, from image build to cleanup. It needs a container engine, so it
+ * runs with `npm run test:docker` instead of `npm test`.
  */
 import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
@@ -19,7 +19,7 @@ const patience = { withinMs: 20_000, everyMs: 100 }
 const stopWithinS = 15
 const squattersMax = 8
 
-test('five containers are one fleet', async (t) => {
+test('five containers form one fleet', async (t) => {
   const taken = await takenPort(ports)
   if (taken) throw new Error(`port ${taken} is taken: stop what listens there (another fleet?) and run this again`)
   const [consolePort] = await freePorts(1)
@@ -34,54 +34,54 @@ test('five containers are one fleet', async (t) => {
     t.equal(user, 'node', 'the node does not run as root')
   })
 
+  await t.test('within 20 s, all five nodes and the console are healthy and the nodes agree on one ring', async (t) => {
+    const areHealthy = async () => {
+      const healths = await Promise.all([...services, 'console'].map((service) => compose.health(service)))
+      return healths.every((health) => health === 'healthy')
+    }
+    const steps: readonly [what: string, step: () => Promise<unknown>][] = [
+      ['containers run', () => compose.run('up', '--detach', '--no-build')],
+      ['nodes agree on one ring', () => agreed(services, urls)],
+      ['health checks pass', () => until(areHealthy, 'all are healthy', patience)],
+    ]
+    let tookMs = 0
+    for (const [what, step] of steps) {
+      const stepMs = await timed(step)
+      tookMs += stepMs
+      t.comment(`up: ${what} after ${seconds(stepMs)} more`)
+    }
+    t.ok(tookMs <= upWithinMs, `${tookMs} ms`)
+  })
+  if (!t.passing()) t.comment(await compose.run('logs', '--timestamps', '--tail', '5'))
+  if (!t.passing()) return // further failures with an old image or a partial fleet would be misleading
+
   await t.test(
-    'at most 20 s after the build all five and the console are healthy, and there is one ring',
+    'a node redirects browsers to the console, and the key in the console log authorizes writes',
     async (t) => {
-      const areHealthy = async () => {
-        const healths = await Promise.all([...services, 'console'].map((service) => compose.health(service)))
-        return healths.every((health) => health === 'healthy')
+      const page = await fetch(urls[2] as string, { headers: { accept: 'text/html' } })
+      t.equal(page.url, `http://127.0.0.1:${consolePort}/`)
+      t.match(await page.text(), '<title>Ringhold</title>')
+      const [, address, key = ''] = /Console: (\S+)\/#key=(\S+)/.exec(await compose.run('logs', 'console')) ?? []
+      t.equal(`${address}/`, page.url)
+      const set = async (key: string) => {
+        const body = JSON.stringify({ commands: [{ type: 'set', key: 'from the console', value: 'hello' }] })
+        const headers = { 'ringhold-console-key': key }
+        return (await fetch(`${address}/v1/caches/default/batch`, { method: 'POST', headers, body })).status
       }
-      const steps: readonly [what: string, step: () => Promise<unknown>][] = [
-        ['containers run', () => compose.run('up', '--detach', '--no-build')],
-        ['nodes agree on one ring', () => agreed(services, urls)],
-        ['health checks say so', () => until(areHealthy, 'all are healthy', patience)],
-      ]
-      let tookMs = 0
-      for (const [what, step] of steps) {
-        const stepMs = await timed(step)
-        tookMs += stepMs
-        t.comment(`up: ${what} after ${seconds(stepMs)} more`)
-      }
-      t.ok(tookMs <= upWithinMs, `${tookMs} ms`)
+      t.strictSame([await set('another'), await set(key)], [403, 200])
+      t.equal(await (await fetch(`${urls[0]}/v1/caches/default/keys/from%20the%20console`)).text(), 'hello')
+      await fetch(`${urls[0]}/v1/caches/default/keys/from%20the%20console`, { method: 'DELETE' })
     },
   )
-  if (!t.passing()) t.comment(await compose.run('logs', '--timestamps', '--tail', '5'))
-  if (!t.passing()) return // an old image, or half a fleet, would only fail in ways that lead astray
 
-  await t.test('a browser that opens a node comes to the console, whose log has the key for changes', async (t) => {
-    const page = await fetch(urls[2] as string, { headers: { accept: 'text/html' } })
-    t.equal(page.url, `http://127.0.0.1:${consolePort}/`)
-    t.match(await page.text(), '<title>Ringhold</title>')
-    const [, address, key = ''] = /Console: (\S+)\/#key=(\S+)/.exec(await compose.run('logs', 'console')) ?? []
-    t.equal(`${address}/`, page.url)
-    const set = async (key: string) => {
-      const body = JSON.stringify({ commands: [{ type: 'set', key: 'from the console', value: 'hello' }] })
-      const headers = { 'ringhold-console-key': key }
-      return (await fetch(`${address}/v1/caches/default/batch`, { method: 'POST', headers, body })).status
-    }
-    t.strictSame([await set('another'), await set(key)], [403, 200])
-    t.equal(await (await fetch(`${urls[0]}/v1/caches/default/keys/from%20the%20console`)).text(), 'hello')
-    await fetch(`${urls[0]}/v1/caches/default/keys/from%20the%20console`, { method: 'DELETE' })
-  })
-
-  await t.test('the command reaches all nodes from a container', async (t) => {
+  await t.test('the CLI reaches all nodes from a container', async (t) => {
     const { nodes } = JSON.parse(await compose.run('run', '--rm', 'ringhold', '--json', 'stats')) as {
       nodes: unknown[]
     }
     t.equal(nodes.length, services.length)
   })
 
-  await t.test('any node answers for any key', async (t) => {
+  await t.test('any node serves any key', async (t) => {
     for (const [at, url] of urls.entries()) {
       const path = `/v1/caches/default/keys/from-${at}`
       const put = await fetch(url + path, {
@@ -105,7 +105,7 @@ test('five containers are one fleet', async (t) => {
     for (const [at, stats] of after.entries()) {
       const { forwarded, wrongOwner, sets } = before[at] as Stats
       t.equal(stats.forwarded - forwarded, 0, `${stats.node} forwarded nothing`)
-      t.equal(stats.wrongOwner - wrongOwner, 0, `${stats.node} was never the wrong one`)
+      t.equal(stats.wrongOwner - wrongOwner, 0, `${stats.node} received no misrouted commands`)
       t.ok(stats.sets - sets > 0, `${stats.node} owns ${stats.sets - sets} of the keys`)
     }
     t.equal(total(after, 'sets') - total(before, 'sets'), keys.length)
@@ -115,7 +115,7 @@ test('five containers are one fleet', async (t) => {
   const others = urls.filter((_, at) => services[at] !== lost)
   let oldAddress = ''
 
-  await t.test('the fleet notices a killed container and goes on without it', async (t) => {
+  await t.test('the fleet detects a killed container and keeps serving', async (t) => {
     oldAddress = await compose.address(lost)
     const tookMs = await timed(async () => {
       await docker('kill', await compose.id(lost))
@@ -130,7 +130,7 @@ test('five containers are one fleet', async (t) => {
     t.strictSame(await cache.getMany(keys), keys, 'none of its entries is lost')
   })
 
-  await t.test('a container that comes back with another address is a member again', async (t) => {
+  await t.test('a container that restarts with a new IP address rejoins the fleet', async (t) => {
     await occupy(t, oldAddress, compose)
     const tookMs = await timed(async () => {
       await docker('start', await compose.id(lost))
@@ -154,7 +154,7 @@ test('five containers are one fleet', async (t) => {
     await until(isEach, 'every key is at its coordinator and at one replica, and nowhere else', patience)
   })
 
-  await t.test('a container that is stopped leaves in good order', async (t) => {
+  await t.test('a stopped container leaves the fleet gracefully', async (t) => {
     const id = await compose.id('node-5')
     await compose.run('stop', '--timeout', String(stopWithinS), 'node-5')
     await agreed(services.slice(0, 4), urls.slice(0, 4))
@@ -163,7 +163,7 @@ test('five containers are one fleet', async (t) => {
     t.equal(members.find(({ name }) => name === 'node-5')?.status, 'left')
   })
 
-  await t.test('the others stop too, and nothing is left', async (t) => {
+  await t.test('compose down removes all containers', async (t) => {
     await compose.run('down', '--volumes', '--timeout', String(stopWithinS))
     t.equal(
       await docker('ps', '--all', '--quiet', '--filter', `label=com.docker.compose.project=${compose.project}`),
@@ -181,7 +181,7 @@ interface Stats {
   readonly copies: { readonly entries: { coordinated: number; replicas: number; strays: number } }
 }
 
-/** agreed waits until each node has exactly these members on its ring, and all the same one. */
+/** Waits until all nodes have the same ring and it contains exactly the named members. */
 async function agreed(names: readonly string[], nodes: readonly string[]): Promise<void> {
   const doAgree = async () => {
     const topologies = await Promise.all(nodes.map((url) => topologyOf(url)))
@@ -194,7 +194,7 @@ async function agreed(names: readonly string[], nodes: readonly string[]): Promi
   await until(doAgree, `${names.join(', ')} agree on one ring`, patience)
 }
 
-/** occupy keeps an address of the network busy until the test ends, so that the next container cannot get it. */
+/** Starts placeholder containers until one takes the given IP address, so that a restarted node cannot get it back. */
 async function occupy(t: Test, address: string, { network }: Compose): Promise<void> {
   for (let attempt = 0; attempt < squattersMax; attempt++) {
     const command = ['ringhold-node', 'node', '-e', 'setInterval(() => {}, 1e9)']

@@ -1,2 +1,2 @@
-/** Where the one virtual user is. */
+/** Replaces `k6/execution`. It holds the iteration number of the single virtual user. */
 export const scenario = { iterationInTest: 0 }

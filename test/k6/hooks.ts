@@ -1,4 +1,4 @@
-/** Has Node.js find the modules of k6 here. */
+/** A Node.js module hook that resolves `k6` imports to the replacements in this folder. */
 import type { ResolveHook } from 'node:module'
 
 export const resolve: ResolveHook = (specifier, context, next) => {

@@ -1,4 +1,7 @@
-/** The thread that sends requests, one at a time, and wakes the one that waits. Status 0: there was no answer. */
+/**
+ * The worker thread that sends HTTP requests one at a time and wakes the blocked main thread. Status 0 means that there
+ * was no response.
+ */
 import { Agent, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
@@ -15,7 +18,7 @@ port.on('message', async (asked: Asked) => {
 
 parentPort?.postMessage('ready')
 
-/** Paths go out as they are written: `fetch` would take `/keys/..` for a way back. */
+/** Sends a request with its path unchanged. `fetch` would normalize a path such as `/keys/..`. */
 async function answerTo({ method, url, body, headers }: Asked): Promise<Answered> {
   const [, host, port, path] = /^http:\/\/([^:/]+):(\d+)(.*)$/.exec(url) ?? []
   return new Promise((resolve, reject) => {
@@ -28,7 +31,7 @@ async function answerTo({ method, url, body, headers }: Asked): Promise<Answered
   })
 }
 
-/** k6 writes the names of headers as Go does: `Content-Type`. */
+/** Capitalizes a header name as k6 and Go do, for example `Content-Type`. */
 function canonical(name: string): string {
   return name.replace(/(^|-)[a-z]/g, (letters) => letters.toUpperCase())
 }

@@ -1,4 +1,4 @@
-/** Requests that return when they are answered, as k6's do: a thread of its own sends them, and this one waits. */
+/** Replaces `k6/http`. Requests are synchronous, as in k6: a worker thread sends them while the main thread blocks. */
 import { once } from 'node:events'
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { Rate, Trend } from './metrics.ts'
@@ -30,7 +30,7 @@ const thread = new Worker(new URL('http-sender.js', import.meta.url), {
   workerData: { port: sender, isAnswered },
   transferList: [sender],
 })
-// From then on it needs nothing of the thread that waits.
+// Wait until the worker has loaded. After that it keeps running even while the main thread is blocked.
 await once(thread, 'message')
 thread.unref()
 

@@ -2,7 +2,7 @@ import { Rate } from './metrics.ts'
 
 const checks = new Rate('checks')
 
-/** check counts what holds, and says what does not. */
+/** Replaces k6's `check`. It records each result in the `checks` metric and prints the failures. */
 export function check<T>(value: T, sets: Readonly<Record<string, (value: T) => boolean>>): boolean {
   const failed = Object.entries(sets).filter(([, holds]) => {
     const isHeld = holds(value)

@@ -1,4 +1,4 @@
-/** Metrics by their names, and thresholds on them: `rate<0.001` of `http_req_failed{op:get}`. */
+/** Replaces `k6/metrics`, and evaluates thresholds such as `rate<0.001` on `http_req_failed{op:get}`. */
 
 type Tags = Readonly<Record<string, string>>
 type Values = Readonly<Record<string, number>>
@@ -16,7 +16,7 @@ abstract class Metric {
     this.#samples.push({ value: Number(value), tags })
   }
 
-  /** valuesOf sums up the samples that have a tag, or all. */
+  /** Aggregates the samples with the given tag value, or all samples if no tag is given. */
   valuesOf(tag?: string, value?: string): Values {
     const samples = this.#samples.filter(({ tags }) => tag === undefined || tags[tag] === value)
     return this.sumUp(samples.map(({ value }) => value))
@@ -54,13 +54,16 @@ export interface Summary {
   readonly thresholds?: Readonly<Record<string, { readonly ok: boolean }>>
 }
 
-/** summaryOf returns what k6 gives to handleSummary, metrics with a threshold for some tag included. */
+/**
+ * Returns the metrics in the form that k6 passes to `handleSummary`, including the tagged sub-metrics that have
+ * thresholds.
+ */
 export function summaryOf(thresholds: Readonly<Record<string, readonly string[]>>): Record<string, Summary> {
   const summaries: Record<string, Summary> = {}
   for (const name of new Set([...metrics.keys(), ...Object.keys(thresholds)])) {
     const [, base = '', tag, value] = /^(\w+)(?:{(\w+):(\w+)})?$/.exec(name) ?? []
     const values = metrics.get(base)?.valuesOf(tag, value)
-    if (values === undefined) throw new Error(`a threshold is on ${name}, which nobody measures`)
+    if (values === undefined) throw new Error(`a threshold refers to the unknown metric ${name}`)
     const held = (thresholds[name] ?? []).map((condition) => [condition, { ok: holds(condition, values) }] as const)
     summaries[name] = { values, thresholds: Object.fromEntries(held) }
   }
@@ -70,7 +73,8 @@ export function summaryOf(thresholds: Readonly<Record<string, readonly string[]>
 function holds(condition: string, values: Values): boolean {
   const [, figure = '', operator, bound] = /^([^<>=]+)(<|>|==)([\d.]+)$/.exec(condition) ?? []
   const value = values[figure]
-  if (value === undefined) throw new Error(`${condition} is no threshold on ${Object.keys(values).join(', ')}`)
+  if (value === undefined)
+    throw new Error(`invalid threshold ${condition}; the metric has ${Object.keys(values).join(', ')}`)
   if (operator === '<') return value < Number(bound)
   return operator === '>' ? value > Number(bound) : value === Number(bound)
 }

@@ -1,13 +1,13 @@
 /**
- * `node run.js smoke`: runs a script of k6/, compiled, or one that is named by its path, with one virtual user, as quickly as it goes. It shows that the script
- * works against a fleet; for load there is k6. Settings are variables, which k6 is given by `-e`. Exits with 99 when a
- * threshold does not hold, as k6 does.
+ * Runs a k6 script on Node.js with one virtual user and no rate limit, for example `node run.js smoke`. The argument is
+ * the name of a compiled script from k6/ or the path of a .js file. This only checks that the script works; use k6
+ * itself for load tests. Settings come from environment variables. Like k6, it exits with code 99 if a threshold fails.
  */
 import { readFileSync } from 'node:fs'
 import { register } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { scenario } from './execution.ts'
-// Its thread starts before Node.js is given hooks, for which it would ask this one.
+// Start the HTTP worker before registering module hooks. Otherwise loading it would depend on the main thread.
 import './http.ts'
 import { Counter, summaryOf } from './metrics.ts'
 
@@ -46,7 +46,7 @@ const {
   teardown,
   handleSummary,
 } = (await import(name.endsWith('.js') ? pathToFileURL(name).href : `./scripts/k6/${name}.js`)) as Script
-// What setup returns reaches virtual users as JSON.
+// k6 passes the result of `setup` to virtual users as JSON.
 const data = JSON.stringify(setup())
 for (const { iterations: count, rate: target = 1, duration = '1s', stages } of Object.values(options.scenarios)) {
   const requests = (stages ?? [{ target, duration }]).map((stage) => stage.target * Number.parseFloat(stage.duration))

@@ -1,4 +1,7 @@
-/** The scripts of k6/ do what they say against a fleet, without k6: Node.js runs them over a small stand-in for its modules. */
+/**
+ * Tests the scripts in k6/ against a real fleet without k6, by running them on Node.js with replacements for k6's
+ * modules.
+ */
 import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
@@ -14,18 +17,18 @@ const tsc = createRequire(import.meta.url)
   .resolve('@typescript/native/package.json')
   .replace('package.json', 'bin/tsc')
 
-test('the scripts pass against a fleet, of which a node dies in one of them', async (t) => {
+test('all k6 scripts pass against a fleet, including failover with a killed node', async (t) => {
   const options = ['--noEmit', 'false', '--rewriteRelativeImportExtensions', '--rootDir', root, '--outDir', compiled]
-  // The compiler does not start under the hooks that tap gives to each process.
+  // The TypeScript compiler fails to start with the loader hooks that tap adds to child processes.
   await run('env', [...plainNode, tsc, '-p', join(root, 'k6'), ...options])
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
   const load = { KEYS: '50', RATE: '50', DURATION: '1s', P99_MS: '5000', FACTOR: '2', HOLD_SECONDS: '1' }
   const env = { ...process.env, NODES: fleet.urls.join(','), ...load }
   for (const name of ['smoke', 'steady', 'spike', 'hot-key', 'soak', 'failover']) {
-    // The first one that there is to ask stays.
+    // Kill the last node, so that the first URL in NODES stays reachable.
     if (name === 'failover') setTimeout(() => fleet.kill(2), 500)
-    // Its exit code says whether all thresholds held.
+    // The runner exits with a non-zero code if a threshold fails, which rejects this promise.
     const { stdout } = await run('env', [...plainNode, join(import.meta.dirname, 'run.js'), name], { env })
     t.match(stdout, '✓')
     t.notMatch(stdout, '✗', name)

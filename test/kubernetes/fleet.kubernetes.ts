@@ -1,6 +1,6 @@
 /**
- * deploy/kubernetes on the cluster that `kubectl` leads to, which needs the image `ringhold-node`: `npm run test:kubernetes`. What an
- * application sees is asked by one that runs in the cluster.
+ * `npm run test:kubernetes` tests deploy/kubernetes on the current `kubectl` cluster, which must have the
+ * `ringhold-node` image. A test application inside the cluster reports what clients experience.
  */
 import { randomUUID } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
@@ -12,11 +12,11 @@ import { fleetObjects, Namespace } from './kubectl.ts'
 import type { Report } from './load.ts'
 
 const readyWithinMs = 30_000
-/** Pulling the image and leaving in good order take their time. */
+/** The timeout allows for image pulls and graceful shutdowns. */
 const changeWithin = '--timeout=300s'
 const patience = { withinMs: 300_000, everyMs: 500 }
 
-test('an application does not notice what is done to its fleet', async (t) => {
+test('rollouts, scaling and pod deletion cause no failed calls and no lost entries', async (t) => {
   const space = new Namespace(`ringhold-test-${process.pid}`)
   t.teardown(() => space.delete())
   await space.create()
@@ -43,7 +43,7 @@ test('an application does not notice what is done to its fleet', async (t) => {
   for (const [what, change] of Object.entries(changes)) {
     await t.test(what, async (t) => {
       const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, change)
-      t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stood still for up to ${pauseMs} ms`)
+      t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
       t.strictSame(bad, { failed: 0, failures: [], lost: 0 })
     })
   }
@@ -61,7 +61,7 @@ async function scale(space: Namespace, nodes: number): Promise<void> {
   await oneFleet(space, nodes)
 }
 
-/** Waits until all pods know each other, and no others. */
+/** Waits until every pod's ring contains exactly the expected pods. */
 async function oneFleet(space: Namespace, nodes: number): Promise<void> {
   const pods = Array.from({ length: nodes }, (_, index) => `ringhold-${index}`)
   const agree = async () => {
@@ -69,10 +69,10 @@ async function oneFleet(space: Namespace, nodes: number): Promise<void> {
     const namesOf = ({ members }: Topology) => members.filter(({ status }) => isOnRing(status)).map(({ name }) => name)
     return views.every((view) => String(namesOf(view)) === String(pods))
   }
-  await until(agree, `${nodes} pods are one fleet`, patience)
+  await until(agree, `${nodes} pods form one fleet`, patience)
 }
 
-/** underLoad changes the fleet while an application uses it, and returns what that has seen. */
+/** Applies a change to the fleet while the test application is running, and returns the application's report. */
 async function underLoad(space: Namespace, change: () => Promise<unknown>): Promise<Report> {
   await space.make(JSON.stringify(await application()))
   try {
@@ -90,7 +90,7 @@ async function underLoad(space: Namespace, change: () => Promise<unknown>): Prom
   }
 }
 
-/** The application as one file, and the pod that runs it. */
+/** Returns the Kubernetes objects for the test application: a ConfigMap with its bundle and a pod that runs it. */
 async function application(): Promise<object> {
   const { outputFiles } = await build({
     entryPoints: [fileURLToPath(new URL('load.js', import.meta.url))],
@@ -99,7 +99,7 @@ async function application(): Promise<object> {
     minify: true,
     platform: 'node',
     format: 'esm',
-    // For what is written in CommonJS, and requires modules of Node.
+    // Bundled CommonJS packages need `require` to load Node.js built-in modules.
     banner: { js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url)' },
   })
   const container = {

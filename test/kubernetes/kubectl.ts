@@ -1,4 +1,4 @@
-/** Kubernetes for tests: the cluster that `kubectl` leads to, and in it a namespace that is gone at the end. */
+/** Runs `kubectl` commands for tests in a temporary namespace of the current cluster. */
 import { spawn } from 'node:child_process'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
@@ -16,33 +16,36 @@ export class Namespace {
     return run(['create', 'namespace', this.name])
   }
 
-  /** Does not wait until all is gone. */
+  /** Deletes the namespace without waiting for the deletion to finish. */
   delete(): Promise<string> {
     return run(['delete', 'namespace', this.name, '--wait=false'])
   }
 
-  /** run runs a command of kubectl in this namespace and returns what it prints. */
+  /** Runs a kubectl command in this namespace and returns its stdout. */
   run(...args: string[]): Promise<string> {
     return run(['--namespace', this.name, ...args])
   }
 
-  /** Not by `apply`, which keeps a copy of them as an annotation, and has no room for large ones. */
+  /**
+   * Creates Kubernetes objects. It avoids `kubectl apply`, which stores a copy in an annotation that is too small for
+   * large objects.
+   */
   make(objects: string): Promise<string> {
     return run(['--namespace', this.name, 'create', '--filename', '-'], objects)
   }
 
-  /** ask asks a node by way of the API server, which costs the pods no process. */
+  /** Sends a GET request to a node through the API server's proxy, which avoids starting a process in the pod. */
   async ask<T>(pod: string, path: string): Promise<T> {
     return JSON.parse(await run(['get', '--raw', `/api/v1/namespaces/${this.name}/pods/${pod}:7001/proxy${path}`])) as T
   }
 }
 
-/** fleetObjects returns what `kubectl apply -k deploy/kubernetes` applies. */
+/** Returns the manifests that `kubectl apply -k deploy/kubernetes` would apply. */
 export function fleetObjects(): Promise<string> {
   return run(['kustomize', manifests])
 }
 
-/** Resolves with what kubectl prints; rejects with what it says on stderr when it fails. */
+/** Runs kubectl and resolves with its stdout. Rejects with its stderr if it fails. */
 async function run(args: readonly string[], input = ''): Promise<string> {
   const child = spawn('kubectl', args, { stdio: 'pipe' })
   child.stdin.on('error', () => undefined).end(input)

@@ -1,19 +1,19 @@
 /**
- * What an application does while its fleet is changed, run in a pod beside it: it fills the cache, reads and writes until it is told to
- * stop by SIGTERM, and then says what failed and what was lost.
+ * The test application that runs in a pod while the fleet is changed. It fills the cache, reads and writes until
+ * SIGTERM, and then reports failed calls and lost entries.
  */
 import { Ringhold } from '@ringhold/sdk'
 
-/** Report is the last line of what it prints. */
+/** The result that the application prints as its last line of output. */
 export interface Report {
   readonly calls: number
   readonly failed: number
-  /** What the first few failures said. */
+  /** The messages of the first few failures. */
   readonly failures: readonly string[]
-  /** Entries that are not what was last acknowledged. */
+  /** Number of unexpected misses, plus entries whose final value differs from the last acknowledged write. */
   readonly lost: number
   readonly slowestMs: number
-  /** The longest time for which this process itself stood still: a machine that is too busy for what it runs. */
+  /** The longest stall of the application's own event loop. A high value means that the machine was overloaded. */
   readonly pauseMs: number
 }
 
@@ -52,7 +52,10 @@ await cache.close()
 const [slowest, pause] = [slowestMs, pauseMs].map(Math.round) as [number, number]
 console.log(JSON.stringify({ calls, failed, failures, lost, slowestMs: slowest, pauseMs: pause } satisfies Report))
 
-/** Every other call writes. 7 and the number of entries have no common divisor: a key is never written twice at a time. */
+/**
+ * Makes one call, alternating between writes and reads. The key stride of 7 is coprime with the number of entries, so
+ * writes to one key do not overlap.
+ */
 async function call(key: string, number: number): Promise<void> {
   const startMs = performance.now()
   try {

@@ -1,4 +1,4 @@
-/** What deploy/ has for Prometheus and Grafana, tried with the real Prometheus against a fleet under load. */
+/** Tests the Prometheus and Grafana files in deploy/ with a real Prometheus server and a fleet under load. */
 import { execFile, spawn } from 'node:child_process'
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -25,13 +25,13 @@ interface Answer {
   readonly error?: string
 }
 
-test('the configuration and the alerts are what promtool takes, and alerts come when they should', async (t) => {
+test('promtool accepts the configuration, and the alerts fire when expected', async (t) => {
   await run('promtool', ['check', 'config', 'prometheus.yml'], { cwd: rules })
   const { stdout } = await run('promtool', ['test', 'rules', 'alerts.test.yml'], { cwd: rules })
   t.match(stdout, 'SUCCESS')
 })
 
-test('Prometheus reads all metrics, and each panel of the dashboard shows something', async (t) => {
+test('Prometheus scrapes all metrics, and every dashboard query returns data', async (t) => {
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
   const cache = await Ringhold.connect({ nodes: fleet.urls })
@@ -45,14 +45,14 @@ test('Prometheus reads all metrics, and each panel of the dashboard shows someth
   const metrics = await (await fetch(`${fleet.urls[0]}/metrics`)).text()
   const checked = run('promtool', ['check', 'metrics'])
   checked.child.stdin?.end(metrics)
-  t.strictSame(await checked, { stdout: '', stderr: '' }, 'promtool check metrics has nothing to say')
+  t.strictSame(await checked, { stdout: '', stderr: '' }, 'promtool check metrics reports no problems')
 
   const url = await startPrometheus(t, fleet.urls)
   const { panels } = JSON.parse(await readFile(join(deploy, 'grafana.json'), 'utf8')) as { panels: Panel[] }
   t.ok(panels.length > 10)
   for (const { title, targets } of panels) {
     for (const { expr } of targets) {
-      // What Grafana puts in.
+      // Substitute the variables that Grafana would fill in.
       const query = expr.replaceAll('$__rate_interval', '10s').replaceAll('$instance', '.*')
       const asked = `${url}/api/v1/query?query=${encodeURIComponent(query)}`
       const result = await until(
@@ -69,7 +69,7 @@ test('Prometheus reads all metrics, and each panel of the dashboard shows someth
   }
 })
 
-/** startPrometheus runs it with our configuration, and these nodes in place of those of compose. Returns its URL. */
+/** Starts Prometheus with the configuration from deploy/ and the given nodes as targets. Returns its URL. */
 async function startPrometheus(t: Test, nodes: readonly string[]): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'ringhold-prometheus-'))
   await cp(rules, folder, { recursive: true })

@@ -1,8 +1,8 @@
-/** The adapters of the SDK behind the libraries that they are for. */
+/** Tests the SDK's adapters with the real libraries that they integrate with. */
 import { test } from 'tap'
 import { FreshFolder } from './fresh-folder.ts'
 
-test("adapters pass the libraries' own test suites, and do what their users rely on", async (t) => {
+test("the adapters pass the libraries' own test suites and the integration tests", async (t) => {
   const folder = await FreshFolder.with(t, 'test/packages/adapters')
   for (const suite of ['vitest run --testTimeout=60000 --no-file-parallelism', 'node bentocache.js']) {
     const output = await folder.run(suite)

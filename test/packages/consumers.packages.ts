@@ -1,8 +1,11 @@
-/** The SDK loads wherever its users load it: a line for each way. Each program stores a greeting and prints it. */
+/**
+ * Checks that the SDK loads in every supported module system, runtime and bundler. Each test program stores a value and
+ * prints it.
+ */
 import { test } from 'tap'
 import { FreshFolder } from './fresh-folder.ts'
 
-/** What esbuild's ES modules need for any dependency that is written in CommonJS. */
+/** esbuild's ES module output needs this banner to define `require` for CommonJS dependencies. */
 const banner = "--banner:js=import{createRequire}from'node:module';const/**/require=createRequire(import.meta.url)"
 const bundle = '--bundle --platform=node --log-level=error'
 const types = '--strict --exactOptionalPropertyTypes --target es2022 --types node'
@@ -11,20 +14,20 @@ const rows: Record<string, readonly string[]> = {
   'ES modules': ['node module.mjs'],
   CommonJS: ['node commonjs.cjs'],
   'a worker thread': ['node worker.cjs'],
-  'a process of a cluster': ['node cluster.cjs'],
-  'TypeScript that makes CommonJS': [`tsc typed.ts ${types} --outDir node16 --module node16`, 'node node16/typed.js'],
-  'TypeScript that looks packages up as Node 10 did': [
+  'a node:cluster worker': ['node cluster.cjs'],
+  'TypeScript compiled to CommonJS': [`tsc typed.ts ${types} --outDir node16 --module node16`, 'node node16/typed.js'],
+  'TypeScript with node10 module resolution': [
     `tsc typed.ts ${types} --outDir node10 --module commonjs --moduleResolution node10`,
     'node node10/typed.js',
   ],
-  'ES modules made by esbuild': [`esbuild module.mjs ${bundle} --format=esm ${banner} --outfile=b.mjs`, 'node b.mjs'],
-  'CommonJS made by esbuild': [`esbuild commonjs.cjs ${bundle} --outfile=b.cjs`, 'node b.cjs'],
+  'an esbuild ES module bundle': [`esbuild module.mjs ${bundle} --format=esm ${banner} --outfile=b.mjs`, 'node b.mjs'],
+  'an esbuild CommonJS bundle': [`esbuild commonjs.cjs ${bundle} --outfile=b.cjs`, 'node b.cjs'],
   webpack: [
     'webpack --mode production --target node --entry ./module.mjs -o webpack --stats none',
     'node webpack/main.js',
   ],
   Deno: ['deno run -A module.mjs'],
-  // Its program is put in place by a script, which npm leaves out.
+  // Run Bun's install script explicitly, because the packages were installed with --ignore-scripts.
   Bun: ['node node_modules/bun/install.js', 'bun module.mjs'],
 }
 
@@ -35,7 +38,7 @@ test('the SDK loads everywhere', async (t) => {
     for (const command of commands) outputs.push(await folder.run(command))
     t.equal(outputs.join(''), 'hello\n', name)
   }
-  t.match(await folder.run('jest'), /1 passed/, 'Jest as it comes')
+  t.match(await folder.run('jest'), /1 passed/, 'Jest with its default configuration')
   t.match(await folder.run('publint node_modules/@ringhold/sdk --strict'), /All good/, 'publint')
   t.notMatch(await folder.run(`attw ${folder.sdk}`), /❌|🐛|⚠️|error/i, 'are the types wrong')
 })

@@ -1,11 +1,13 @@
-/** The examples run as their files say: what stands behind `→` is what they print, in this order. */
+/** Runs the examples and compares their output with the `→` comments in their source. */
 import { readdir, readFile } from 'node:fs/promises'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { test } from 'tap'
 import { FreshFolder } from './fresh-folder.ts'
 
-/** The program for what this Node.js does not have. */
+/**
+ * Returns a Node.js binary that has the given built-in module, installing Node.js 24 if the current version lacks it.
+ */
 async function nodeWith(module: string): Promise<string> {
   if (isBuiltin(module)) return 'node'
   const { nodeOf } = (await import(new URL('../../../scripts/node-of.js', import.meta.url).href)) as {
@@ -14,30 +16,30 @@ async function nodeWith(module: string): Promise<string> {
   return nodeOf('24')
 }
 
-/** What a program says that it prints. */
+/** Returns the expected output that an example's `→` comments describe. */
 function printedBy(text: string): string {
   return [...text.matchAll(/→ ([^→\n]+?) *(?=→|$)/gm)].map(([, line]) => `${line}\n`).join('')
 }
 
-test('every example runs, and prints what it says', async (t) => {
+test('every example prints the output that its comments show', async (t) => {
   const folder = await FreshFolder.with(t, 'examples', '@ringhold/cache-node')
   const examples = (await readdir(folder.path)).filter((file) => file.endsWith('.js'))
-  t.ok(examples.length > 5, 'they are where this test looks for them')
+  t.ok(examples.length > 5, 'the examples were found')
   for (const file of examples) {
     const text = await readFile(join(folder.path, file), 'utf8')
     const node = await nodeWith(text.includes("'node:sqlite'") ? 'node:sqlite' : 'node:fs')
     t.equal(await folder.run(`${node} --disable-warning=ExperimentalWarning ${file}`), printedBy(text), file)
   }
-  // Without k6, see test/k6.
+  // Run the k6 example on Node.js with the replacement modules in test/k6.
   const load = await folder.run(`node ${join(import.meta.dirname, '../k6/run.js')} k6/load.js`)
   t.match(load, '✓')
   t.notMatch(load, '✗')
 })
 
-// Builds of Next.js report to its makers otherwise.
+// Next.js builds send telemetry unless it is disabled.
 process.env.NEXT_TELEMETRY_DISABLED = '1'
 
-test('two processes of a Next.js application share pages, results and what is invalidated', async (t) => {
+test('two Next.js processes share cached pages, function results and invalidations', async (t) => {
   const folder = await FreshFolder.with(t, 'examples/next')
   const built = await folder.run('next build')
   const text = await readFile(join(folder.path, 'two-processes.js'), 'utf8')

@@ -1,4 +1,7 @@
-/** A folder that knows nothing of this repository: files of a test, our packages, and what the test uses of others. */
+/**
+ * A temporary project outside this repository, with a test's files, the packed Ringhold packages and the test's
+ * dependencies.
+ */
 import { execFile } from 'node:child_process'
 import { cp, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -12,7 +15,7 @@ const root = resolve(import.meta.dirname, '../../..')
 
 export class FreshFolder {
   readonly path: string
-  /** The packed SDK. */
+  /** The file name of the SDK tarball. */
   readonly sdk: string
   readonly #node: string
 
@@ -22,7 +25,10 @@ export class FreshFolder {
     this.#node = node
   }
 
-  /** with makes one with the files of a folder of the repository and the SDK, also with other packages of ours, and starts a fleet. */
+  /**
+   * Copies a repository folder to a temporary directory, installs the SDK and any other named Ringhold packages there,
+   * and starts a fleet.
+   */
   static async with(t: Test, files: string, ...others: readonly string[]): Promise<FreshFolder> {
     const path = await mkdtemp(join(tmpdir(), `ringhold-${basename(files)}-`))
     t.teardown(() => rm(path, { recursive: true, force: true }))
@@ -39,7 +45,7 @@ export class FreshFolder {
     return new FreshFolder(path, sdk, node?.url ?? '')
   }
 
-  /** run runs a program of the folder and returns all that it prints, also when it fails. `NODES` leads it to the fleet. */
+  /** Runs a command in the folder with `NODES` set to the fleet. Returns its stdout and stderr, even if it fails. */
   async run(command: string): Promise<string> {
     const [program = '', ...args] = command.split(' ')
     const file = program === 'node' ? process.execPath : resolve(this.path, 'node_modules/.bin', program)
@@ -49,7 +55,7 @@ export class FreshFolder {
   }
 }
 
-/** The compiler does not start under the hooks that tap gives to each process, and a program's output would have theirs in it. */
+/** Runs a program without tap's loader hooks, which break the TypeScript compiler and add their own output. */
 function unhooked(program: string, args: readonly string[], cwd: string, variables: Record<string, string> = {}) {
   const env = { ...process.env, ...variables }
   return promisify(execFile)('env', ['-u', 'NODE_OPTIONS', program, ...args], { cwd, env, timeout: patienceMs * 5 })

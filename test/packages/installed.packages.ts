@@ -1,4 +1,4 @@
-/** The packages as their users have them: packed, and installed in a folder that knows nothing of this repository. */
+/** Tests the packages as users get them: packed and installed in a project outside this repository. */
 import { execFile } from 'node:child_process'
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
 const names = ['@ringhold/sdk', '@ringhold/cache-node', '@ringhold/cli']
 
-/** emptyFolder is one that knows nothing of this repository. */
+/** Creates an empty npm project in a temporary directory. */
 async function emptyFolder(t: Test): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'ringhold-packages-'))
   t.teardown(() => rm(folder, { recursive: true, force: true }))
@@ -20,13 +20,13 @@ async function emptyFolder(t: Test): Promise<string> {
   return folder
 }
 
-/** install has npm install packages in a folder. The compiler does not start under the hooks that tap gives to each process. */
+/** Installs packages in a folder. NODE_OPTIONS is unset because tap's loader hooks break the TypeScript compiler. */
 async function install(folder: string, packages: readonly string[]): Promise<void> {
   const options = ['--no-audit', '--no-fund', '--prefer-offline']
   await run('env', ['-u', 'NODE_OPTIONS', 'npm', 'install', ...options, ...packages], { cwd: folder })
 }
 
-/** installed packs the packages, which builds them, and installs them together. */
+/** Builds and packs the Ringhold packages, installs them in an empty project and returns its path. */
 async function installed(t: Test): Promise<string> {
   const folder = await emptyFolder(t)
   const workspaces = names.flatMap((name) => ['--workspace', name])
@@ -55,7 +55,7 @@ const programs = {
     await node.stop()`,
 }
 
-/** Starts a fleet with the command of a folder, and runs programs there. */
+/** Starts a fleet with the CLI installed in a folder, and checks that each program there prints "hello". */
 async function tryAll(
   t: Test,
   folder: string,
@@ -72,15 +72,15 @@ async function tryAll(
   }
 }
 
-test('SDK, node and command run where only their packages are', async (t) => {
+test('the SDK, the node and the CLI work when installed from their tarballs', async (t) => {
   await tryAll(t, await installed(t), programs)
 })
 
-test('the repository is a package by its git URL, with SDK, node and command', async (t) => {
+test('installing the repository by its git URL provides the SDK, the node and the CLI', async (t) => {
   const folder = await emptyFolder(t)
   await install(folder, [`git+${pathToFileURL(root).href}`])
   const own = { 'own.mjs': `import { Ringhold } from 'ringhold'\n${use}` }
-  // In here npx would install the repository anew for a command of its own with that name.
+  // The root package has no `ringhold` bin, because npx would then reinstall the repository when run inside it.
   const { stdout } = await run('npx', ['--no', 'ringhold', '--version'], { cwd: folder })
   t.match(stdout, /^\d+\.\d+\.\d+$/m)
   await tryAll(t, folder, { ...programs, ...own }, 'ringhold-cli')

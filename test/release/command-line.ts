@@ -1,4 +1,4 @@
-/** The `ringhold` command of a built checkout, run within this process. */
+/** Runs the `ringhold` CLI of a built checkout inside this process. */
 import { join } from 'node:path'
 import { PassThrough, type Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -24,7 +24,7 @@ export class CommandLine {
     return new CommandLine(run, env)
   }
 
-  /** say runs a command and resolves with what it wrote to stdout. */
+  /** Runs a command and resolves with its stdout. Throws if it prints nothing. */
   async say(...words: readonly string[]): Promise<string> {
     const [stdout, stderr] = [new PassThrough(), new PassThrough()]
     const texts = Promise.all([text(stdout), text(stderr)])
@@ -32,11 +32,11 @@ export class CommandLine {
     stdout.end()
     stderr.end()
     const [said, complaint] = await texts
-    if (said === '') throw new Error(`ringhold ${words.join(' ')} said nothing: ${complaint}`)
+    if (said === '') throw new Error(`ringhold ${words.join(' ')} printed nothing to stdout: ${complaint}`)
     return said
   }
 
-  /** flags lists the commands, by name, with their arguments and options as `--help` has them. */
+  /** Returns each command's arguments and options, parsed from its `--help` output. */
   async flags(): Promise<Record<string, readonly string[]>> {
     const help = await this.say('--help')
     const commands = [...sectionsOf(help)]
@@ -48,7 +48,7 @@ export class CommandLine {
   }
 }
 
-/** The lines of each section that begin an item; how an item goes on is indented further. */
+/** Splits help text into sections and returns the first line of each item. Continuation lines are indented further. */
 function sectionsOf(help: string): Map<string, string[]> {
   const sections = new Map<string, string[]>()
   let items: string[] = []

@@ -1,6 +1,6 @@
-/** The shape of what programs read: which fields a document has, and what of them another one lacks. */
+/** Lists the fields of JSON documents, and finds incompatible changes between two documents. */
 
-/** fieldsOf lists the paths of all fields of a JSON document, in order of names. The items of a list count as one. */
+/** Returns the sorted paths of all fields in a JSON document. All items of an array share one path. */
 export function fieldsOf(document: unknown): string[] {
   const paths = new Set<string>()
   const visit = (value: unknown, path: string): void => {
@@ -18,8 +18,8 @@ export function fieldsOf(document: unknown): string[] {
 }
 
 /**
- * lacksOf says in sentences what is gone. Of a list every item must still be there, of an object every field; all else
- * must be the same. `null` promises nothing, and more may always be there.
+ * Describes each incompatible change from `released` to `today`. Every array item and object field must still exist,
+ * and other values must be equal. A released value of `null` matches anything, and additions are always allowed.
  */
 export function lacksOf(released: unknown, today: unknown, path = ''): string[] {
   if (released === null) return []

@@ -1,6 +1,7 @@
 /**
- * One frame of each kind that clients and nodes, and nodes among themselves, send each other, with every flag once. Nodes of
- * two releases stand in one fleet during an upgrade: what released-frames.json has of these stays as it is, byte for byte.
+ * Sample frames of every kind and with every flag, for the client and peer protocols. Nodes of two versions share a
+ * fleet during an upgrade, so each frame must keep the exact bytes recorded in released-frames.json. The titles are the
+ * keys in that file.
  */
 import type { PeerMessage } from '#node/membership/membership.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
@@ -34,7 +35,7 @@ const versions = [450_110_401_998_888, 7]
 const ring = '0721f2759d4e4648'
 const tags = packTags(['users', 'ö'])
 
-/** By the title of the frame: each as the SDK sends it to the coordinator, and as nodes read it. */
+/** Sample commands by title, as the SDK sends them to a coordinator and as the node decodes them. */
 export const commands: Readonly<Record<string, ByteCommand>> = {
   get: { type: 'get', ...place },
   set: { type: 'set', ...place, ...text },
@@ -98,7 +99,7 @@ const error = new RingholdError('RINGHOLD_WRONG_OWNER', {
 })
 const hello = { limits: defaultLimits, name: 'node-1', ring }
 
-/** What clients and nodes say besides. */
+/** Sample frames for the rest of the client protocol, such as the handshake, errors and invalidation messages. */
 export const session: Readonly<Record<string, (writer: FrameWriter) => void>> = {
   hello: (writer) => writeHello(writer, hello),
   error: (writer) => writeError(writer, 7, error),
@@ -153,7 +154,7 @@ export const requests: Readonly<Record<string, PeerRequest>> = {
   },
 }
 
-/** A write that a node passes on for a client, with the version that it takes where it was executed already. */
+/** The idempotency key, deadline and reserved version of a write that a node forwards for a client. */
 export const passedOn = { client: 450_110_401, sequence: 9, leftMs: 900, reserved: version - 1_000 }
 const writePassedOn: PeerRequest = {
   type: 'command',
@@ -211,14 +212,14 @@ export const gossip = {
 } as const satisfies Record<string, PeerMessage>
 
 export const envelope: PeerEnvelope = { from: 'node-1', incarnation: 3, clock: version }
-/** Commands and answers carry a number of the asker's. */
+/** The request ID in the sample frames. The sender chooses it and the reply repeats it. */
 export const id = 7
 
 export const gossipFrames = gossipProtocol({ bytesSent: 0, bytesReceived: 0 })
 const newWriter = () => new FrameWriter()
 const newPeerWriter = () => Object.assign(new PeerWriter(), { knows: allCapabilities })
 
-/** framesToday writes each frame as this build does, by its title. */
+/** Encodes every sample frame with the current build and returns the hex strings by title. */
 export function framesToday(): Record<string, string> {
   return {
     ...written(session, newWriter, (writer, write) => write(writer)),
@@ -246,14 +247,14 @@ function written<T, Writer extends { take(): Uint8Array }>(
   return Object.fromEntries(frames)
 }
 
-/** hexOf writes bytes so that they can be read: of many zeros in a row, as sets of tokens have them, only the number. */
+/** Formats a frame as hex. Long runs of zero bytes, which are common in token sets, are shortened to `(count)`. */
 export function hexOf(frame: Uint8Array): string {
   return Buffer.from(frame)
     .toString('hex')
     .replace(/(?:..)*?((?:00){16,})/g, (run, zeros: string) => `${run.slice(0, -zeros.length)}(${zeros.length / 2})`)
 }
 
-/** bytesOf reads what hexOf wrote. */
+/** Parses the output of `hexOf`. */
 export function bytesOf(hex: string): Uint8Array {
   const whole = hex.replace(/\((\d+)\)/g, (_, zeros: string) => '00'.repeat(Number(zeros)))
   return new Uint8Array(Buffer.from(whole, 'hex'))

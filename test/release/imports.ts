@@ -1,4 +1,4 @@
-/** What programs can import: each entry of the packages, its names, and of its types what they offer. */
+/** Lists the exports of each package entry point and the members of the exported types. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -7,8 +7,8 @@ import ts from 'typescript'
 const packages = ['sdk', 'services/cache-node']
 
 /**
- * Entries whose types people write programs against, and whether all that their classes have is for them: a node shows more
- * than it documents. What the other entries export is shared by our own packages, and only its names are kept.
+ * Entry points whose type members are public API, and whether that covers all class members or only the documented
+ * ones. The other entry points are shared between Ringhold's own packages, so only their export names are recorded.
  */
 const written = new Map([
   ['@ringhold/sdk', 'all'],
@@ -17,13 +17,13 @@ const written = new Map([
 ])
 
 export interface Entry {
-  /** What is there when a program runs. */
+  /** The names that the entry point exports at runtime. */
   readonly values: readonly string[]
-  /** By name: methods and properties, options, events, or the texts that it stands for. */
+  /** The members of each exported type, by type name: methods, properties, options, events or string literals. */
   readonly types: Readonly<Record<string, readonly string[]>>
 }
 
-/** importsOf lists every entry of the packages of a built checkout. */
+/** Returns the exports of every package entry point in a built checkout. */
 export async function importsOf(root: string): Promise<Record<string, Entry>> {
   const declarations = new Map(packages.flatMap((folder) => declarationsOf(root, folder)))
   const program = ts.createProgram([...declarations.values()].filter(existsSync), {
@@ -37,7 +37,10 @@ export async function importsOf(root: string): Promise<Record<string, Entry>> {
   return entries
 }
 
-/** Each entry with the file of its types, which has the program beside it; one without types has none there. */
+/**
+ * Returns each entry point with the path of its .d.ts file. An entry point without types gets a path that does not
+ * exist.
+ */
 function declarationsOf(root: string, folder: string): [specifier: string, file: string][] {
   const { name, exports } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8')) as Manifest
   return Object.entries(exports).map(([path, target]) => [
@@ -51,7 +54,7 @@ interface Manifest {
   readonly exports: Readonly<Record<string, unknown>>
 }
 
-/** The first `types` of an entry, however many conditions it has. */
+/** Returns the first `types` path in an `exports` target, searching nested conditions. */
 function typesOf(target: unknown): string | undefined {
   if (typeof target !== 'object' || target === null) return undefined
   const { types, ...others } = target as Record<string, unknown>
@@ -70,13 +73,13 @@ async function entryOf(program: ts.Program, specifier: string, declarations: str
     if ((symbol.flags & ts.SymbolFlags.Type) !== 0)
       types[exported.name] = who ? offersOf(checker, symbol, who === 'documented') : []
   }
-  // An entry without names is there to be run.
+  // An entry point without exports is an executable, so importing it would start it.
   if (symbols.length === 0) return { values: [], types }
   const code = pathToFileURL(declarations.replace(/\.d\.ts$/, '.js')).href
   return { values: Object.keys((await import(code)) as object).sort(), types }
 }
 
-/** What a type offers: methods, properties, and texts that it stands for. */
+/** Returns a type's public methods, properties and string literals. */
 function offersOf(checker: ts.TypeChecker, symbol: ts.Symbol, isDocumentedOnly: boolean): string[] {
   const type = checker.getDeclaredTypeOfSymbol(symbol)
   const isClass = (symbol.flags & ts.SymbolFlags.Class) !== 0
@@ -93,14 +96,16 @@ function offersOf(checker: ts.TypeChecker, symbol: ts.Symbol, isDocumentedOnly: 
   return [...new Set([...offers, ...statics.map((property) => `static ${nameOf(property)}`)])].sort()
 }
 
-/** Not what a text or a list has by nature, and nothing that is ours alone. */
+/**
+ * Returns whether a member is public API. Members of built-in types, private members and `@internal` members are not.
+ */
 function isPublic(property: ts.Symbol): boolean {
   const isOurs = property.declarations?.some((declaration) => /\/dist\//.test(declaration.getSourceFile().fileName))
   const isInternal = property.getJsDocTags().some(({ name }) => name === 'internal')
   return isOurs === true && !isInternal && !/^(__)?#/.test(property.name)
 }
 
-/** A symbol like Symbol.asyncDispose has a name of the compiler's, with a number. */
+/** Converts the compiler's numbered internal name for a symbol-keyed member to a form like `[Symbol.asyncDispose]`. */
 function nameOf({ name }: ts.Symbol): string {
   return name.replace(/^__@(\w+?)(@\d+)?$/, '[Symbol.$1]')
 }

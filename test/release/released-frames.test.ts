@@ -1,4 +1,7 @@
-/** During an upgrade nodes and clients of two releases talk to each other: each reads what the other writes. */
+/**
+ * Checks wire compatibility with released versions, whose nodes and clients talk to the current build during an
+ * upgrade.
+ */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'tap'
@@ -33,20 +36,20 @@ const file = resolve(import.meta.dirname, '../../../test/release/released-frames
 const released = JSON.parse(readFileSync(file, 'utf8')) as Record<string, string>
 const today = framesToday()
 const fault = 'RINGHOLD_BAD_REQUEST'
-/** Length, id, type and flags, in hex. */
+/** Number of hex characters in a frame's length prefix. */
 const lengthChars = 8
 
-/** Standing in the frame of this title as a release wrote it. */
+/** Feeds the released frame with the given title to the reader, and returns the reader positioned on it. */
 function inFrame<Reader extends FrameReader>(title: string, reader: Reader): Reader {
   reader.feed(bytesOf(released[title] as string))
-  if (!reader.next()) throw new Error(`${title} is no whole frame`)
+  if (!reader.next()) throw new Error(`${title} is not a complete frame`)
   return reader
 }
 
 const readerOf = (title: string) => inFrame(title, new FrameReader({ frameBytesMax: 1e6, fault }))
 const peerReaderOf = (title: string) => inFrame(title, new PeerReader({ limits: defaultLimits, fault }))
 
-/** Bytes, bitmaps and errors as texts, and without what is undefined. */
+/** Converts a message to plain JSON for comparison, with bytes and bitmaps as hex and without undefined fields. */
 function plain(message: unknown): unknown {
   const text = JSON.stringify(message, (_name, field) => {
     if (field instanceof Uint8Array) return hexOf(field)
@@ -57,15 +60,15 @@ function plain(message: unknown): unknown {
   return JSON.parse(text)
 }
 
-test('a release reads what is written today: not a byte of its frames is other', async (t) => {
+test('the current build encodes every released frame with the same bytes', async (t) => {
   for (const [title, frame] of Object.entries(released)) {
-    // What a hello says besides stands behind what it always said, and makes it longer.
+    // New handshake fields are appended, so the released bytes after the length must be a prefix of the current ones.
     if (title === 'hello') t.equal(today[title]?.slice(lengthChars).startsWith(frame.slice(lengthChars)), true, title)
     else t.equal(today[title], frame, title)
   }
 })
 
-test('what a release writes to nodes and clients is read today', async (t) => {
+test('the current build decodes the released client protocol frames', async (t) => {
   const names = new Names()
   for (const [title, command] of Object.entries(commands)) {
     const reader = readerOf(title)
@@ -81,7 +84,7 @@ test('what a release writes to nodes and clients is read today', async (t) => {
   t.match(readAnswer(readerOf('error')), { code: 'RINGHOLD_WRONG_OWNER', facts: { owner: 'node-2', ring: hello.ring } })
 })
 
-test('what a release writes to its peers is read today', async (t) => {
+test('the current build decodes the released peer protocol frames', async (t) => {
   for (const [title, request] of Object.entries(requests)) {
     t.hasStrict(plain(peerReaderOf(title).request()), plain({ envelope, request }), title)
   }

@@ -1,4 +1,4 @@
-/** Whoever wrote a program against a release can take the next one: what released-surface.json lists is still there. */
+/** Checks backward compatibility: the current build must still provide everything listed in released-surface.json. */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'tap'
@@ -8,14 +8,14 @@ import { type Surface, surfaceOf } from './surface.ts'
 const root = resolve(import.meta.dirname, '../../..')
 const released = JSON.parse(readFileSync(resolve(root, 'test/release/released-surface.json'), 'utf8')) as Surface
 
-test('what a release offered is still there', async (t) => {
+test('the released public API is still available', async (t) => {
   const today = await surfaceOf(root)
   for (const part of Object.keys(released) as (keyof Surface)[]) {
     t.strictSame(lacksOf(released[part], today[part]), [], part)
   }
 })
 
-test('what is gone or other is noticed, what is new is not', async (t) => {
+test('the comparison reports removals and changes, and ignores additions', async (t) => {
   const was = { flags: ['--json'], codes: { BAD: { status: 400 } }, host: null }
   t.strictSame(lacksOf(was, { flags: ['--new', '--json'], codes: { BAD: { status: 400 }, NEW: {} }, host: 'a' }), [])
   t.strictSame(lacksOf(was, { flags: [], codes: { BAD: { status: 409 } } }), [

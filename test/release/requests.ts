@@ -1,4 +1,7 @@
-/** What a node answers to plain HTTP: each route, each method, and each header field and query that it heeds. */
+/**
+ * Records the status, header names and JSON fields of a node's responses for each HTTP route, method, header and query
+ * parameter.
+ */
 import { once } from 'node:events'
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import { json, text } from 'node:stream/consumers'
@@ -9,21 +12,21 @@ import { fieldsOf } from './fields.ts'
 interface Ask {
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
-  /** Ask the node that does not own the key. */
+  /** Sends the request to a node that does not own the key. */
   readonly elsewhere?: boolean
 }
 
 export interface Answer {
   readonly status: number
   readonly headers: readonly string[]
-  /** Of a JSON body. */
+  /** The field paths of the response body, if it is JSON. */
   readonly fields?: readonly string[]
 }
 
 const key = '/v1/caches/default/keys/greeting'
 const plain = { 'content-type': 'text/plain' }
 
-/** In this order: each finds what the ones before it left. */
+/** The order matters, because each request depends on the state left by the previous ones. */
 const asks: readonly [request: string, ask?: Ask][] = [
   [`PUT ${key}`, { headers: { ...plain, 'ttl-ms': '600000', 'if-none-match': '*' }, body: 'hello' }],
   [`GET ${key}`],
@@ -57,15 +60,15 @@ const asks: readonly [request: string, ask?: Ask][] = [
   ['GET /nowhere'],
 ]
 
-/** Fields of the connection, which Node.js and proxies decide on. */
+/** Transport-level headers, which Node.js and proxies control and which are not part of the API. */
 const ofConnection = new Set(['connection', 'content-length', 'date', 'keep-alive', 'transfer-encoding'])
 
-/** answersOf asks a node of a fleet everything, and returns what came by what was asked. */
+/** Sends all sample requests to a fleet and returns the responses, keyed by a description of the request. */
 export async function answersOf(url: string): Promise<Record<string, Answer>> {
   const { members } = (await readJson(`${url}/v1/topology`)) as Topology
   const { owners } = (await readJson(`${url}/v1/explain/default/greeting`)) as Explanation
   const [owner, other] = [owners[0], members.find(({ name }) => !owners.some((one) => one.name === name))]
-  if (owner === undefined || other === undefined) throw new Error('it takes a node that does not own the key')
+  if (owner === undefined || other === undefined) throw new Error('the fleet needs a node that does not own the key')
   const answers: Record<string, Answer> = {}
   for (const [at, [line, ask = {}]] of asks.entries()) {
     const extras = Object.entries({ ...ask.headers, ...(ask.elsewhere && { at: 'no owner' }) })

@@ -1,4 +1,4 @@
-/** A fleet of three as any `ringhold up` starts it, on free ports and with a state folder of its own. */
+/** Runs a three-node fleet with the given `ringhold` launcher, on free ports and with a temporary state directory. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -14,7 +14,7 @@ export interface UpEvent {
 }
 
 const nodes = 3
-/** Room for one that joins. */
+/** Reserves ports for one additional node. */
 const portsEach = nodes + 1
 
 export class RunningFleet {
@@ -52,19 +52,23 @@ export class RunningFleet {
     }
   }
 
-  /** until resolves with the first event of a name. The launcher has deadlines of its own, and ends when one has passed. */
+  /**
+   * Resolves with the launcher's first event of the given name. It needs no timeout, because the launcher exits when
+   * one of its own deadlines passes.
+   */
   async until(name: string): Promise<UpEvent> {
     for (;;) {
       const found = this.events.find(({ event }) => event === name)
       if (found !== undefined) return found
-      if (this.#up.exitCode !== null || this.#up.signalCode !== null) throw new Error(`the fleet ended before ${name}`)
+      if (this.#up.exitCode !== null || this.#up.signalCode !== null)
+        throw new Error(`the launcher exited before the ${name} event`)
       await new Promise<void>((resolve) => {
         this.#heard = resolve
       })
     }
   }
 
-  /** stop ends the fleet as Ctrl-C does. */
+  /** Stops the fleet gracefully and removes its state directory. */
   async stop(): Promise<void> {
     if (this.#up.exitCode === null && this.#up.signalCode === null) {
       const ended = once(this.#up, 'close')

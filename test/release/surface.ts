@@ -1,6 +1,6 @@
 /**
- * The surface of a release: everything that a program outside this repository can rest on, of any built checkout, as one
- * JSON document. `scripts/released-surface.js` records it; released.test.ts holds today's build to what was recorded.
+ * Collects the public API of a built checkout into one JSON document. `scripts/released-surface.js` records it for a
+ * release, and released.test.ts compares the current build with that record.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,16 +15,19 @@ export interface Surface {
   readonly scripts: readonly string[]
   readonly imports: Readonly<Record<string, Entry>>
   readonly errors: Readonly<Record<string, { status: number | null; retryable: boolean; executed: string }>>
-  /** Variables of a node with their defaults; null: it depends on the machine. */
+  /** The node's environment variables with their defaults. A default of null depends on the machine. */
   readonly variables: Readonly<Record<string, unknown>>
-  /** Commands of `ringhold` with their arguments and options. */
+  /** The `ringhold` commands with their arguments and options. */
   readonly commands: Readonly<Record<string, readonly string[]>>
-  /** Fields of what each command prints with `--json`. */
+  /** The fields of each command's `--json` output. */
   readonly documents: Readonly<Record<string, readonly string[]>>
   readonly answers: Readonly<Record<string, Answer>>
 }
 
-/** surfaceOf needs a checkout with its dependencies and a finished build. It starts a fleet of it, and ends that. */
+/**
+ * Returns the public API of a checkout, which must be installed and built. It starts a temporary fleet from that
+ * checkout.
+ */
 export async function surfaceOf(root: string): Promise<Surface> {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: object }
   const still = {
@@ -37,7 +40,7 @@ export async function surfaceOf(root: string): Promise<Surface> {
   try {
     const line = await CommandLine.of(root, fleet.env)
     const { nodes: [node] = [] } = await fleet.until('ready')
-    if (node === undefined) throw new Error('a fleet without nodes')
+    if (node === undefined) throw new Error('the ready event lists no nodes')
     const commands = await line.flags()
     const answers = await answersOf(node.url)
     const documents = { ...(await documentsOf(line)), ...(await eventsOf(fleet, node.pid)) }
@@ -68,7 +71,7 @@ function importFrom(root: string, path: string): Promise<unknown> {
   return import(pathToFileURL(join(root, path)).href)
 }
 
-/** In this order: each finds what the ones before it left. */
+/** The order matters, because each command depends on the state left by the previous ones. */
 const commandLines = [
   'members',
   'fill 20',
@@ -93,7 +96,7 @@ async function documentsOf(line: CommandLine): Promise<Record<string, readonly s
   return documents
 }
 
-/** What `up --json` tells while it runs, until a node that died has been started again. */
+/** Kills a node, waits for its restart, and returns the fields of each event that `up --json` has printed. */
 async function eventsOf(fleet: RunningFleet, pid: number): Promise<Record<string, readonly string[]>> {
   process.kill(pid, 'SIGKILL')
   await fleet.until('restarted')

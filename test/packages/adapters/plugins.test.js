@@ -1,4 +1,4 @@
-/** The storage of Nitro and Nuxt, and the plugin of Fastify. */
+/** Tests the unstorage driver (used by Nitro and Nuxt) and the Fastify plugin. */
 import { ringholdPlugin } from '@ringhold/sdk/fastify'
 import { ringholdDriver } from '@ringhold/sdk/unstorage'
 import Fastify from 'fastify'
@@ -28,14 +28,14 @@ test('unstorage', async () => {
   expect(await storage.getKeys()).toEqual(['other:d'])
 })
 
-test('a driver of unstorage with a client of its own', async () => {
+test('the unstorage driver can create its own client', async () => {
   const storage = createStorage({ driver: ringholdDriver({ nodes, name: 'own' }) })
   await storage.setItem('a', 1)
   expect(await storage.getItem('a')).toBe(1)
   await storage.dispose()
 })
 
-test('a Fastify application has a client that closes with it', async () => {
+test('the Fastify plugin closes its client when the application closes', async () => {
   const app = Fastify()
   app.register(ringholdPlugin, { nodes })
   app.get('/', async () => (await app.ringhold.increment('visits')).value)

@@ -1,4 +1,4 @@
-/** Limits that hold for all processes together, with the real libraries in front. */
+/** Tests the rate-limit stores, which share their counters between processes, with the real rate-limiting libraries. */
 import fastifyRateLimit from '@fastify/rate-limit'
 import { expressRateLimitStore, fastifyRateLimitStore, flexibleRateLimiter } from '@ringhold/sdk/rate-limit'
 import express from 'express'

@@ -1,4 +1,4 @@
-/** What users of a session store rely on, with the real libraries in front. */
+/** Tests the session store with the real express-session and @fastify/session libraries. */
 import fastifyCookie from '@fastify/cookie'
 import fastifySession from '@fastify/session'
 import { sessionStore } from '@ringhold/sdk/session'
@@ -8,7 +8,7 @@ import Fastify from 'fastify'
 import { expect, test } from 'vitest'
 import { all, Browser, emptyCache, serve } from './support.js'
 
-/** A session's pages: each counts its visits, until the visitor logs out. */
+/** The lifetime of the session cookie in milliseconds. */
 const maxAge = 60_000
 
 test('express-session', async () => {

@@ -12,13 +12,13 @@ afterAll(async () => {
   await client.close()
 })
 
-/** emptyCache returns a key space that nobody has used. */
+/** Returns a new, unused cache. */
 export function emptyCache() {
   caches += 1
   return client.cache(`${process.pid}-${caches}`)
 }
 
-/** serve starts an Express application and returns its URL. */
+/** Starts an Express application and returns its URL. */
 export async function serve(app) {
   const server = app.listen(0, '127.0.0.1')
   servers.push(server)
@@ -26,7 +26,7 @@ export async function serve(app) {
   return `http://127.0.0.1:${server.address().port}`
 }
 
-/** Browser keeps the cookie that it is given. */
+/** A minimal HTTP client that remembers the session cookie. */
 export class Browser {
   #url
   #cookie = ''
@@ -42,7 +42,7 @@ export class Browser {
   }
 }
 
-/** all returns what comes, as Array.fromAsync does from Node 22 on. */
+/** Collects an async iterable into an array, like `Array.fromAsync` in Node.js 22 and later. */
 export async function all(things) {
   const list = []
   for await (const thing of things) list.push(thing)

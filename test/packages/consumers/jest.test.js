@@ -1,6 +1,6 @@
 const { Ringhold } = require('@ringhold/sdk')
 
-test('Jest as it comes', async () => {
+test('the SDK works with the default Jest configuration', async () => {
   const cache = await Ringhold.connect({ nodes: process.env.NODES })
   await cache.set('greeting', { text: 'hello' })
   expect(await cache.get('greeting')).toEqual({ text: 'hello' })
