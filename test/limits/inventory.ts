@@ -269,15 +269,19 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a stream is closed when its unread replies exceed the limit': ['session/command-stream#outputBytesMax'],
   },
   'node/session/session': {
-    'not too many commands wait at a time': ['session/session#waitingMax'],
-    'who does not read gets nothing more, and what it sends is not read': ['session/session#outputBytes'],
+    'the number of commands in flight is limited': ['session/session#waitingMax'],
+    'a session pauses under backpressure, and resumes when the client has read its output': [
+      'session/session#outputBytes',
+    ],
   },
   'node/session/streams': {
-    'silent connections are closed: without a greeting, and when nothing was heard for long': [
+    'a stream is closed after the handshake timeout or the idle timeout': [
       'session/streams#handshakeMs',
       'session/streams#silenceMs',
     ],
-    'a reader that does not read is paused, then cut off, and its commands do not pile up': ['session/streams#stuckMs'],
+    'a client that does not read is paused and then disconnected, and its replies do not pile up': [
+      'session/streams#stuckMs',
+    ],
   },
   'node/store/byte-store': {
     'content types are stored correctly even when the table of content types is full': ['store/content-types#knownMax'],

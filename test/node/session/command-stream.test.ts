@@ -8,7 +8,7 @@ import { loneHandler } from './lone-handler.ts'
 
 const answer = new Uint8Array(1_000_000)
 
-/** A stream on a virtual clock to somebody who reads as the test says. */
+/** Returns a stream on a virtual clock, whose fake client reads one write each time the test calls `read`. */
 function slowStream() {
   const written: (() => void)[] = []
   const socket = new Duplex({
@@ -33,7 +33,7 @@ function slowStream() {
   return { stream, socket, clock, read: () => written.shift()?.() }
 }
 
-test('who reads is not stuck, also where as much as it took comes after it', async (t) => {
+test('a client that reads is not stuck, even if its unsent bytes stay constant', async (t) => {
   const { stream, clock, read } = slowStream()
   read()
   for (let count = 0; count < 3; count++) stream.send(answer)
@@ -46,7 +46,7 @@ test('who reads is not stuck, also where as much as it took comes after it', asy
   stream.destroy()
 })
 
-test('who does not read is stuck since then, whatever is sent to it', async (t) => {
+test('a client counts as stuck from when it stops reading, even if more is sent to it', async (t) => {
   const { stream, clock, read } = slowStream()
   read()
   t.equal(stream.stuckMs(1_000), 0, 'there was nothing to read')
@@ -60,7 +60,7 @@ test('who does not read is stuck since then, whatever is sent to it', async (t) 
   stream.destroy()
 })
 
-test('while nothing is read, nobody is silent', async (t) => {
+test('a client does not count as silent while the node has paused reading', async (t) => {
   const { stream, clock } = slowStream()
   t.equal(stream.silentMs(1_000), 1_000)
   stream.pause()

@@ -12,7 +12,7 @@ function heardIn(body: Uint8Array) {
   return listener.heard
 }
 
-test('the frames of a stream as the body of a request are answered by those of the reply', async (t) => {
+test('frames in a request body are answered by frames in the reply', async (t) => {
   const { url, rest } = await streamNode(t)
   const body = Buffer.concat([helloBytes(), bytesOf([commands.set('a', 'v'), commands.get('a'), commands.get('b')])])
   const reply = await send(url, { method: 'POST', path, headers, body })
@@ -28,7 +28,7 @@ test('the frames of a stream as the body of a request are answered by those of t
   t.match(heardIn(reply.body), [{ said: /^hello/ }, { said: 'created' }, { said: 'hit', value: 'v' }, { said: 'miss' }])
 })
 
-test('a reply larger than what is held back comes whole', async (t) => {
+test('a reply that is too large to buffer arrives complete', async (t) => {
   const { url } = await streamNode(t)
   const value = 'x'.repeat(1_000_000)
   const list = [commands.set('a', value), ...Array.from({ length: 20 }, () => commands.get('a'))]
@@ -36,7 +36,7 @@ test('a reply larger than what is held back comes whole', async (t) => {
   t.equal(heardIn(reply.body).filter((heard) => heard.value === value).length, 20)
 })
 
-test('what is no session is refused: another content type, too much, cut off, too many commands', async (t) => {
+test('a wrong content type, an oversized or truncated body, and too many commands are rejected', async (t) => {
   const { url } = await streamNode(t)
   const post = (body: Uint8Array, more = {}) =>
     send(url, { method: 'POST', path, headers: { ...headers, ...more }, body })

@@ -4,7 +4,7 @@ import { FrameBuffer } from '#node/session/frame-buffer.js'
 import { FrameReader, FrameWriter } from '#sdk/protocol/index.js'
 import { holds } from '../../property.ts'
 
-/** One frame for each text, which is its body; their ids count from 1. */
+/** Encodes one frame per string, with the string as its body and IDs counting from 1. */
 function framesOf(texts: readonly string[]): Uint8Array {
   const writer = new FrameWriter()
   for (const [at, text] of texts.entries()) {
@@ -21,10 +21,10 @@ const texts = fc.array(fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLeng
   maxLength: 60,
 })
 
-test('frames come out as they came in, however chunks are cut, lent or given, and wherever reading stops', async (t) => {
+test('frames are read intact however owned and borrowed chunks are split, and wherever reading pauses', async (t) => {
   holds(
     t,
-    'chunks that are overwritten as soon as they are lent no more',
+    'borrowed chunks are overwritten as soon as they are returned',
     fc.property(texts, fc.array(step, { minLength: 1, maxLength: 20 }), (sent, steps) => {
       const reader = new FrameReader({ frameBytesMax: 1_000, fault: 'RINGHOLD_BAD_REQUEST' })
       const frameBuffer = new FrameBuffer(reader)

@@ -1,4 +1,4 @@
-/** What a client says and hears, as bytes and as plain values. */
+/** Test helpers that encode a client's frames and decode a node's frames into plain objects. */
 import {
   type Command,
   defaultLimits,
@@ -14,10 +14,10 @@ import {
   writeHello,
 } from '#sdk/protocol/index.js'
 
-/** Heard is a frame of a node: the answer to the command of an id, or news. */
+/** A decoded frame from a node: the reply to the command with this ID, or a notification. */
 export interface Heard {
   readonly id: number
-  /** Type of the outcome, code of the error, or name of the news. */
+  /** The outcome type, the error code, or the name of the notification. */
   readonly said: string
   readonly value?: string
   readonly detail?: string | undefined
@@ -31,21 +31,21 @@ const get = (key: string): Command => ({ type: 'get', cache: 'default', key })
 const remove = (key: string): Command => ({ type: 'delete', cache: 'default', key })
 export const commands = { set, get, remove }
 
-/** helloBytes is a client's greeting. */
+/** Encodes a client's hello frame. */
 export function helloBytes(valueBytesMax: number = defaultLimits.valueBytesMax): Uint8Array {
   const writer = new FrameWriter()
   writeHello(writer, { limits: { ...defaultLimits, valueBytesMax }, name: '', ring: '' })
   return writer.take()
 }
 
-/** bytesOf is commands with the ids from `firstId`. */
+/** Encodes commands as frames, with IDs counting from `firstId`. */
 export function bytesOf(list: readonly Command[], { firstId = 1, isDirect = true } = {}): Uint8Array {
   const writer = new FrameWriter()
   for (const [index, command] of list.entries()) writeCommand(writer, command, { id: firstId + index, isDirect })
   return writer.take()
 }
 
-/** Listener puts what a node says together, from any chunks. */
+/** Decodes and records the frames that a node sends, however they are split into chunks. */
 export class Listener {
   readonly heard: Heard[] = []
   readonly #reader = new FrameReader({ frameBytesMax: 2e7, fault: 'RINGHOLD_BAD_REPLY' })
@@ -55,7 +55,7 @@ export class Listener {
     while (this.#reader.next()) this.heard.push(this.#read())
   }
 
-  /** answers are what came with an id. */
+  /** The frames that are replies to commands. */
   get answers(): Heard[] {
     return this.heard.filter(({ id }) => id > 0)
   }

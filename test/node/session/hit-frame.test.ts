@@ -1,4 +1,4 @@
-/** A hit that goes straight from the store into the output is, byte for byte, the answer that its outcome would be. */
+/** Tests that a hit written directly from the store is byte for byte the frame that its outcome would encode to. */
 import { FrameWriter, writeOutcome } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
@@ -23,9 +23,9 @@ const entry = fc.record({
   expiresAt: fc.option(fc.double({ min: 10.5, max: 1e9, noNaN: true }), { nil: undefined }),
 })
 
-test('a hit through the sink is the frame of its outcome', (t) => {
+test('a hit written through the sink equals the encoded outcome', (t) => {
   const store = smallStore()
-  // Beyond so many content types the store keeps them with the values.
+  // Fill the store's content type table, so that further types are stored with their values.
   for (let type = 0; type < 1_024; type++) store.write(at, { ...fields(0), contentType: `t/${type}` }, 10)
   const property = fc.property(entry, fc.nat(0xffff_ffff), fc.nat(20_000), (fields, id, before) => {
     store.write(at, fields, 10)
@@ -51,7 +51,7 @@ test('a hit through the sink is the frame of its outcome', (t) => {
   }
 })
 
-test('a value that the client would refuse is answered with an error, and none of it is written', async (t) => {
+test('a value too large for the client is answered with an error, and none of it is written', async (t) => {
   const store = smallStore()
   store.write(at, { value: new Uint8Array(101).fill(0xee), contentType: 'a/b', version: 1, expiresAt: undefined }, 10)
   const writer = new FrameWriter()
@@ -62,7 +62,7 @@ test('a value that the client would refuse is answered with an error, and none o
   t.notOk(writer.bytes.includes(0xee))
 })
 
-test('where there is nothing the sink stays as it is', async (t) => {
+test('a miss writes nothing through the sink', async (t) => {
   const writer = new FrameWriter()
   t.equal(hit(smallStore(), new HitFrame(writer)), 'never')
   t.equal(writer.length, 0)

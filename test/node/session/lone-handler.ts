@@ -1,4 +1,4 @@
-/** What faces need besides their commands, where these go to no store: it prepares for none, and nobody watches it. */
+/** No-op parts of a session handler, for tests that need neither prefetching nor invalidations. */
 
 import { Watches } from '#node/replication/commands/watches.js'
 import type { SessionHandler } from '#node/session/handler.js'

@@ -13,7 +13,7 @@ type Execute = SessionHandler['execute']
 const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
-/** An outcome that comes when the test calls what is added to `waiting`. */
+/** Returns a deferred result, and adds the function that completes it to `waiting`. */
 function later(waiting: ((executed: CommandResult) => void)[]): DeferredResult {
   const outcome = new DeferredResult()
   waiting.push((executed) => outcome.succeed(executed))
@@ -26,7 +26,7 @@ function failing(error: RingholdError): DeferredResult {
   return outcome
 }
 
-/** A session whose other side is the test. */
+/** Creates a session with a fake transport that records its calls and decodes its output. */
 function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
   const listener = new Listener()
   const log: string[] = []
@@ -59,7 +59,7 @@ function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
   return { session, listener, log, port, faults, pools }
 }
 
-test('all that one read brings is answered in one write', async (t) => {
+test('all commands of one read are answered in one write', async (t) => {
   const { session, log, listener } = talk(() => miss)
   session.receive(Buffer.concat([helloBytes(), bytesOf(Array.from({ length: 50 }, () => commands.get('k')))]))
   t.strictSame(log, ['send'])
@@ -69,7 +69,7 @@ test('all that one read brings is answered in one write', async (t) => {
   )
 })
 
-test('of many commands that one read brings, a portion is answered while the others are executed', async (t) => {
+test('during a large read, early replies are flushed while the remaining commands execute', async (t) => {
   const executed: number[] = []
   const talked = talk(() => {
     executed.push(talked.log.length)
@@ -88,10 +88,10 @@ test('of many commands that one read brings, a portion is answered while the oth
   )
   log.length = 0
   session.receive(bytesOf(Array.from({ length: portion + 8 }, () => commands.get('k'))))
-  t.strictSame(log, ['send'], 'what is left has to be worth a write')
+  t.strictSame(log, ['send'], 'no early flush when few commands remain')
 })
 
-test('who has not taken the answers before is not sent portions', async (t) => {
+test('replies are not flushed early while earlier output is unsent', async (t) => {
   const { session, log, port } = talk(() => miss)
   session.receive(helloBytes())
   port.isFull = (bytes) => bytes === 0
@@ -99,7 +99,7 @@ test('who has not taken the answers before is not sent portions', async (t) => {
   t.strictSame(log, ['send'])
 })
 
-test('a command that waits holds up none behind it, and answers that come one by one leave together', async (t) => {
+test('a deferred command does not block later ones, and deferred replies are batched into one write', async (t) => {
   const waiting: ((executed: CommandResult) => void)[] = []
   const { session, listener, log } = talk(({ key }) => {
     return key[0] === 0x77 ? later(waiting) : miss
@@ -121,7 +121,7 @@ test('a command that waits holds up none behind it, and answers that come one by
   )
 })
 
-test('a session holds a turn no longer than its slice, and goes on in the next', async (t) => {
+test('a session stops when its time slice is used up, and continues in the next iteration', async (t) => {
   let now = 0
   const { session, listener, log } = talk(
     () => {
@@ -134,15 +134,15 @@ test('a session holds a turn no longer than its slice, and goes on in the next',
   session.receive(Buffer.concat([helloBytes(), bytesOf(list)]))
   const first = listener.answers.length
   t.ok(first * 0.1 >= sliceMs && first * 0.1 <= sliceMs + 32 * 0.1, `${first} commands of 0.1 ms`)
-  t.ok(log.includes('pause'), 'no more is read meanwhile')
+  t.ok(log.includes('pause'), 'reading is paused meanwhile')
   session.receive(bytesOf([commands.get('k')], { firstId: 5_000 }))
-  t.equal(listener.answers.length, first, 'another chunk of the same turn gets no slice of its own')
+  t.equal(listener.answers.length, first, 'another chunk in the same iteration gets no new slice')
   for (let turns = 0; listener.answers.length < 1_001 && turns < 100; turns++) await nextTurn()
   t.equal(listener.answers.at(-1)?.id, 5_000, 'in order')
   t.equal(log.at(-1), 'resume')
 })
 
-test('what is left of a lent chunk when the slice is used up is executed as it came', async (t) => {
+test('the rest of a borrowed chunk is preserved when the time slice runs out', async (t) => {
   let now = 0
   const keys: string[] = []
   const { session } = talk(
@@ -160,12 +160,12 @@ test('what is left of a lent chunk when the slice is used up is executed as it c
     session.receiveBorrowed(chunk)
     chunk.fill(0xff)
   }
-  t.ok(keys.length < 200, 'not all in one turn')
+  t.ok(keys.length < 200, 'not all in one iteration')
   for (let turns = 0; keys.length < 300 && turns < 100; turns++) await nextTurn()
   t.strictSame(keys, sent)
 })
 
-test('commands are executed as heard when they were here, by a clock that is looked at once for many', async (t) => {
+test('commands get their arrival time from a clock that is read once for many of them', async (t) => {
   let now = 0
   const looks: number[] = []
   const heard: number[] = []
@@ -183,12 +183,12 @@ test('commands are executed as heard when they were here, by a clock that is loo
   t.equal(heard.length, 100)
   t.ok(
     heard.every((at, index) => looks.includes(at) && at <= index * 0.01 + 1e-9 && at >= (heard[index - 1] ?? 0)),
-    'each by the look before it',
+    'each has the time of the preceding clock read',
   )
-  t.ok(looks.length < 10, `${looks.length} looks`)
+  t.ok(looks.length < 10, `${looks.length} clock reads`)
 })
 
-test('large commands use up the slice as many small ones do', async (t) => {
+test('a few large commands use up the time slice, just as many small ones do', async (t) => {
   let now = 0
   const { session, listener } = talk(
     () => {
@@ -203,7 +203,7 @@ test('large commands use up the slice as many small ones do', async (t) => {
   t.equal(listener.answers.length, 2)
 })
 
-test('who does not read gets nothing more, and what it sends is not read', async (t) => {
+test('a session pauses under backpressure, and resumes when the client has read its output', async (t) => {
   const { session, listener, log, port } = talk(() => miss)
   session.receive(helloBytes())
   port.isFullNow = true
@@ -219,7 +219,7 @@ test('who does not read gets nothing more, and what it sends is not read', async
   t.equal(log.at(-1), 'resume')
 })
 
-test('not too many commands wait at a time', async (t) => {
+test('the number of commands in flight is limited', async (t) => {
   const waiting: ((executed: CommandResult) => void)[] = []
   const { session, listener } = talk(() => later(waiting))
   session.receive(helloBytes())
@@ -233,7 +233,7 @@ test('not too many commands wait at a time', async (t) => {
   t.equal(listener.answers.length, waitingMax + 10)
 })
 
-test('a command that fails is answered with its code, our own fault without telling of it', async (t) => {
+test('a failed command is answered with its error code, and an internal error reveals no details', async (t) => {
   let calls = 0
   const { session, listener, faults } = talk(() => {
     if (++calls === 1) throw new RingholdError('RINGHOLD_WRONG_OWNER', { ring: 'r2', owner: 'n2' })
@@ -255,7 +255,7 @@ test('a command that fails is answered with its code, our own fault without tell
   t.notMatch(JSON.stringify(listener.heard), /secret/)
 })
 
-test('what cannot be read ends the session with an error frame, and nothing after it is executed', async (t) => {
+test('a malformed frame ends the session with an error frame, and nothing after it is executed', async (t) => {
   const hello = helloBytes()
   const command = bytesOf([commands.get('k')])
   const ofOtherSide = new FrameWriter()
@@ -263,8 +263,8 @@ test('what cannot be read ends the session with an error frame, and nothing afte
   const old = helloBytes()
   old[10] = 0
   const rows: [what: string, bytes: Uint8Array][] = [
-    ['no greeting', command],
-    ['a greeting of an unknown release', Buffer.concat([old, command])],
+    ['no hello frame', command],
+    ['a hello frame with an unsupported version', Buffer.concat([old, command])],
     ['too long', Buffer.concat([hello, Buffer.from([255, 255, 255, 127]), command])],
     ['too short', Buffer.concat([hello, Buffer.from([1, 0, 0, 0, 0]), command])],
     ['a frame that only nodes send', Buffer.concat([hello, ofOtherSide.take(), command])],
@@ -284,7 +284,7 @@ test('what cannot be read ends the session with an error frame, and nothing afte
   }
 })
 
-test('a value that the client does not read is refused, not sent', async (t) => {
+test('a value too large for the client is answered with an error', async (t) => {
   const hit: CommandResult = {
     outcome: { type: 'hit', value: new Uint8Array(101), contentType: 'a/b', version: 1 },
     by: '',
@@ -298,7 +298,7 @@ test('a value that the client does not read is refused, not sent', async (t) => 
   t.strictSame(said, [undefined, true], 'a coordinator of an older version has deleted the value of a take')
 })
 
-test('a session that is finished ends when all is answered, and with an error within a frame', async (t) => {
+test('at the end of input, a session closes after all replies, or with an error if a frame is incomplete', async (t) => {
   const waiting: ((executed: CommandResult) => void)[] = []
   const whole = talk(() => later(waiting))
   whole.session.receive(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
@@ -317,7 +317,7 @@ test('a session that is finished ends when all is answered, and with an error wi
   t.equal(cut.log.at(-1), 'end')
 })
 
-test('pings are answered, and news leave with the next write', async (t) => {
+test('pings are answered, and notifications are sent with the next write', async (t) => {
   const { session, listener } = talk(() => miss)
   session.sendHello()
   const ping = new FrameWriter()

@@ -1,4 +1,6 @@
-/** One node with the stream and the commands route, on real sockets, with a ring of the test's choice. */
+/**
+ * Starts a single node that serves streams and POST /v1/commands on real sockets. The test chooses the ring's members.
+ */
 
 import type { AddressInfo } from 'node:net'
 import { connect, type Socket } from 'node:net'
@@ -58,7 +60,7 @@ export interface RawStream {
   readonly isClosed: () => boolean
 }
 
-/** openStream upgrades a connection by hand. Without `greet` it says nothing after that. */
+/** Opens a connection and upgrades it without the SDK. With `greet: false`, it sends no hello frame. */
 export async function openStream(t: Test, port: number, { greet = true } = {}): Promise<RawStream> {
   const listener = new Listener()
   const socket = connect(port, '127.0.0.1')
@@ -77,6 +79,6 @@ export async function openStream(t: Test, port: number, { greet = true } = {}): 
   t.teardown(() => socket.destroy())
   socket.write(upgradeRequest)
   if (greet) socket.write(helloBytes())
-  await until(() => listener.heard.length > 0 || isClosed, 'the greeting of the node')
+  await until(() => listener.heard.length > 0 || isClosed, 'the hello frame of the node')
   return { socket, listener, isClosed: () => isClosed }
 }

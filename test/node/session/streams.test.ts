@@ -8,7 +8,7 @@ import { send, sendBytes } from '../http/wire.ts'
 import { bytesOf, commands, helloBytes } from './frames.ts'
 import { openStream, streamNode, upgradeRequest } from './stream-node.ts'
 
-test('a connection is upgraded, greeted, and answers commands', async (t) => {
+test('an upgraded connection completes the handshake and answers commands', async (t) => {
   const { port, streams, rest } = await streamNode(t)
   const { socket, listener } = await openStream(t, port)
   t.equal(listener.heard[0]?.said, `hello ${rest.ring.checksum}`)
@@ -28,7 +28,7 @@ test('a connection is upgraded, greeted, and answers commands', async (t) => {
   await until(() => streams.size === 0, 'the end of the stream')
 })
 
-test('commands may come with the request to upgrade already', async (t) => {
+test('commands may arrive together with the upgrade request', async (t) => {
   const { url } = await streamNode(t)
   const bytes = Buffer.concat([Buffer.from(upgradeRequest), helloBytes(), bytesOf([commands.get('a')])])
   const { port } = new URL(url)
@@ -44,7 +44,7 @@ test('commands may come with the request to upgrade already', async (t) => {
   t.equal(Buffer.concat(chunks).at(-2), 17, 'a miss, and then the end')
 })
 
-test('a node that does not own a key refuses it by the stream as by REST', async (t) => {
+test('a node rejects a key that it does not own over a stream, as it does over HTTP', async (t) => {
   const { port, rest } = await streamNode(t, { members: ['n1', 'n2'] })
   const { socket, listener } = await openStream(t, port)
   const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
@@ -60,7 +60,7 @@ test('a node that does not own a key refuses it by the stream as by REST', async
   t.equal(listener.answers.at(-1)?.said, 'RINGHOLD_NOT_READY')
 })
 
-test('a request that would like another protocol is answered as if it had not asked', async (t) => {
+test('a request to upgrade to an unknown protocol is served as plain HTTP', async (t) => {
   const { url } = await streamNode(t)
   const headers = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABkAAQ' }
   const reply = await send(url, { path: '/livez', headers })
@@ -72,18 +72,18 @@ test('a request that would like another protocol is answered as if it had not as
   t.equal((await send(url, { path: '/livez', headers: elsewhere })).status, 400)
 })
 
-test('silent connections are closed: without a greeting, and when nothing was heard for long', async (t) => {
+test('a stream is closed after the handshake timeout or the idle timeout', async (t) => {
   const patience = { ...defaultStreamTimeouts, handshakeMs: 50, silenceMs: 300, checkMs: 10 }
   const { port, streams } = await streamNode(t, { timeouts: patience })
   const mute = await openStream(t, port, { greet: false })
   const greeted = await openStream(t, port)
-  await until(mute.isClosed, 'the end of the mute one')
+  await until(mute.isClosed, 'the stream without a handshake to close')
   t.notOk(greeted.isClosed())
-  await until(greeted.isClosed, 'the end of the silent one')
+  await until(greeted.isClosed, 'the idle stream to close')
   t.equal(streams.size, 0)
 })
 
-test('a reader that does not read is paused, then cut off, and its commands do not pile up', async (t) => {
+test('a client that does not read is paused and then disconnected, and its replies do not pile up', async (t) => {
   const patience = { ...defaultStreamTimeouts, stuckMs: 300, checkMs: 10 }
   const { port, streams, pools } = await streamNode(t, { timeouts: patience })
   const other = await openStream(t, port)
@@ -93,40 +93,43 @@ test('a reader that does not read is paused, then cut off, and its commands do n
   slow.socket.pause()
   slow.socket.write(bytesOf(Array.from({ length: 2_000 }, () => commands.get('large'))))
   other.socket.write(bytesOf([commands.get('large')]))
-  await until(() => other.listener.answers.length === 1, 'the other one is served meanwhile')
+  await until(() => other.listener.answers.length === 1, 'the other client is served meanwhile')
   let most = 0
   await until(() => {
     most = Math.max(most, streams.unsentBytes)
     return streams.size === 1
-  }, 'the end of the slow one')
-  // One answer on top of what may lie ready; without a pause it would be 2,000 MB.
+  }, 'the slow stream to close')
+  // At most one reply beyond the high-water mark is unsent. Without backpressure it would be 2,000 MB.
   t.ok(most > 0 && most <= outputBytes + 1_000_000 + frameOverheadBytesMax, `${most} bytes`)
   t.equal(streams.unsentBytes, 0)
-  t.equal(pools.replies.borrowedBytes, 0, 'what it did not read has given its room back')
+  t.equal(pools.replies.borrowedBytes, 0, 'the buffers of unread replies were returned')
   slow.socket.resume()
   await until(slow.isClosed, 'the client sees it')
   t.ok(slow.listener.answers.length < 2_000)
 })
 
-test('leaving: goodbye, what is under way is answered, and then the client closes', async (t) => {
+test('on shutdown the node sends goodbye and answers commands in flight, and the client closes', async (t) => {
   const { port, streams } = await streamNode(t)
   const { socket, listener, isClosed } = await openStream(t, port)
   streams.sendGoodbye()
   await until(() => listener.heard.at(-1)?.said === 'goodbye', 'goodbye')
   socket.write(bytesOf([commands.get('late')]))
-  await until(() => listener.answers.length === 1, 'the answer to what crossed the goodbye')
+  await until(() => listener.answers.length === 1, 'the reply to a command that crossed the goodbye')
   socket.end()
   await until(isClosed, 'the end')
 })
 
-test('the news of another ring reaches every stream', async (t) => {
+test('a ring change is announced on every stream', async (t) => {
   const { port, streams } = await streamNode(t)
   const all = await Promise.all(Array.from({ length: 10 }, () => openStream(t, port)))
   streams.notifyRingChange('0123456789abcdef')
-  await until(() => all.every(({ listener }) => listener.heard.at(-1)?.said === 'ring 0123456789abcdef'), 'the news')
+  await until(
+    () => all.every(({ listener }) => listener.heard.at(-1)?.said === 'ring 0123456789abcdef'),
+    'the ring notification',
+  )
 })
 
-test('a stream that is cut at any byte harms nobody else, and what was whole is executed', async (t) => {
+test('a stream that breaks at any byte affects no other stream, and its complete commands are executed', async (t) => {
   const { port, streams, rest } = await streamNode(t)
   const other = await openStream(t, port)
   const frames = Buffer.concat([helloBytes(), bytesOf([commands.set('cut', 'v'), commands.get('cut')])])
@@ -151,11 +154,12 @@ test('random bytes after the upgrade close that connection only', async (t) => {
   }
   await until(() => streams.size === 1, 'the others are closed')
   other.socket.write(bytesOf([commands.get('a')]))
-  await until(() => other.listener.answers.length === 1, 'the one is served')
+  await until(() => other.listener.answers.length === 1, 'the remaining stream is served')
 })
 
-test('hundreds of streams at once: each is answered, and nothing is left of them', async (t) => {
-  // Both ends are in this process, which may have only some hundred files open. Thousands: test/long/connections.long.ts.
+test('hundreds of concurrent streams are all answered and cleaned up', async (t) => {
+  // Both ends are in this process, which may be limited to about a thousand open files. See
+  // test/long/connections.long.ts for thousands of streams.
   const count = 400
   const { port, streams } = await streamNode(t)
   const all: Awaited<ReturnType<typeof openStream>>[] = []
@@ -169,7 +173,7 @@ test('hundreds of streams at once: each is answered, and nothing is left of them
   await until(() => streams.size === 0, 'the end of all')
 })
 
-test('a head that is no upgrade is still refused as before', async (t) => {
+test('a malformed request still gets 400 on a listener that offers upgrades', async (t) => {
   const { url } = await streamNode(t)
   t.match(await sendBytes(url, 'nonsense\r\n\r\n'), /^HTTP\/1\.1 400 /)
 })
