@@ -41,7 +41,9 @@ export class CommandCheck {
     // Parsing the tags throws if they are malformed.
     if (tags !== undefined) tagsIn(tags)
     if (value.length > valueBytesMax) {
-      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', { detail: `the value exceeds ${valueBytesMax} bytes` })
+      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+        detail: `the value has ${value.length} bytes, but the limit is ${valueBytesMax}`,
+      })
     }
     if (contentType === this.#checkedType) return
     checkContentType(contentType, this.#limits)

@@ -81,7 +81,9 @@ function increment(command: CommandView, present: Entry | undefined, now: number
   const { by, initial = 0n, min = int64Min, max = int64Max, ttlMs } = command
   const value = (present === undefined ? initial : parseInteger(present.value)) + by
   if (value < min || value > max || value < int64Min || value > int64Max) {
-    throw new RingholdError('RINGHOLD_OUT_OF_RANGE', { detail: `the number would become ${value}` })
+    throw new RingholdError('RINGHOLD_OUT_OF_RANGE', {
+      detail: `the counter would become ${value}, which is outside its bounds or the signed 64-bit range`,
+    })
   }
   const created = present === undefined
   const expiresAt = created ? (ttlMs === undefined ? undefined : now + ttlMs) : present.expiresAt
@@ -102,5 +104,7 @@ function increment(command: CommandView, present: Entry | undefined, now: number
 function parseInteger(value: Uint8Array): bigint {
   const text = String.fromCharCode(...value.subarray(0, 21)).trim()
   if (numberPattern.test(text) && value.length <= 21) return BigInt(text)
-  throw new RingholdError('RINGHOLD_NOT_A_NUMBER', { detail: 'the value is no whole number in decimal digits' })
+  throw new RingholdError('RINGHOLD_NOT_A_NUMBER', {
+    detail: 'cannot increment the stored value, because it is not a decimal integer',
+  })
 }

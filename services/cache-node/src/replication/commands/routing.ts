@@ -75,7 +75,7 @@ export class Routing {
   start(pending: PendingCommand): CommandResult | undefined {
     const { waiting } = this.#options
     if (waiting.order.blockingQueue(pending.command, pending.origin) !== undefined) {
-      pending.waitReason = 'an earlier command of its client on this key waits'
+      pending.waitReason = 'an earlier command from the same client on this key is still waiting'
       waiting.admit(pending)
       return undefined
     }
@@ -101,7 +101,7 @@ export class Routing {
     if (decision.type === 'here') {
       if (!this.#fetch(pending)) return undefined
       if (cuts.isSupportedByAll(pending.command)) return execution.run(pending)
-      pending.waitReason = 'not all members have said whether they can keep it'
+      pending.waitReason = 'not all members have confirmed that they support its tags or value size'
       waiting.backOff(pending)
       return undefined
     }
@@ -127,7 +127,7 @@ export class Routing {
       return
     }
     claims.hurry(token)
-    pending.waitReason = 'it is claiming the token'
+    pending.waitReason = "the node is still claiming the key's ring token"
     waiting.park(pending)
   }
 
@@ -172,7 +172,7 @@ export class Routing {
       else if (isReturned) this.#retry(pending)
     })
     isReturned = true
-    if (!pending.isFetched) pending.waitReason = 'the entries of the token are on their way'
+    if (!pending.isFetched) pending.waitReason = "the entries of the key's ring token are still being transferred"
     if (isDone && !pending.isFetched) waiting.backOff(pending)
     return pending.isFetched
   }
@@ -199,7 +199,7 @@ export class Routing {
     }
     pending.rank = 0
     pending.timeoutCode = 'RINGHOLD_OWNER_UNREACHABLE'
-    pending.waitReason = 'no owner can be reached'
+    pending.waitReason = 'no owner of the key is reachable'
     this.#options.waiting.backOff(pending)
     return undefined
   }
@@ -209,7 +209,7 @@ export class Routing {
     const { ownership } = this.#options
     const coordinator = this.#context.ring.coordinator(pending.token)
     if (ownership.count('provisional') === 0)
-      this.#context.log('info', 'coordinates in the stead of another', { coordinator })
+      this.#context.log('info', 'failing over tokens of an unreachable coordinator', { coordinator })
     ownership.set(pending.token, 'provisional')
     return this.#route(pending)
   }
@@ -275,7 +275,7 @@ export class Routing {
     if (!transientCodes.has(error.code) || (mayBeExecuted && isUnsafeToRepeat(pending))) this.#fail(pending, error)
     else {
       if (mayBeExecuted) markInDoubt(pending)
-      pending.waitReason = `${owner} answered ${error.code}`
+      pending.waitReason = `${owner} replied with ${error.code}`
       this.#retry(pending)
     }
   }
@@ -291,9 +291,9 @@ export class Routing {
     const isBack = this.#options.failovers.hasHeard(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
     if (type === 'failed') markInDoubt(pending)
-    pending.waitReason = `${owner} did not answer`
+    pending.waitReason = `${owner} did not reply`
     if (isLost) {
-      const detail = `${owner} did not answer in time`
+      const detail = `${owner} did not reply to the forwarded command in time`
       this.#fail(pending, new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: owner }))
     } else if (isBack || (type === 'failed' && !this.#isSuspect(owner))) this.#retry(pending)
     else {

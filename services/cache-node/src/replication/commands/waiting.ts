@@ -43,7 +43,7 @@ export class WaitingCommands {
   admit(pending: PendingCommand): void {
     if (pending.isAdmitted) return
     if (!this.#hasCapacityFor(pending)) {
-      const detail = `${this.#admitted} commands wait for other nodes already`
+      const detail = `too many commands (${this.#admitted}) are waiting for other nodes; retry later`
       throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#context.self, retryAfterMs })
     }
     pending.isAdmitted = true
@@ -117,7 +117,7 @@ export class WaitingCommands {
   /** Returns the error for a pending command whose deadline has passed. */
   timeoutError({ timeoutCode, mayBeExecuted, waitReason }: PendingCommand): RingholdError {
     const { self, ring } = this.#context
-    const detail = `${self} could not settle in time which node executes this: ${waitReason}`
+    const detail = `${self} timed out while routing the command: ${waitReason}`
     const fields = { detail, node: self, ring: ring.checksum, retryAfterMs }
     return new RingholdError(timeoutCode, { ...fields, executed: mayBeExecuted ? 'unknown' : 'no' })
   }

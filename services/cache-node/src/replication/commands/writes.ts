@@ -195,7 +195,8 @@ export class Writes {
     command.reserved = 0
     // Touching an entry twice is harmless.
     if (isNew || type === 'touch' || type === 'get-and-touch') return
-    const detail = 'it may have been executed, and the key was written to since'
+    const detail =
+      'an earlier attempt may have executed this write, and the key has changed since; read the key to check'
     throw new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: this.#context.self })
   }
 
@@ -262,7 +263,7 @@ export class Writes {
   #admit({ type }: CommandView): void {
     const { writesMax, extraDeletesMax } = this.#context.settings
     if (this.#size < writesMax + (type === 'delete' ? extraDeletesMax : 0)) return
-    const detail = `${this.#size} writes wait for replicas already`
+    const detail = `too many writes (${this.#size}) are waiting for replicas; retry later`
     throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#context.self, retryAfterMs })
   }
 
@@ -308,7 +309,7 @@ export class Writes {
     const { ownership, answers } = this.#options
     const { self, now } = this.#context
     if (epoch !== ownership.epoch || answers(now) === 'fenced') {
-      const detail = `${self} was cut off while the write was in flight`
+      const detail = `${self} was paused or partitioned while the write was in flight, so its outcome is unknown`
       done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: self }))
     } else if (error !== undefined) done.fail(error)
     else {
@@ -465,15 +466,15 @@ function refusal(why: WriteRefusal): RingholdError {
   switch (why) {
     case 'full':
       return new RingholdError('RINGHOLD_OVERLOADED', {
-        detail: 'the node has no memory left that this write may use',
+        detail: 'out of memory: the node cannot free enough space for this write',
       })
     case 'too-large':
       return new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
-        detail: 'the value is larger than the memory of the node',
+        detail: "the value is larger than the node's memory limit",
       })
     case 'caches':
       return new RingholdError('RINGHOLD_BAD_CACHE', {
-        detail: `there are ${cachesMax} caches already: use one of them, and keys with a prefix`,
+        detail: `the node has ${cachesMax} caches already, which is the limit; use an existing cache with a key prefix`,
       })
   }
 }

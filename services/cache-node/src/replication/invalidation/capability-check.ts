@@ -73,7 +73,7 @@ export class CapabilityCheck {
   }
 
   #refuse(error: RingholdError): void {
-    const detail = `not every node takes ${this.#feature} yet`
+    const detail = `not every node supports ${this.#feature} yet; finish upgrading the fleet first`
     const reported = error.code === 'RINGHOLD_UNSUPPORTED' ? new RingholdError(error.code, { detail }) : error
     this.#refusal = { error: reported, until: this.#context.now + refusedMs }
   }

@@ -181,7 +181,7 @@ export class Invalidator {
     const abandoned = this.#queue.filter(isAbandoned)
     if (abandoned.length === 0) return
     this.#queue = this.#queue.filter((request) => !isAbandoned(request))
-    const detail = 'the invalidation was not begun, because earlier ones are still waiting for a node'
+    const detail = 'the invalidation was not started, because earlier ones are still waiting for a node'
     for (const { done } of abandoned) done(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, executed: 'no' }))
   }
 

@@ -200,7 +200,7 @@ function parseSavedReply(frame: Uint8Array): Outcome | RingholdError {
   const reader = new FrameReader({ frameBytesMax: messageBytesMax, fault: 'RINGHOLD_BAD_REPLY' })
   try {
     reader.feed(frame)
-    return reader.next() ? readAnswer(reader) : reader.bad('it is not whole')
+    return reader.next() ? readAnswer(reader) : reader.bad('the saved reply is truncated')
   } catch (error) {
     return error as RingholdError
   }
@@ -237,7 +237,7 @@ export class FieldReader {
 
   number(): number {
     const number = this.#reader.u53()
-    if (Number.isNaN(number)) throw this.#reader.bad('a number is out of range')
+    if (Number.isNaN(number)) throw this.#reader.bad('an integer exceeds 2^53 - 1')
     return number
   }
 
@@ -252,7 +252,8 @@ export class FieldReader {
     const contentTypeChars = reader.u8()
     const keyBytes = reader.u16()
     const valueBytes = reader.u32()
-    if (valueBytes > this.#limits.valueBytesMax) throw reader.bad(`a value has ${valueBytes} bytes`)
+    if (valueBytes > this.#limits.valueBytesMax)
+      throw reader.bad(`a value has ${valueBytes} bytes, but the limit is ${this.#limits.valueBytesMax}`)
     const version = this.number()
     const ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : this.number()
     const bareKey = (flags & recordFlags.idempotencyKey) === 0 ? undefined : this.#idempotencyKey()
@@ -267,7 +268,7 @@ export class FieldReader {
     const value = reader.view(valueBytes)
     if ((flags & recordFlags.tombstone) === 0)
       return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity: idempotencyKey }
-    if (ttlMs === undefined) throw reader.bad('a tombstone has no end')
+    if (ttlMs === undefined) throw reader.bad('a tombstone has no TTL')
     return { type: 'tombstone', cache, key, version, ttlMs, identity: idempotencyKey }
   }
 
@@ -277,7 +278,8 @@ export class FieldReader {
       const { client, sequence } = this.#idempotencyKey()
       const [version, token, number] = [this.number(), this.#reader.u16(), this.#reader.u8()]
       const type = outcomeTypes[number & ~savedReplyBit]
-      if (type === undefined || token >= tokenCount) throw this.#reader.bad('there is no such outcome')
+      if (type === undefined || token >= tokenCount)
+        throw this.#reader.bad(`a deduplication entry has an invalid type (${number}) or ring token (${token})`)
       const answer = number < savedReplyBit ? undefined : this.#savedReply()
       dedupEntries.push({ client, sequence, version, token, type, savedReply: answer })
     }
@@ -292,7 +294,7 @@ export class FieldReader {
     // Copy the bytes, because the saved reply outlives the receive buffer.
     const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
     const answer = parseSavedReply(bytes)
-    if (answer instanceof RingholdError) throw this.#reader.bad('it holds no outcome')
+    if (answer instanceof RingholdError) throw this.#reader.bad('a saved reply is not a valid outcome')
     return answer
   }
 
@@ -321,7 +323,7 @@ export class FieldReader {
     const reader = this.#reader
     return Array.from({ length: reader.u16() }, () => {
       const token = reader.u16()
-      if (token >= tokenCount) throw reader.bad(`there is no token ${token}`)
+      if (token >= tokenCount) throw reader.bad(`ring token ${token} is out of range`)
       return { token, version: this.number(), dropped: this.number(), ttlMs: reader.u32() }
     })
   }
@@ -333,7 +335,7 @@ export class FieldReader {
     const reader = this.#reader
     while (this.more) {
       const token = reader.u16()
-      if (token >= tokenCount) throw reader.bad(`there is no token ${token}`)
+      if (token >= tokenCount) throw reader.bad(`ring token ${token} is out of range`)
       const digest = { token, entries: reader.u32(), low: reader.u32(), high: reader.u32() }
       const floor = floorOf.get(token)
       digests.push(floor === undefined ? digest : { ...digest, floor })
@@ -355,7 +357,8 @@ export class FieldReader {
   }
 
   key(bytes = this.#reader.u16()): Uint8Array {
-    if (bytes < 1 || bytes > this.#limits.keyBytesMax) throw this.#reader.bad(`a key has ${bytes} bytes`)
+    if (bytes < 1 || bytes > this.#limits.keyBytesMax)
+      throw this.#reader.bad(`a key has ${bytes} bytes, but must have 1 to ${this.#limits.keyBytesMax}`)
     return this.#reader.view(bytes)
   }
 }

@@ -130,7 +130,7 @@ export class PeerReader extends FrameReader {
       case peerFrames.scan:
         return this.#scan()
       default:
-        throw this.bad('it is no request')
+        throw this.bad('unknown request type')
     }
   }
 
@@ -164,14 +164,14 @@ export class PeerReader extends FrameReader {
       case peerFrames.noted:
         return { type: 'noted' }
       default:
-        throw this.bad('it is no reply')
+        throw this.bad('unknown reply type')
     }
   }
 
   #command(clock: Version): ByteCommand {
     const client = this.#has(frameFlags.idempotencyKey) ? this.#fields.number() : 0
     const inner = this.#innerFrame()
-    if (!isCommand(inner.type)) throw this.bad('it holds no command')
+    if (!isCommand(inner.type)) throw this.bad(`the nested frame of type ${inner.type} is not a command`)
     if (client === 0) return readCommand(inner, this.#names)
     const command = new CommandView().read(inner, this.#names)
     command.client = client
@@ -199,7 +199,7 @@ export class PeerReader extends FrameReader {
   #innerFrame(): FrameReader {
     const inner = this.#inner
     inner.feed(this.rest())
-    if (!inner.next() || inner.unread > 0) throw this.bad('it does not hold one whole frame')
+    if (!inner.next() || inner.unread > 0) throw this.bad('expected exactly one complete nested frame')
     return inner
   }
 
@@ -208,7 +208,7 @@ export class PeerReader extends FrameReader {
     const applied = new Array<(typeof applyResults)[number]>(numbers.length)
     for (let at = 0; at < numbers.length; at++) {
       const result = applyResults[numbers[at] as number]
-      if (result === undefined) throw this.bad('there is no such result')
+      if (result === undefined) throw this.bad(`unknown apply result ${numbers[at]}`)
       applied[at] = result
     }
     this.copiesRead += applied.length
@@ -224,7 +224,8 @@ export class PeerReader extends FrameReader {
   #compareBlocks(): PeerRequest {
     const ring = this.#fields.text()
     const width = this.u16()
-    if (width === 0 || tokenCount % width !== 0) throw this.bad('blocks have no such width')
+    if (width === 0 || tokenCount % width !== 0)
+      throw this.bad(`the bucket width ${width} does not divide ${tokenCount}`)
     const sums: BucketSum[] = []
     while (this.#fields.more) sums.push({ block: this.u16(), low: this.u32(), high: this.u32() })
     return { type: 'compare-buckets', ring, width, sums }
@@ -234,7 +235,7 @@ export class PeerReader extends FrameReader {
     const floors = this.#floors()
     const count = this.u16()
     const digests = this.#fields.digests(floors)
-    if (count > digests.length) throw this.bad('digests are missing')
+    if (count > digests.length) throw this.bad(`expected at least ${count} digests, but got ${digests.length}`)
     return { type: 'compared', differing: digests.slice(0, count), known: digests.slice(count) }
   }
 
