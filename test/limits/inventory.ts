@@ -5,7 +5,7 @@
 
 /** The limits that each test crosses, by test file and test name. */
 export const crossings: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
-  'node/replication/cuts': {
+  'node/replication/invalidations': {
     'an invalidation times out if a member neither responds nor is declared dead': [
       'replication/invalidation/broadcasts#broadcastMsMax',
     ],
@@ -227,7 +227,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/rebalance/evictions#waitingMax',
     ],
   },
-  'node/replication/outcomes': {
+  'node/replication/dedup-table': {
     'deduplication entries expire by elapsed time, however far versions jump': ['replication/settings#dedupWindowMs'],
     'a sequence floor lasts one to two generations, which end by time or by the number of clients': [
       'replication/dedup/sequence-floors#floorClientsMax',

@@ -1,6 +1,6 @@
 /** Plans of the simulator as tests: see copies/run.ts for their phases, copies/oracle.ts and copies/rest.ts for the rules. */
 import type { Test } from 'tap'
-import { runCrew } from './copies/crew.ts'
+import { runWorkers } from './copies/worker-pool.ts'
 
 export interface Plans {
   /** Numbers of seeds, or names of kept plans. */
@@ -12,7 +12,7 @@ export interface Plans {
 /** holdIn fails the test for each plan in which a rule is broken. */
 export async function holdIn(t: Test, { seeds, times }: Plans): Promise<void> {
   let runs = 0
-  await runCrew({
+  await runWorkers({
     seeds,
     times,
     isRace: false,

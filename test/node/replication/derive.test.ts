@@ -6,7 +6,7 @@ import { SmallNet, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[]): SmallNet {
   const net = new SmallNet(names)
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   return net
 }
@@ -41,7 +41,7 @@ test('increment creates a counter, enforces its range and keeps its TTL', async 
   t.ok((counted as { ttlMs: number }).ttlMs < 1_000)
   t.equal(run(net, a, key, { type: 'increment', by: -5n, min: 0n }), 'RINGHOLD_OUT_OF_RANGE')
   t.equal(run(net, a, key, { type: 'increment', by: 2n ** 63n - 1n }), 'RINGHOLD_OUT_OF_RANGE')
-  t.strictSame([a.holding(key), net.node('b').holding(key)], ['4', '4'])
+  t.strictSame([a.storedValue(key), net.node('b').storedValue(key)], ['4', '4'])
   for (const text of ['4.5', '', 'four', '1'.repeat(30)]) {
     a.set(key, text)
     net.run(5)
@@ -57,16 +57,16 @@ test('concurrent increments are pipelined, and a retried increment counts once, 
   const boxes = Array.from({ length: 200 }, () => a.execute(increment))
   net.run(5)
   t.equal(boxes.filter(({ answer }) => answer !== undefined && 'outcome' in answer).length, 200)
-  t.equal(a.holding(key), '200')
+  t.equal(a.storedValue(key), '200')
   const first = run(net, a, key, { type: 'increment', by: 5n }, 7_777)
   t.match(first, { value: 205n })
   run(net, a, key, { type: 'increment', by: 1n })
   t.match(run(net, a, key, { type: 'increment', by: 5n }, 7_777), { value: 205n, created: false })
   a.isDown = true
-  net.tell({ a: 'dead', b: 'alive', c: 'alive' }, ['b', 'c'])
+  net.setView({ a: 'dead', b: 'alive', c: 'alive' }, ['b', 'c'])
   net.run(100)
   t.match(run(net, b, key, { type: 'increment', by: 5n }, 7_777), { value: 205n, created: false })
-  t.equal(b.holding(key), '206')
+  t.equal(b.storedValue(key), '206')
 })
 
 test('touch changes the TTL and version, take deletes the key, and a retried take returns the same value', async (t) => {
@@ -81,9 +81,9 @@ test('touch changes the TTL and version, take deletes the key, and a retried tak
   const hit = { type: 'hit', value: Buffer.from('x'), contentType: 'text/plain' }
   t.match(run(net, a, key, { type: 'get-and-touch' }), { ...hit, ttlMs: undefined })
   net.run(10_000)
-  t.equal(b.holding(key), 'x')
+  t.equal(b.storedValue(key), 'x')
   t.match(run(net, a, key, { type: 'take' }, 9_999), hit)
-  t.strictSame([a.holding(key), b.holding(key)], [undefined, undefined])
+  t.strictSame([a.storedValue(key), b.storedValue(key)], [undefined, undefined])
   t.match(run(net, a, key, { type: 'take' }, 9_999), hit)
   t.match(run(net, a, key, { type: 'take' }), { type: 'miss' })
 })
@@ -101,10 +101,10 @@ test('a replica that receives a counter late can deduplicate all increments incl
   net.fate = () => 1
   net.run(2_000)
   a.isDown = true
-  net.tell({ a: 'dead', b: 'alive' }, ['b'])
+  net.setView({ a: 'dead', b: 'alive' }, ['b'])
   net.run(100)
   t.same(run(net, b, key, increment, 5_555), first)
-  t.equal(b.holding(key), '2')
+  t.equal(b.storedValue(key), '2')
 })
 
 test('get-and-touch sends the value to the replica only once', async (t) => {
@@ -129,5 +129,5 @@ test('a retried take whose saved value was dropped fails, and does not take the 
   }
   a.set('key', 'new')
   t.strictSame(run(net, a, 'key', { type: 'take' }, 20_000), 'RINGHOLD_OWNER_TIMEOUT')
-  t.equal(a.holding('key'), 'new')
+  t.equal(a.storedValue('key'), 'new')
 })

@@ -113,7 +113,7 @@ test('a tombstone held only by a replica reaches the coordinator, even if the co
   store.evict(peers.place(key), 3, peers.now)
   t.capture(store, 'takeEvicted', () => ({ evicted: [], unlisted: 1 }))
   t.capture(store, 'evictionFloor', () => undefined)
-  peers.bury('b', key, 5)
+  peers.putTombstone('b', key, 5)
   peers.run(15_000)
   t.equal(peers.version('a', key), -5)
   t.equal(peers.version('b', key), -5)

@@ -19,13 +19,13 @@ class Sink implements HitSink {
 
 test('a hit that is deferred for lack of buffer space is counted once, when it is executed again', async (t) => {
   const net = new SmallNet(['a'])
-  net.tell(net.all)
+  net.setView(net.all)
   const a = net.node('a')
   a.set('k', 'value')
   const sink = new Sink()
-  const nobody = { succeed: () => {}, fail: () => {} }
+  const ignoreResult = { succeed: () => {}, fail: () => {} }
   const get = () =>
-    a.copies.execute({ type: 'get', cache: 'default', key: Buffer.from('k') }, 'plain', a.moment, nobody, sink)
+    a.copies.execute({ type: 'get', cache: 'default', key: Buffer.from('k') }, 'plain', a.moment, ignoreResult, sink)
   get()
   get()
   t.equal(a.counters.hits, 0)

@@ -10,18 +10,18 @@ const a = place('a')
  * Returns a function that requests a 1,000 ms lease and by default waits up to 300 ms for it. That function returns an
  * array that receives the result, immediately or later.
  */
-function asker(leases: Leases) {
+function leaseRequester(leases: Leases) {
   return (lease: number, { now = 0, key = a, waitMs = 300 } = {}): LeaseResult[] => {
-    const told: LeaseResult[] = []
-    const answer = leases.request(key, { lease, ttlMs: 1000, waitMs, now }, (later) => told.push(later))
-    if (answer !== undefined) told.push(answer)
-    return told
+    const results: LeaseResult[] = []
+    const answer = leases.request(key, { lease, ttlMs: 1000, waitMs, now }, (later) => results.push(later))
+    if (answer !== undefined) results.push(answer)
+    return results
   }
 }
 
 test('the first requester gets the lease, and the others wait until the key is written', async (t) => {
   const leases = new Leases()
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   t.strictSame(ask(1), ['given'])
   t.strictSame(ask(1), ['given'], 'the holder keeps the lease when it requests it again')
   const waiting = [ask(2), ask(3)]
@@ -39,7 +39,7 @@ test('the first requester gets the lease, and the others wait until the key is w
 
 test('an expired lease passes to the first waiter, and releasing a lease wakes all waiters', async (t) => {
   const leases = new Leases()
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   ask(1)
   ask(1, { now: 500 })
   const [second, third, late] = [ask(2, { now: 1300 }), ask(3, { now: 1300 }), ask(4, { now: 1100 })]
@@ -57,7 +57,7 @@ test('an expired lease passes to the first waiter, and releasing a lease wakes a
 
 test('an expired lease is treated as absent', async (t) => {
   const leases = new Leases()
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   ask(1)
   t.notOk(leases.isHeld(a, 1, 1000))
   t.strictSame(ask(2, { now: 1000 }), ['given'])
@@ -65,7 +65,7 @@ test('an expired lease is treated as absent', async (t) => {
 
 test('leases end when their token moves to another node or their cache is cleared', async (t) => {
   const leases = new Leases()
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   const [moved, cleared, kept] = [place('a', 'default', 7), place('b', 'sessions'), place('c')]
   const waiting = [moved, cleared, kept].map((key) => {
     ask(1, { key })
@@ -82,7 +82,7 @@ test('leases end when their token moves to another node or their cache is cleare
 
 test('at the limits, the oldest lease is dropped and an additional waiter must retry', async (t) => {
   const leases = new Leases({ leasesMax: 2, waitersMax: 1 })
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   const [first, second, third] = ['a', 'b', 'c'].map((key) => place(key)) as [typeof a, typeof a, typeof a]
   ask(1, { key: first })
   const waiting = ask(2, { key: first })
@@ -97,7 +97,7 @@ test('at the limits, the oldest lease is dropped and an additional waiter must r
 
 test('a loaded value is rejected if one of its tags was invalidated during the load, and waiters retry', async (t) => {
   const leases = new Leases()
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   const [shop, list] = [packTags(['shop']), packTags(['shop', 'list'])]
   leases.invalidated('default', tagHash(encodeTag('list')))
   ask(1)
@@ -132,24 +132,24 @@ test('a client that fills the lease table loses its own leases, not those of oth
 test('the lease duration and the wait time are capped at their limits', async (t) => {
   const leases = new Leases()
   leases.request(a, { lease: 1, ttlMs: 3_600_000, waitMs: 0, now: 0 }, () => {})
-  const told = asker(leases)(2, { waitMs: 10_000 })
+  const results = leaseRequester(leases)(2, { waitMs: 10_000 })
   leases.tick(499)
-  t.strictSame(told, [])
+  t.strictSame(results, [])
   leases.tick(500)
-  t.strictSame(told, ['held'])
+  t.strictSame(results, ['held'])
   t.strictSame([leases.isHeld(a, 1, 59_999), leases.isHeld(a, 1, 60_000)], [true, false])
 })
 
 test('a lease survives thousands of invalidations of other tags', async (t) => {
   const leases = new Leases()
-  asker(leases)(1)
+  leaseRequester(leases)(1)
   for (let tag = 0; tag < 30_000; tag++) leases.invalidated('default', tag)
   t.ok(leases.isHeld(a, 1, 0, packTags(['shop'])))
 })
 
 test('dropping old invalidations rejects only older loads of tagged values in the same cache', async (t) => {
   const leases = new Leases({ invalidatedTagsMax: 10 })
-  const ask = asker(leases)
+  const ask = leaseRequester(leases)
   const tags = packTags(['shop'])
   const [untagged, elsewhere, recent] = [place('untagged'), place('a', 'other'), place('recent')]
   for (const key of [a, untagged, elsewhere]) ask(1, { key })

@@ -12,7 +12,7 @@ const overloaded = { code: 'RINGHOLD_OVERLOADED', executed: 'no', retryable: tru
 /** Returns node `a` of a two-node fleet, and a function that finds its nth key with the given owners. */
 function pair(settings: Partial<ReplicationSettings>, owners: readonly string[]) {
   const net = new SmallNet(['a', 'b'], { settings })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   return { net, a: net.node('a'), key: (nth: number) => net.keyOf('a', owners, nth) }
 }
@@ -56,7 +56,7 @@ test('when too many writes wait for replicas, sets are refused and deletes still
   t.ok(admitted.every(succeeded))
   for (const node of net.nodes.values()) {
     t.strictSame(
-      [0, 1, 2, 3].map((nth) => node.holding(key(nth))),
+      [0, 1, 2, 3].map((nth) => node.storedValue(key(nth))),
       [undefined, 'x', 'x', undefined],
     )
   }

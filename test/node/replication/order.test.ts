@@ -40,7 +40,7 @@ function found(answer: Answer | undefined): string {
 
 function fleet(): SmallNet {
   const net = new SmallNet(['a', 'b'], { parts: dataParts, settings: { claimTokensMax: 2_048 } })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   return net
 }
@@ -58,7 +58,7 @@ test('a tagged write that waits for the capability check is not reordered with l
     'another key does not wait',
   )
   net.run(100)
-  t.strictSame([net.node('a').holding(key), net.node('b').holding(key)], ['second', 'second'])
+  t.strictSame([net.node('a').storedValue(key), net.node('b').storedValue(key)], ['second', 'second'])
 })
 
 test('a read between two writes returns the first value', async (t) => {
@@ -81,7 +81,7 @@ test('a command queued behind a write that must be retried does not execute befo
   const second = send('set', 'second')
   net.run(settings.plainTimeoutMs)
   for (const { answer } of [first, second]) t.match(answer, { retryable: true, executed: 'no' })
-  t.equal(net.node('a').holding(key), undefined)
+  t.equal(net.node('a').storedValue(key), undefined)
   t.equal(net.node('a').copies.status.waiting, 0)
 })
 
@@ -91,7 +91,7 @@ test('commands stay in order at any node while a new node takes over the key', a
   const isInOrder = fc.property(fc.constantFrom('a', 'b', 'c'), fc.nat(20), steps, (asked, nth, steps) => {
     const net = fleet()
     net.add('c')
-    net.tell(net.all)
+    net.setView(net.all)
     const send = clientOf(net.node(asked), net.keyOf('c', ['c'], nth))
     let value = 'nothing'
     const sent = [...steps, { kind: 'get', pauseMs: 500 } as const].map(({ kind, pauseMs }, at) => {

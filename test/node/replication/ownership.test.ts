@@ -9,17 +9,17 @@ const held = (node: SmallNode): number => node.copies.status.tokens.held
 
 test('a single node holds every token immediately', async (t) => {
   const net = new SmallNet(['a'])
-  net.tell(net.all)
+  net.setView(net.all)
   t.equal(held(net.node('a')), tokenCount)
   t.equal(net.sent.length, 0)
 })
 
 test('each token is held by exactly one node once all members have replied with the same ring', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
-  net.tell(net.all, ['a', 'b'])
+  net.setView(net.all, ['a', 'b'])
   net.run(200)
   t.equal(held(net.node('a')), 0, 'no token is held while c has a different ring')
-  net.tell(net.all, ['c'])
+  net.setView(net.all, ['c'])
   net.run(300)
   let sum = 0
   for (const [name, node] of net.nodes) {
@@ -32,20 +32,20 @@ test('each token is held by exactly one node once all members have replied with 
 test('a claim waits for a suspect member, but not for a dead one', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
   net.node('c').isDown = true
-  net.tell({ a: 'alive', b: 'alive', c: 'suspect' }, ['a', 'b'])
+  net.setView({ a: 'alive', b: 'alive', c: 'suspect' }, ['a', 'b'])
   net.run(500)
   t.equal(held(net.node('a')), 0)
-  net.tell({ a: 'alive', b: 'alive', c: 'dead' }, ['a', 'b'])
+  net.setView({ a: 'alive', b: 'alive', c: 'dead' }, ['a', 'b'])
   net.run(100)
   t.equal(held(net.node('a')) + held(net.node('b')), tokenCount)
 })
 
 test('a new node takes its tokens from their previous holders, and no token ever has two holders', async (t) => {
   const net = new SmallNet(['a', 'b'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   net.add('c')
-  net.tell(net.all)
+  net.setView(net.all)
   for (let ms = 0; ms < 200; ms++) {
     net.run(1)
     const sum = [...net.nodes.values()].reduce((total, node) => total + held(node), 0)
@@ -56,17 +56,17 @@ test('a new node takes its tokens from their previous holders, and no token ever
 
 test('a claim needs only the reply of the current holder of the token', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
-  net.tell({ a: 'alive', b: 'alive' }, ['a', 'b'])
+  net.setView({ a: 'alive', b: 'alive' }, ['a', 'b'])
   net.run(100)
   // Node b is down, but no peer has noticed yet. Node c can still claim the tokens that node a held, because only a has
   // to reply.
   net.node('b').isDown = true
-  net.tell({ a: 'alive', b: 'alive', c: 'alive' }, ['a', 'c'])
+  net.setView({ a: 'alive', b: 'alive', c: 'alive' }, ['a', 'c'])
   net.run(100)
   const fromB = net.node('c').copies.status.tokens.claiming
   t.ok(held(net.node('c')) > 0)
   t.ok(fromB > 0, 'the tokens that b held are still waiting for b')
-  net.tell({ a: 'alive', b: 'dead', c: 'alive' }, ['a', 'c'])
+  net.setView({ a: 'alive', b: 'dead', c: 'alive' }, ['a', 'c'])
   net.run(100)
   t.equal(held(net.node('a')) + held(net.node('c')), tokenCount)
 })
@@ -74,7 +74,7 @@ test('a claim needs only the reply of the current holder of the token', async (t
 test('commands for a token that is being claimed wait, and execute when the claim completes', async (t) => {
   const net = new SmallNet(['a', 'b'])
   net.fate = () => 50
-  net.tell(net.all)
+  net.setView(net.all)
   const key = net.keyOf('a', ['a', 'b'])
   const { copies } = net.node('a')
   const box = net.node('a').set(key, 'x', {}, 'forwarded')
@@ -91,7 +91,7 @@ test('commands for a token that is being claimed wait, and execute when the clai
 test('waiting commands are limited in number and time out', async (t) => {
   const net = new SmallNet(['a', 'b'], { settings: { waitingMax: 2 } })
   net.node('b').isDown = true
-  net.tell(net.all, ['a'])
+  net.setView(net.all, ['a'])
   const key = net.keyOf('a', ['a', 'b'])
   const boxes = [1, 2, 3].map(() => net.node('a').get(key))
   t.match(boxes[2]?.answer, { code: 'RINGHOLD_OVERLOADED' })
@@ -102,7 +102,7 @@ test('waiting commands are limited in number and time out', async (t) => {
 
 test('a node completes the writes in flight for a token before releasing it', async (t) => {
   const net = new SmallNet(['a', 'b'], { copies: 2 })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   // Delay the replicas' acknowledgements, so that the new node's claim arrives while writes are in flight.
   net.fate = ({ request, isReply }) => (request.type === 'apply' && isReply ? 100 : 1)
@@ -110,7 +110,7 @@ test('a node completes the writes in flight for a token before releasing it', as
   const a = net.node('a')
   const keys = Array.from({ length: 200 }, (_, at) => `key-${at}`)
   const boxes = keys.map((key) => a.set(key, 'x', {}, 'direct'))
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(50)
   const inFlight = boxes.filter(({ answer }) => answer === undefined).length
   t.ok(inFlight > 0)
@@ -123,7 +123,7 @@ test('a node completes the writes in flight for a token before releasing it', as
 
 test('a node that resumes after a pause holds no tokens until their owners have replied', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   const a = net.node('a')
   const had = held(a)
@@ -135,7 +135,7 @@ test('a node that resumes after a pause holds no tokens until their owners have 
 
 test('a node that refuted a suspicion holds no tokens until all members have replied', async (t) => {
   const net = new SmallNet(['a', 'b', 'c'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   const a = net.node('a')
   const had = held(a)
@@ -151,14 +151,14 @@ test('a node that refuted a suspicion holds no tokens until all members have rep
 
 test('a write in flight delays only the batch containing its token, not the rest of the claim', async (t) => {
   const net = new SmallNet(['a', 'b'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   net.fate = ({ request, isReply }) => (request.type === 'apply' && isReply ? 100 : 1)
   const c = net.add('c')
-  net.tell(net.all, ['c'])
+  net.setView(net.all, ['c'])
   const key = net.keyOf('c', ['c', 'a'])
   for (const name of ['a', 'b']) net.node(name).set(key, 'x')
-  net.tell(net.all, ['a', 'b'])
+  net.setView(net.all, ['a', 'b'])
   net.run(90)
   const { claiming } = c.copies.status.tokens
   t.ok(claiming > 0 && claiming <= 256, `${claiming} tokens wait for the write`)
@@ -169,11 +169,11 @@ test('a write in flight delays only the batch containing its token, not the rest
 
 test('a new node forwards commands to the previous coordinator until it has claimed the token', async (t) => {
   const net = new SmallNet(['a', 'b'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   const c = net.add('c')
   net.fate = ({ request }) => (request.type === 'claim' ? 400 : 1)
-  net.tell(net.all)
+  net.setView(net.all)
   const { ring } = c.copies
   let nth = 0
   while (ring.token(net.keyOf('c', ['c'], nth)) < tokenCount / 2) nth++
@@ -190,11 +190,11 @@ test('a new node forwards commands to the previous coordinator until it has clai
 
 test('a new node claims a token early when commands queue up for one of its keys', async (t) => {
   const net = new SmallNet(['a', 'b'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   const c = net.add('c')
   net.fate = ({ request }) => (request.type === 'claim' ? 100 : 1)
-  net.tell(net.all)
+  net.setView(net.all)
   let nth = 0
   while (c.copies.ring.token(net.keyOf('c', ['c'], nth)) < tokenCount / 2) nth++
   const key = Buffer.from(net.keyOf('c', ['c'], nth))
@@ -209,7 +209,7 @@ test('a new node claims a token early when commands queue up for one of its keys
 
 test('a failback request sent before a token was released does not trigger a second claim', async (t) => {
   const net = new SmallNet(['a', 'b'], { settings: { claimTokensMax: tokenCount } })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(1_000)
   const c = net.add('c')
   const sentBefore = net.sent.length
@@ -221,7 +221,7 @@ test('a failback request sent before a token was released does not trigger a sec
     recalledAt.push(net.now + 540)
     return 540
   }
-  net.tell(net.all)
+  net.setView(net.all)
   const begun = net.now
   net.run(530)
   t.equal(held(c), c.copies.ring.tokensOf().get('c'), 'the tokens are claimed')
@@ -239,7 +239,7 @@ test('a failback request sent before a token was released does not trigger a sec
 
 test('a node claims a token again if a peer keeps reporting that it coordinates the token', async (t) => {
   const net = new SmallNet(['a', 'b'])
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(settings.failbackIntervalMs + 100)
   const a = net.node('a')
   const token = a.copies.ring.token(net.keyOf('a', ['a', 'b']))

@@ -14,7 +14,7 @@ import type { PeerReply, PeerRequest, TokenDigest } from '#node/replication/wire
 import { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Change, KeyLocation } from '#node/store/store.js'
-import { lent } from '../../sim/copies/messages.ts'
+import { withBorrowedBuffers } from '../../sim/copies/messages.ts'
 
 export const seed = 7
 const tickMs = 20
@@ -120,12 +120,12 @@ export class Peers {
   /** Gives every node a ring made of the named members. */
   ring(names: readonly string[]): void {
     this.#ringNames = names
-    this.#tellView()
+    this.#setViews()
   }
 
   status(name: string, status: Status): void {
     this.#members.set(name, { ...(this.#members.get(name) as Member), status })
-    this.#tellView()
+    this.#setViews()
   }
 
   /**
@@ -188,7 +188,7 @@ export class Peers {
     this.node(name).store.apply(this.place(key), entry, this.now)
   }
 
-  bury(name: string, key: string, version: number, keptMs = 600_000): void {
+  putTombstone(name: string, key: string, version: number, keptMs = 600_000): void {
     this.node(name).store.apply(this.place(key), { type: 'tombstone', version, keptUntil: this.now + keptMs }, this.now)
   }
 
@@ -227,12 +227,12 @@ export class Peers {
   }
 
   /** Advances virtual time until the condition holds. Returns false if it does not hold within `msMax`. */
-  runUntil(isSo: () => boolean, msMax: number): boolean {
+  runUntil(condition: () => boolean, msMax: number): boolean {
     for (const end = this.now + msMax; this.now < end; ) {
-      if (isSo()) return true
+      if (condition()) return true
       this.run(tickMs)
     }
-    return isSo()
+    return condition()
   }
 
   #tick(): void {
@@ -251,7 +251,7 @@ export class Peers {
     return count
   }
 
-  #tellView(): void {
+  #setViews(): void {
     const members = [...this.#members.values()]
     const view: View = new Map(members.map((member) => [member.name, member]))
     const { copies = 2 } = this.#options
@@ -293,7 +293,7 @@ export class Peers {
       this.#at(this.now + latencyMs, () => {
         if (to.isCutOff || from.isCutOff || this.nodes.get(from.name) !== from) return
         this.#enter(from)
-        lent(reply, (read) => from.core.rpc.complete(id, { type: 'reply', reply: read }))
+        withBorrowedBuffers(reply, (read) => from.core.rpc.complete(id, { type: 'reply', reply: read }))
       })
     })
   }

@@ -247,7 +247,7 @@ test('a tombstone held only by a replica reaches the coordinator, even after the
   peers.write('a', key, 1)
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
   peers.run(12_000)
-  peers.bury('b', key, 2)
+  peers.putTombstone('b', key, 2)
   // Call the replica's compare handler directly, so that the coordinator never sees these replies.
   const compare = () => {
     const digests = [{ token, ...peers.node('a').store.digest(token) }]
@@ -298,7 +298,7 @@ test('property: two nodes converge on the highest version of each key, and send 
         const put = (name: string, side: typeof a): void => {
           // A version identifies one write, so it must be the same kind on both nodes: even versions are deletes.
           if (side === undefined) return
-          if (side.version % 2 === 0) peers.bury(name, key, side.version)
+          if (side.version % 2 === 0) peers.putTombstone(name, key, side.version)
           else peers.put(name, key, { version: side.version })
         }
         put('a', a)

@@ -14,7 +14,7 @@ const refused = { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' }
 
 function fleet(names: string[], options: SmallNetOptions = {}) {
   const net = new SmallNet(names, { parts: dataParts, ...options })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(1_500)
   const key = net.keyOf('a', names.slice(0, 2))
   const commandOf = (fields: Fields, sequence: number, client = 1) => {
@@ -40,7 +40,7 @@ test('a retry reports the copies that exist, before and after a failover', async
     t.strictSame(send(net.node('c'), fields, 2), first, 'through another node')
     a.isDown = true
     t.strictSame(send(b, fields, 2), { ...first, copies: 1 }, 'at the replica, which has the only copy')
-    net.tell({ a: 'dead', b: 'alive', c: 'alive' }, ['b', 'c'])
+    net.setView({ a: 'dead', b: 'alive', c: 'alive' }, ['b', 'c'])
     t.strictSame(send(b, fields, 2), first, 'once there is a new replica')
   }
 })
@@ -53,7 +53,7 @@ test('a retry counts a copy that was made after the first attempt', async (t) =>
   net.fate = () => 1
   net.run(2 * replicaTimeoutMs)
   t.match(send(a, increment, 1), { value: 1n, copies: 2 })
-  t.equal(b.holding(key), '1')
+  t.equal(b.storedValue(key), '1')
 })
 
 test('a retry that is no longer in the deduplication table is rejected by the coordinator and by the replica', async (t) => {
@@ -66,7 +66,7 @@ test('a retry that is no longer in the deduplication table is rejected by the co
   t.match(send(a, { type: 'lease', lease: 5, ttlMs: 100, waitMs: 0 }, 1), { type: 'accepted' })
   a.isDown = true
   t.match(send(b, increment, 1), refused)
-  t.equal(b.holding(key), '7')
+  t.equal(b.storedValue(key), '7')
 })
 
 test('a joining coordinator rejects retries whose outcomes were not included in the handover', async (t) => {
@@ -74,11 +74,11 @@ test('a joining coordinator rejects retries whose outcomes were not included in 
     const { net, key, send, a } = fleet(['a'], { settings })
     for (let sequence = 1; sequence <= 3; sequence++) send(a, increment, sequence)
     const b = net.add('b')
-    net.tell({ a: 'leaving', b: 'alive' })
+    net.setView({ a: 'leaving', b: 'alive' })
     net.run(500)
     t.match(send(b, increment, 1), refused, JSON.stringify(settings))
     t.match(send(b, increment, 3), { value: 3n })
-    t.equal(b.holding(key), '3')
+    t.equal(b.storedValue(key), '3')
   }
 })
 
@@ -116,7 +116,7 @@ test('a forwarded write whose reply was lost is not reported as unexecuted by a 
         ]
       : receive(requestId, envelope, request, moment)
   t.match(send(net.node('c'), increment, 1), { code: 'RINGHOLD_OVERLOADED', executed: 'unknown' })
-  t.equal(b.holding(key), '1')
+  t.equal(b.storedValue(key), '1')
 })
 
 test('a token is under-replicated while it has a hint', async (t) => {
@@ -128,7 +128,7 @@ test('a token is under-replicated while it has a hint', async (t) => {
   net.fate = () => 1
   net.run(3 * replicaTimeoutMs)
   t.match(a.copies.status, { hints: 0, underReplicatedTokens: 0 })
-  t.equal(b.holding(key), '1')
+  t.equal(b.storedValue(key), '1')
 })
 
 test('a token stays under-replicated when the replica refuses its hint', async (t) => {
@@ -145,7 +145,7 @@ test('hints for a dead node stop counting once the new replica has the token', a
   const { net, send, a, b } = fleet(['a', 'b', 'c'])
   b.isDown = true
   send(a, set, 1)
-  net.tell({ a: 'alive', b: 'dead', c: 'alive' }, ['a', 'c'])
+  net.setView({ a: 'alive', b: 'dead', c: 'alive' }, ['a', 'c'])
   net.run(5_000)
   t.match(a.copies.status, { hints: 1, underReplicatedTokens: 0 })
 })

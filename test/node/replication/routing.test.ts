@@ -5,7 +5,7 @@ import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
   const net = new SmallNet(names, options)
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   return net
 }
@@ -56,7 +56,7 @@ test('a replica takes over a token when its coordinator is unreachable, and late
   a.isDown = false
   net.run(1_000)
   t.equal(b.copies.status.tokens.provisional, 0, 'the token has failed back')
-  t.equal(a.holding(key), 'provisional', 'the missed write was delivered as a hint')
+  t.equal(a.storedValue(key), 'provisional', 'the missed write was delivered as a hint')
   const read = c.get(key)
   net.run(20)
   t.match(read.answer, { by: 'a', outcome: { type: 'hit' } })
@@ -69,12 +69,12 @@ test('a node that became an owner after the coordinator failed does not take ove
   net.run(10)
   t.match(set.answer, { by: 'a' })
   net.node('a').isDown = true
-  net.tell({ a: 'suspect', b: 'leaving', c: 'alive' }, ['b', 'c'])
+  net.setView({ a: 'suspect', b: 'leaving', c: 'alive' }, ['b', 'c'])
   const box = net.node('c').get(key)
   net.run(500)
   t.equal(net.node('c').copies.status.tokens.provisional, 0)
   t.equal(box.answer, undefined)
-  net.tell({ a: 'dead', b: 'leaving', c: 'alive' }, ['b', 'c'])
+  net.setView({ a: 'dead', b: 'leaving', c: 'alive' }, ['b', 'c'])
   net.run(100)
   t.match(box.answer, { by: 'c' })
 })
@@ -82,7 +82,7 @@ test('a node that became an owner after the coordinator failed does not take ove
 test('a replica does not take over from a coordinator that has not yet claimed the token from its holder', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   net.fate = ({ to, request }) => (to === 'c' && request.type === 'claim' ? 'lost' : 1)
-  net.tell({ a: 'alive', b: 'alive', c: 'leaving' })
+  net.setView({ a: 'alive', b: 'alive', c: 'leaving' })
   const key = net.keyOf('b', ['a', 'b'])
   const [token, b] = [net.node('b').copies.ring.token(key), net.node('b')]
   net.run(100)
@@ -92,7 +92,7 @@ test('a replica does not take over from a coordinator that has not yet claimed t
   net.run(500)
   t.equal(b.copies.ownershipOf(token), 'none')
   net.fate = () => 1
-  net.tell({ a: 'dead', b: 'alive', c: 'leaving' }, ['b', 'c'])
+  net.setView({ a: 'dead', b: 'alive', c: 'leaving' }, ['b', 'c'])
   net.run(200)
   t.match(box.answer, { by: 'b', outcome: { type: 'miss' } })
   t.equal(net.node('c').copies.ownershipOf(token), 'none')
@@ -107,7 +107,7 @@ test('a provisional coordinator that leaves hands the token to the next replica'
   b.set(key, 'x', {}, 'direct')
   net.run(20)
   t.equal(b.copies.ownershipOf(token), 'provisional')
-  net.tell({ a: 'alive', b: 'leaving', c: 'alive', d: 'alive' }, ['b', 'c', 'd'])
+  net.setView({ a: 'alive', b: 'leaving', c: 'alive', d: 'alive' }, ['b', 'c', 'd'])
   const box = c.get(key, 'direct')
   net.run(50)
   t.match(box.answer, { by: 'c', outcome: { type: 'hit' } })
@@ -135,7 +135,7 @@ test('a slow coordinator causes no failover, but a suspect and unresponsive one 
   net.run(settings.plainTimeoutMs + 100)
   t.match(box.answer, { code: 'RINGHOLD_OWNER_TIMEOUT' })
   t.equal(net.node('b').copies.status.tokens.provisional, 0)
-  net.tell({ ...net.all, a: 'suspect' }, ['b', 'c'])
+  net.setView({ ...net.all, a: 'suspect' }, ['b', 'c'])
   const again = net.node('c').get(key)
   net.run(900)
   t.match(again.answer, { outcome: { type: 'miss' } })
@@ -150,7 +150,7 @@ test('a conditional write whose reply is lost is not retried', async (t) => {
   net.run(1_100)
   t.match(box.answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
   t.equal(net.sent.filter(({ request }) => request.type === 'command').length, 1)
-  t.equal(net.node('a').holding(key), 'x')
+  t.equal(net.node('a').storedValue(key), 'x')
 })
 
 test('a command forwarded to a node with a different ring is retried until the rings agree or it times out', async (t) => {
@@ -164,7 +164,7 @@ test('a command forwarded to a node with a different ring is retried until the r
   const box = third.set(key, 'x')
   net.run(300)
   t.equal(box.answer, undefined, 'the new coordinator has not seen the ring change yet')
-  net.tell({ ...net.all, d: 'left', a: 'dead' }, ['b'])
+  net.setView({ ...net.all, d: 'left', a: 'dead' }, ['b'])
   net.run(400)
   t.match(box.answer, { outcome: { type: 'created' } })
 })
@@ -194,7 +194,7 @@ test('a coordinator that makes contact while the next owner is being tried is re
   const net = fleet(['a', 'b', 'c', 'd'], { copies: 3 })
   const [a, b, c] = ['a', 'b', 'c'].map((name) => net.node(name)) as [SmallNode, SmallNode, SmallNode]
   const [key, other] = [net.keyOf('d', ['a', 'b', 'c']), net.keyOf('d', ['a', 'b', 'c'], 1)]
-  net.tell({ ...net.all, b: 'suspect' }, ['c'])
+  net.setView({ ...net.all, b: 'suspect' }, ['c'])
   net.fate = ({ to, request }) => (request.type === 'command' ? (to === 'a' ? 'refused' : 30) : 1)
   const box = c.get(key, 'direct')
   net.run(10)
@@ -215,18 +215,18 @@ test('a forwarded write that the forwarding node executes again after a failover
   net.fate = ({ from, to }) => (from === 'a' && to === 'b' ? 'lost' : 1)
   const first = b.set(key, 'first')
   net.run(600)
-  t.equal(a.holding(key), 'first')
+  t.equal(a.storedValue(key), 'first')
   const second = c.set(key, 'second')
   net.run(100)
   t.match(second.answer, { by: 'a', outcome: { type: 'replaced' } })
-  net.tell({ ...net.all, a: 'suspect' }, ['b', 'c'])
+  net.setView({ ...net.all, a: 'suspect' }, ['b', 'c'])
   net.run(1_500)
   t.match(first.answer, { by: 'b', outcome: { copies: 1 } }, 'the replica has taken over')
-  t.equal(b.holding(key), 'first')
+  t.equal(b.storedValue(key), 'first')
   net.fate = () => 1
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(2_000)
-  t.same([a.holding(key), b.holding(key)], ['second', 'second'])
+  t.same([a.storedValue(key), b.storedValue(key)], ['second', 'second'])
 })
 
 test('a command is not started after its caller has disconnected', async (t) => {
@@ -243,6 +243,6 @@ test('a command is not started after its caller has disconnected', async (t) => 
   net.fate = () => 1
   net.run(settings.plainTimeoutMs)
   t.match(box.answer, { executed: 'unknown' }, 'an earlier attempt may have been executed')
-  t.equal(net.node('a').holding(key), undefined)
+  t.equal(net.node('a').storedValue(key), undefined)
   t.match(net.node('a').execute(command).answer, { executed: 'no' })
 })

@@ -10,7 +10,7 @@ const keyCount = 150
 /** Creates a fleet that holds `key-0`, `key-1`, …, and one key with a different prefix. */
 function fleetWithKeys(names: readonly string[], options: SmallNetOptions = { parts: dataParts }): SmallNet {
   const net = new SmallNet(names, options)
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(40)
   for (let at = 0; at < keyCount; at++) net.node('a').set(`key-${at}`, 'v')
   net.node('a').set('other', 'v')
@@ -58,12 +58,12 @@ test('a scan returns every key once while one node joins and another crashes', a
   const keys = scan(net, ['a', 'b'], (page) => {
     if (page === 3) {
       net.add('d')
-      net.tell(net.all)
+      net.setView(net.all)
     }
     if (page !== 6) return
     net.run(200)
     net.node('c').isDown = true
-    net.later(100, () => net.tell({ ...net.all, c: 'dead' }, ['a', 'b', 'd']))
+    net.later(100, () => net.setView({ ...net.all, c: 'dead' }, ['a', 'b', 'd']))
   })
   t.strictSame(keys.sort(), expected)
 })

@@ -17,7 +17,7 @@ import type { PeerEnvelope, PeerRequest, RpcResult } from '#node/replication/wir
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
-import { settledParts } from './settled-parts.ts'
+import { stubParts } from './stub-parts.ts'
 
 /**
  * What the test network does with a message: delivers it after this many milliseconds, loses it, or refuses the
@@ -71,7 +71,7 @@ export class SmallNet {
   }
 
   /** Sets the same membership view on the named nodes, or on all nodes by default. */
-  tell(statuses: Record<string, Status>, to: Iterable<string> = this.nodes.keys()): void {
+  setView(statuses: Record<string, Status>, to: Iterable<string> = this.nodes.keys()): void {
     for (const name of to) this.node(name).view(statuses)
   }
 
@@ -130,7 +130,7 @@ export class SmallNode {
   constructor(net: SmallNet, name: string) {
     this.#net = net
     this.name = name
-    const { copies = 2, settings, memory, budgets, parts = settledParts } = net.options
+    const { copies = 2, settings, memory, budgets, parts = stubParts } = net.options
     this.store = new ByteStore({ bytesMax: bytesMaxMin, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
     this.#rings = new RingOfView({ seed, copies })
     const options = {
@@ -195,7 +195,7 @@ export class SmallNode {
   }
 
   /** Returns the value of a key in this node's local store, without routing. */
-  holding(key: string): string | undefined {
+  storedValue(key: string): string | undefined {
     const place = { token: this.copies.ring.token(key), cache: 'default', key: Buffer.from(key) }
     const entry = this.store.read(place, this.#net.now)
     return entry && Buffer.from(entry.value).toString()

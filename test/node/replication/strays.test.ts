@@ -29,7 +29,7 @@ function filled(names: readonly string[], copies = 2): Peers {
   peers.claim()
   for (const [index, key] of keys.entries()) {
     for (const owner of owners(peers, key)) {
-      if (index % 10 === 0) peers.bury(owner, key, 5)
+      if (index % 10 === 0) peers.putTombstone(owner, key, 5)
       else peers.put(owner, key, { version: 5 })
     }
   }

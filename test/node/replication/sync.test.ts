@@ -4,7 +4,7 @@ import { TokenSet } from '#node/replication/token-set.js'
 import { Peers } from './peers.ts'
 
 const keys = Array.from({ length: 400 }, (_, index) => `key-${index}`)
-const settled = (peers: Peers) => () => [...peers.nodes.values()].every(({ parts }) => parts.sync.syncingTokens === 0)
+const isSynced = (peers: Peers) => () => [...peers.nodes.values()].every(({ parts }) => parts.sync.syncingTokens === 0)
 
 test('a new coordinator pulls the entries of the previous one, each key once', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
@@ -18,7 +18,7 @@ test('a new coordinator pulls the entries of the previous one, each key once', a
   t.ok(mine.length > 100, 'the ring assigns keys to the new node')
   t.equal(b.parts.sync.syncingTokens, new Set(mine.map((key) => peers.place(key).token)).size)
   t.ok(b.parts.sync.entriesLeft >= mine.length)
-  t.ok(peers.runUntil(settled(peers), 1_000), 'the sync completes within a second')
+  t.ok(peers.runUntil(isSynced(peers), 1_000), 'the sync completes within a second')
   for (const key of mine) t.equal(peers.version('b', key), keys.indexOf(key) + 1)
   t.equal(peers.copiesSent, mine.length)
   t.equal(b.parts.sync.entriesLeft, 0)
@@ -56,8 +56,8 @@ test('writes and deletes made during a sync win over the pulled entries', async 
   peers.ring(['b'])
   peers.claim()
   peers.put('b', 'key-1', { version: 20 })
-  peers.bury('b', 'key-2', 21)
-  t.ok(peers.runUntil(settled(peers), 1_000))
+  peers.putTombstone('b', 'key-2', 21)
+  t.ok(peers.runUntil(isSynced(peers), 1_000))
   t.equal(peers.version('b', 'key-1'), 20)
   t.equal(peers.version('b', 'key-2'), -21)
   t.equal(peers.version('b', 'key-3'), 10)
@@ -82,7 +82,7 @@ test('a key that is written and then expires or is evicted during a sync does no
   peers.put('b', expiring, { version: 20, ttlMs: 50 })
   peers.put('b', evicted, { version: 21 })
   store.evict(peers.place(evicted), 21, peers.now)
-  t.ok(peers.runUntil(settled(peers), 120_000))
+  t.ok(peers.runUntil(isSynced(peers), 120_000))
   t.equal(peers.version('b', expiring), undefined)
   t.equal(peers.version('b', evicted), undefined)
   t.equal(peers.version('b', keys[0] as string), 10)
@@ -101,7 +101,7 @@ test('a fetch reply that arrives after the sync has completed does not restore a
   parts.sync.fetchKey(peers.place(key), (answered) => {
     isFetched = answered
   })
-  t.ok(peers.runUntil(settled(peers), 100), 'the sync completes before the fetch reply arrives')
+  t.ok(peers.runUntil(isSynced(peers), 100), 'the sync completes before the fetch reply arrives')
   t.equal(peers.version('b', key), 10)
   peers.put('b', key, { version: 20 })
   store.evict(peers.place(key), 20, peers.now)
@@ -112,13 +112,13 @@ test('a fetch reply that arrives after the sync has completed does not restore a
 
 test('a sync transfers tombstones and entries with their remaining lifetime', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
-  peers.bury('a', 'gone', 7, 5_000)
+  peers.putTombstone('a', 'gone', 7, 5_000)
   peers.put('a', 'short', { version: 8, ttlMs: 4_000 })
   peers.run(1_000)
   peers.start('b')
   peers.ring(['b'])
   peers.claim()
-  t.ok(peers.runUntil(settled(peers), 1_000))
+  t.ok(peers.runUntil(isSynced(peers), 1_000))
   t.equal(peers.version('b', 'gone'), -7)
   t.equal(peers.version('b', 'short'), 8)
   peers.run(3_000 + 100)
@@ -137,11 +137,11 @@ test('only one of two identical sources is pulled from, and the other replaces i
   peers.ring(['c'])
   peers.claim()
   peers.run(300)
-  t.notOk(settled(peers)(), 'the sync is in progress')
+  t.notOk(isSynced(peers)(), 'the sync is in progress')
   peers.node('a').isCutOff = true
   peers.run(500)
   peers.status('a', 'dead')
-  t.ok(peers.runUntil(settled(peers), 120_000))
+  t.ok(peers.runUntil(isSynced(peers), 120_000))
   for (const key of keys) if (peers.version('c', key) !== 3) t.fail(`${key} is lost`)
   t.ok(peers.copiesSent < keys.length * 1.5, `${peers.copiesSent} records were sent for ${keys.length} entries`)
 })
@@ -162,12 +162,12 @@ test('if the previous holder dies during a sync, the entries are pulled from a r
   parts.sync.claimed(tokens, new Map([['a', digestsOf('a')]]))
   parts.sync.alsoHeld('b', digestsOf('b'))
   peers.run(300)
-  t.notOk(settled(peers)(), 'the sync is in progress')
+  t.notOk(isSynced(peers)(), 'the sync is in progress')
   peers.node('a').isCutOff = true
   peers.status('a', 'dead')
   const asked: boolean[] = []
   for (const key of keys) parts.sync.fetchKey(peers.place(key), (isFetched) => asked.push(isFetched))
-  t.ok(peers.runUntil(settled(peers), 120_000))
+  t.ok(peers.runUntil(isSynced(peers), 120_000))
   for (const key of keys) t.ok((peers.version('c', key) ?? 0) >= 2, key)
   t.same([asked.length, asked.includes(false)], [keys.length, false])
 })
@@ -184,7 +184,7 @@ test('nodes that sent no digests are queried if the previous holder dies or rest
     core.now = peers.now
     parts.sync.claimed(tokens, new Map([['a', held]]))
     peers.run(300)
-    t.notOk(settled(peers)(), 'the sync is in progress')
+    t.notOk(isSynced(peers)(), 'the sync is in progress')
     if (how === 'dies') {
       peers.node('a').isCutOff = true
       peers.status('a', 'dead')
@@ -200,7 +200,7 @@ test('nodes that sent no digests are queried if the previous holder dies or rest
     peers.runUntil(() => isFetched !== undefined, 2_000)
     t.equal(isFetched, true, how)
     t.equal(store.version(peers.place(missing), peers.now), 3, `${how}: a key fetched on demand is present`)
-    t.ok(peers.runUntil(settled(peers), 120_000))
+    t.ok(peers.runUntil(isSynced(peers), 120_000))
     for (const key of keys) t.equal(peers.version('c', key), 3, `${how}: ${key}`)
   }
 })
@@ -218,7 +218,7 @@ test('backup sources are not contacted while the previous holder is available', 
   core.now = peers.now
   parts.sync.claimed(tokens, new Map([['a', digestsOf('a')]]))
   parts.sync.alsoHeld('b', digestsOf('b'))
-  t.ok(peers.runUntil(settled(peers), 5_000))
+  t.ok(peers.runUntil(isSynced(peers), 5_000))
   t.notOk(peers.sent.some(({ to, from }) => from === 'c' && to === 'b'))
 })
 
@@ -238,7 +238,7 @@ test('a sync completes when its only source is declared dead', async (t) => {
   peers.run(1_100)
   t.equal(isFetched, false, 'a pending fetch reports failure')
   peers.status('a', 'dead')
-  t.ok(peers.runUntil(settled(peers), 1_000))
+  t.ok(peers.runUntil(isSynced(peers), 1_000))
 })
 
 test('a sync starts again from the beginning when its source restarts', async (t) => {
@@ -254,7 +254,7 @@ test('a sync starts again from the beginning when its source restarts', async (t
   for (const key of keys) peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
   t.not(peers.node('a').store, before)
   peers.ring(['b'])
-  t.ok(peers.runUntil(settled(peers), 60_000))
+  t.ok(peers.runUntil(isSynced(peers), 60_000))
   for (const key of keys) if (peers.version('b', key) !== 3) t.fail(`${key} is lost`)
 })
 
@@ -286,5 +286,5 @@ test('a sync does not exceed its rate limit', async (t) => {
   peers.claim()
   peers.run(1_000)
   t.ok(peers.copiesSent > 80 && peers.copiesSent < 180, `${peers.copiesSent} KB in a second`)
-  t.ok(peers.runUntil(settled(peers), 10_000))
+  t.ok(peers.runUntil(isSynced(peers), 10_000))
 })

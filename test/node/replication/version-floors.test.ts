@@ -15,7 +15,7 @@ function fleet(): SmallNet {
     settings: { compareIntervalMs: 1_000, claimTokensMax: 4_096 },
     budgets: { tombstoneBytesMax: 500, tagRecordsMax: 16 },
   })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(40)
   for (const key of [...deleted, ...kept]) net.node('a').set(key, 'old')
   for (const key of invalidated) net.node('a').set(key, 'old', { tags: packTags([key]) })
@@ -42,8 +42,8 @@ function overflow(net: SmallNet): void {
 
 function isolate(net: SmallNet, isMutual: boolean): void {
   net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'refused' : 1)
-  net.tell({ a: 'alive', b: 'alive', c: 'dead' }, ['a', 'b'])
-  if (isMutual) net.tell({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
+  net.setView({ a: 'alive', b: 'alive', c: 'dead' }, ['a', 'b'])
+  if (isMutual) net.setView({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
   net.run(1_000)
 }
 
@@ -59,7 +59,7 @@ function readable(net: SmallNet, at: string): string[] {
 /** Returns the test keys stored on running nodes, listing each key once per copy. */
 function held(net: SmallNet): string[] {
   const nodes = [...net.nodes.values()].filter(({ isDown }) => !isDown)
-  return everything.flatMap((key) => nodes.flatMap((node) => (node.holding(key) === undefined ? [] : key)))
+  return everything.flatMap((key) => nodes.flatMap((node) => (node.storedValue(key) === undefined ? [] : key)))
 }
 
 const twice = (keys: readonly string[]) => keys.flatMap((key) => [key, key])
@@ -72,7 +72,7 @@ test('a node that was paused serves no key deleted in the meantime, even after t
   t.ok(net.node('a').store.floors.isActive)
   net.fate = () => 1
   net.node('c').incarnation++
-  net.tell(net.all)
+  net.setView(net.all)
   t.strictSame(readable(net, 'c'), [...kept, ...late], 'immediately after it resumes')
   net.run(8_000)
   t.strictSame(held(net), twice([...kept, ...late]))
@@ -84,10 +84,10 @@ for (const claims of ['all nodes claim their tokens again', 'the isolated node k
     isolate(net, true)
     for (const key of late) net.node('a').set(key, 'new')
     overflow(net)
-    t.ok(deleted.some((key) => net.node('c').holding(key) !== undefined))
+    t.ok(deleted.some((key) => net.node('c').storedValue(key) !== undefined))
     net.fate = () => 1
     for (const name of claims.startsWith('all') ? ['a', 'b', 'c'] : ['a', 'b']) net.node(name).incarnation++
-    net.tell(net.all)
+    net.setView(net.all)
     net.run(10_000)
     t.strictSame(held(net), twice([...kept, ...late]))
   })
@@ -96,12 +96,12 @@ for (const claims of ['all nodes claim their tokens again', 'the isolated node k
 test('a join and a crash lose no entries, and repair goes idle even though the tombstones differ', async (t) => {
   const net = fleet()
   net.add('d')
-  net.tell(net.all)
+  net.setView(net.all)
   overflow(net)
   net.run(6_000)
   t.strictSame(held(net), twice(kept))
   net.node('b').isDown = true
-  net.tell({ ...net.all, b: 'dead' }, ['a', 'c', 'd'])
+  net.setView({ ...net.all, b: 'dead' }, ['a', 'c', 'd'])
   overflow(net)
   net.run(6_000)
   t.strictSame(held(net), twice(kept))
@@ -124,7 +124,7 @@ test('a replicated write that arrives after its tombstone was dropped is rejecte
   net.node('a').remove(key)
   overflow(net)
   net.run(500)
-  t.equal(net.node('b').holding(key), undefined)
+  t.equal(net.node('b').storedValue(key), undefined)
 })
 
 test('a returning node does not serve an old value after the value that replaced it has expired', async (t) => {
@@ -136,6 +136,6 @@ test('a returning node does not serve an old value after the value that replaced
   t.notOk(net.node('a').store.floors.isActive)
   net.fate = () => 1
   net.node('c').incarnation++
-  net.tell(net.all)
+  net.setView(net.all)
   t.strictSame(readable(net, 'c'), [...invalidated, ...kept])
 })

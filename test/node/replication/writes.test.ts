@@ -6,7 +6,7 @@ import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
 
 function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
   const net = new SmallNet(names, options)
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   return net
 }
@@ -18,10 +18,10 @@ test('a write is readable only once a replica has it, and is acknowledged once a
   net.fate = ({ to, isReply }) => (to === 'c' && !isReply ? 40 : 10)
   const box = a?.set(key, 'x')
   for (let ms = 0; ms < 60; ms++) {
-    if (a?.holding(key) !== undefined) t.equal(b?.holding(key) ?? c?.holding(key), 'x')
-    if (box?.answer !== undefined) t.equal(c?.holding(key), 'x', 'the slowest replica has the write')
+    if (a?.storedValue(key) !== undefined) t.equal(b?.storedValue(key) ?? c?.storedValue(key), 'x')
+    if (box?.answer !== undefined) t.equal(c?.storedValue(key), 'x', 'the slowest replica has the write')
     net.run(1)
-    if (ms === 25) t.equal(a?.holding(key), 'x', 'the coordinator applies the write after the first reply')
+    if (ms === 25) t.equal(a?.storedValue(key), 'x', 'the coordinator applies the write after the first reply')
   }
   t.match(box?.answer, { by: 'a', outcome: { type: 'created', copies: 3 } })
 })
@@ -49,17 +49,17 @@ test('a retried write returns its original outcome, whichever node receives it',
   a.set(key, 'second')
   net.run(5)
   const retried = a.execute(again())
-  const passedOn = c.execute(again())
+  const forwarded = c.execute(again())
   net.run(5)
   t.match(retried.answer, { outcome: { type: 'created', version } })
-  t.match(passedOn.answer, { by: 'a', outcome: { type: 'created', version } })
+  t.match(forwarded.answer, { by: 'a', outcome: { type: 'created', version } })
   a.isDown = true
-  net.tell({ a: 'dead', b: 'alive', c: 'alive' }, ['b', 'c'])
+  net.setView({ a: 'dead', b: 'alive', c: 'alive' }, ['b', 'c'])
   net.run(100)
   const afterCrash = b.execute(again(), 'direct')
   net.run(5)
   t.match(afterCrash.answer, { by: 'b', outcome: { type: 'created', version } }, 'after a crash')
-  t.equal(b.holding(key), 'second')
+  t.equal(b.storedValue(key), 'second')
 })
 
 test('a client reads its own pending write, and other clients do not wait for that write', async (t) => {
@@ -93,18 +93,18 @@ test('a client reads its own pending write, and other clients do not wait for th
 test('a node that takes over a token deduplicates writes executed by the previous coordinator', async (t) => {
   const net = new SmallNet(['a', 'b'], { copies: 1 })
   const a = net.node('a')
-  net.tell({ a: 'alive' })
+  net.setView({ a: 'alive' })
   net.run(100)
   t.match(a.execute(numbered('k', 'x', 1)).answer, { outcome: { type: 'created' } })
   const keys = Array.from({ length: 50 }, (_, number) => `key-${number}`)
   for (const [at, key] of keys.entries()) a.execute(numbered(key, 'x', at + 2))
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(2_000)
   const b = net.node('b')
   const moved = keys.findIndex((key) => b.copies.ring.coordinator(b.copies.ring.token(key)) === 'b')
   b.execute(numbered(keys[moved] as string, 'y', 1_000))
   t.match(b.execute(numbered(keys[moved] as string, 'x', moved + 2)).answer, { by: 'b', outcome: { type: 'created' } })
-  t.equal(b.holding(keys[moved] as string), 'y')
+  t.equal(b.storedValue(keys[moved] as string), 'y')
 })
 
 test('a write does not start after its deadline, even if it was queued in time', async (t) => {
@@ -128,7 +128,7 @@ test('a write does not start after its deadline, even if it was queued in time',
   t.match(a.execute(late).answer, { code: 'RINGHOLD_TIMEOUT', executed: 'no' })
   net.run(200)
   t.match(box.answer, { executed: 'no' }, 'the preceding write took too long')
-  t.equal(a.holding(key), 'first')
+  t.equal(a.storedValue(key), 'first')
 })
 
 test('a write on a single node is acknowledged immediately, with one copy', async (t) => {
@@ -143,18 +143,18 @@ test('a write on a single node is acknowledged immediately, with one copy', asyn
 test('writes are replicated as soon as a token gains a second owner', async (t) => {
   const net = new SmallNet(['a', 'b'])
   const a = net.node('a')
-  net.tell({ a: 'alive' })
+  net.setView({ a: 'alive' })
   net.run(100)
   for (let number = 0; number < 50; number++) {
     t.match(a.set(`key-${number}`, 'x').answer, { outcome: { type: 'created', copies: 1 } })
   }
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(2_000)
   const key = net.keyOf('a', ['a', 'b'])
   const box = a.set(key, 'y')
   net.run(5)
   t.match(box.answer, { by: 'a', outcome: { type: 'replaced', copies: 2 } })
-  t.equal(net.node('b').holding(key), 'y')
+  t.equal(net.node('b').storedValue(key), 'y')
 })
 
 test('the writes of one event-loop iteration are batched into one request per replica', async (t) => {
@@ -206,7 +206,7 @@ test('an unresponsive replica delays one write, is then skipped, and later recei
   net.run(600)
   t.equal(a.copies.status.hints, 0)
   t.same(
-    keys.map((key) => net.node('b').holding(key)),
+    keys.map((key) => net.node('b').storedValue(key)),
     ['x', 'y', undefined],
   )
   t.equal(
@@ -217,11 +217,11 @@ test('an unresponsive replica delays one write, is then skipped, and later recei
 
 test('hints are limited in size and age, and dropped hints are left to repair', async (t) => {
   const missed: string[] = []
-  const { settledParts } = await import('./settled-parts.ts')
+  const { stubParts } = await import('./stub-parts.ts')
   const net = fleet(['a', 'b'], {
     settings: { hintBytesMax: 150, hintMs: 1_000 },
     parts: (dependencies) => {
-      const parts = settledParts(dependencies)
+      const parts = stubParts(dependencies)
       return { ...parts, repair: { ...parts.repair, ownerMissed: (_token, member) => missed.push(member) } }
     },
   })
@@ -263,8 +263,8 @@ test('unconditional writes to one key run concurrently, and the last one wins on
   const boxes = ['1', '2'].map((value) => net.node('a').set(key, value))
   net.run(200)
   for (const { answer } of boxes) t.match(answer, { outcome: { copies: 2 } })
-  t.equal(net.node('a').holding(key), '2')
-  t.equal(net.node('b').holding(key), '2')
+  t.equal(net.node('a').storedValue(key), '2')
+  t.equal(net.node('b').storedValue(key), '2')
 })
 
 test('an earlier write in flight is not applied after a later write to the key has been evicted', async (t) => {
@@ -276,11 +276,11 @@ test('an earlier write in flight is not applied after a later write to the key h
   net.fate = ({ request, isReply }) => (request.type === 'apply' && !isReply ? (delays.shift() ?? 90) : 1)
   const boxes = ['1', '2'].map((value) => a.set(key, value))
   a.set(key, '3', { ack: 'one' })
-  t.equal(a.holding(key), '3')
+  t.equal(a.storedValue(key), '3')
   t.ok(a.store.evict(place, a.store.version(place, net.now) as number, net.now))
   for (let ms = 0; ms < 80; ms++) {
     net.run(1)
-    t.equal(a.holding(key), undefined, 'neither of the earlier writes is applied')
+    t.equal(a.storedValue(key), undefined, 'neither of the earlier writes is applied')
   }
   for (const { answer } of boxes) t.match(answer, { outcome: { type: 'replaced', copies: 2 } })
 })
@@ -289,12 +289,12 @@ test("ack 'one' replies after the local write and ack 'none' before it, and both
   const net = fleet(['a', 'b'])
   const [one, none] = [0, 1].map((nth) => net.keyOf('a', ['a', 'b'], nth)) as [string, string]
   t.match(net.node('a').set(one, 'x', { ack: 'one' }).answer, { outcome: { type: 'created', copies: 1 } })
-  t.equal(net.node('a').holding(one), 'x')
+  t.equal(net.node('a').storedValue(one), 'x')
   t.match(net.node('a').set(none, 'y', { ack: 'none' }).answer, { outcome: { type: 'accepted' } })
   net.run(10)
-  t.equal(net.node('b').holding(one), 'x')
-  t.equal(net.node('a').holding(none), 'y')
-  t.equal(net.node('b').holding(none), 'y')
+  t.equal(net.node('b').storedValue(one), 'x')
+  t.equal(net.node('a').storedValue(none), 'y')
+  t.equal(net.node('b').storedValue(none), 'y')
 })
 
 test('a node that was paused or fenced does not acknowledge the writes that were in flight', async (t) => {
@@ -318,10 +318,10 @@ test('an entry expires after its TTL on the coordinator and on the replica', asy
   const key = net.keyOf('a', ['a', 'b'])
   net.node('a').set(key, 'x', { ttlMs: 100 })
   net.run(50)
-  t.equal(net.node('b').holding(key), 'x')
+  t.equal(net.node('b').storedValue(key), 'x')
   net.run(55)
-  t.equal(net.node('a').holding(key), undefined)
-  t.equal(net.node('b').holding(key), undefined)
+  t.equal(net.node('a').storedValue(key), undefined)
+  t.equal(net.node('b').storedValue(key), undefined)
 })
 
 test('a replicated or queued write copies its buffers, so the caller may reuse them after execute returns', async (t) => {
@@ -350,11 +350,11 @@ test('a replicated or queued write copies its buffers, so the caller may reuse t
   a?.perform(a.copies.takeEffects())
   net.run(20)
   t.equal(done, 2)
-  for (const node of [a, b]) for (const key of [own, foreign]) t.equal(node?.holding(key), 'value')
+  for (const node of [a, b]) for (const key of [own, foreign]) t.equal(node?.storedValue(key), 'value')
 })
 
 /** Returns an allocator that overwrites each buffer on release, to expose use-after-free bugs. */
-function spoilingMemory() {
+function poisoningMemory() {
   const lent = new Set<Uint8Array>()
   const copy = (value: Uint8Array) => {
     const own = new Uint8Array(value)
@@ -392,7 +392,7 @@ const setOf = (key: string, value: string) => ({
 })
 
 test('the buffer of a value is released once, after every replica has replied or timed out', async (t) => {
-  const memory = spoilingMemory()
+  const memory = poisoningMemory()
   const net = fleet(['a', 'b', 'c'], { copies: 3, memory })
   const key = net.keyOf('a', ['a', 'b', 'c'])
   const a = net.node('a')
@@ -402,17 +402,17 @@ test('the buffer of a value is released once, after every replica has replied or
     begin(a, setOf(key, value))
     a.perform(a.copies.takeEffects())
     net.run(30)
-    t.equal(a.holding(key), value, 'the write is applied')
+    t.equal(a.storedValue(key), value, 'the write is applied')
     t.equal(memory.lent.size, 1, 'one replica has not replied yet')
     net.run(settings.replicaTimeoutMs)
     t.equal(memory.lent.size, 0)
-    for (const name of ['a', 'b']) t.equal(net.node(name).holding(key), value)
-    t.equal(net.node('c').holding(key), 'x40')
+    for (const name of ['a', 'b']) t.equal(net.node(name).storedValue(key), value)
+    t.equal(net.node('c').storedValue(key), 'x40')
   }
 })
 
 test('the buffer of a value is released even if the write reaches no replica', async (t) => {
-  const memory = spoilingMemory()
+  const memory = poisoningMemory()
   const net = fleet(['a', 'b'], { memory })
   const a = net.node('a')
   net.fate = () => 'lost'
@@ -435,15 +435,15 @@ test('a pending replication batch is not flushed by incoming peer messages, but 
   t.ok(a.copies.canDeferFlush)
   b.set(net.keyOf('b', ['b', 'a']), 'y')
   net.run(5)
-  t.equal(b.holding(key), undefined)
+  t.equal(b.storedValue(key), undefined)
   net.run(settings.tickIntervalMs)
-  t.equal(b.holding(key), 'x')
+  t.equal(b.storedValue(key), 'x')
   for (let count = 0; count < 100; count++) begin(a, { ...setOf(key, 'x'), ack: 'one' })
   t.notOk(a.copies.canDeferFlush, 'a full batch is not deferred')
 })
 
 test('a node that is paused before it replicates a write still sends the correct value', async (t) => {
-  const memory = spoilingMemory()
+  const memory = poisoningMemory()
   const net = fleet(['a', 'b'], { memory, settings: { pageBytesMax: 1 } })
   const a = net.node('a')
   const key = net.keyOf('a', ['a', 'b'])
@@ -452,7 +452,7 @@ test('a node that is paused before it replicates a write still sends the correct
   a.tick()
   t.equal(memory.lent.size, 1)
   net.run(10)
-  t.equal(net.node('b').holding(key), 'x')
+  t.equal(net.node('b').storedValue(key), 'x')
 })
 
 test('a leaving node promptly drops a value that has been overwritten', async (t) => {
@@ -461,15 +461,15 @@ test('a leaving node promptly drops a value that has been overwritten', async (t
   const key = net.keyOf('a', ['a', 'c'])
   a.set(key, 'old')
   net.run(100)
-  t.equal(c.holding(key), 'old')
+  t.equal(c.storedValue(key), 'old')
   net.fate = ({ from, request }) => (from === 'c' && request.type === 'compare' ? 'lost' : 1)
-  net.tell({ ...net.all, c: 'leaving' })
+  net.setView({ ...net.all, c: 'leaving' })
   net.run(50)
-  t.equal(c.holding(key), 'old', 'the leaving node keeps a value that is still current')
+  t.equal(c.storedValue(key), 'old', 'the leaving node keeps a value that is still current')
   a.set(key, 'new')
   net.run(50)
-  t.equal(c.holding(key), undefined)
-  t.equal(a.holding(key), 'new')
+  t.equal(c.storedValue(key), undefined)
+  t.equal(a.storedValue(key), 'new')
 })
 
 test('a leaving node keeps an overwritten value while the new value is under-replicated', async (t) => {
@@ -479,10 +479,10 @@ test('a leaving node keeps an overwritten value while the new value is under-rep
   a.set(key, 'old')
   net.run(100)
   net.fate = ({ from, to }) => (to === 'b' || from === 'b' ? 'lost' : 1)
-  net.tell({ ...net.all, c: 'leaving' })
+  net.setView({ ...net.all, c: 'leaving' })
   net.run(50)
   const box = a.set(key, 'new')
   net.run(1_000)
   t.match(box.answer, { outcome: { type: 'replaced', copies: 1 } })
-  t.equal(c.holding(key), 'old')
+  t.equal(c.storedValue(key), 'old')
 })

@@ -25,7 +25,7 @@ const kinds = [
   'read',
   'remove',
   'apply',
-  'bury',
+  'tombstone',
   'sweep',
   'compact',
   'step',
@@ -321,7 +321,7 @@ class Machine {
   }
 
   write(
-    kind: 'write' | 'apply' | 'bury',
+    kind: 'write' | 'apply' | 'tombstone',
     place: KeyLocation,
     { known, size, ttlMs }: { known: Change | undefined; size: number; ttlMs: number | undefined },
   ): void {
@@ -390,7 +390,7 @@ class Machine {
   }
 
   /** Runs the final checks: reads every key, and compares the store's statistics with its actual contents. */
-  settle(): void {
+  finalCheck(): void {
     // The background sweep frees entries with invalidated tags after a delay. Run it twice, because the first pass may
     // have started before the invalidation.
     for (let rests = 0; rests < 2; rests++) {
@@ -450,7 +450,7 @@ function play(limits: Limits, list: readonly Operation[]): Machine {
     if (index % 16 === 0) machine.prepare(list.slice(index, index + 12))
     machine.run(operation)
   }
-  machine.settle()
+  machine.finalCheck()
   return machine
 }
 

@@ -15,7 +15,7 @@ const sizes = Array.from({ length: objects }, (_, object) =>
 const value = new Uint8Array(40_000)
 
 /** Reads an object and writes it on a miss, like a cache-aside client. Returns true on a hit. */
-function ask(store: ByteStore, object: number, version: number): boolean {
+function getOrSet(store: ByteStore, object: number, version: number): boolean {
   const place: KeyLocation = {
     token: (object * 7_919) & 16_383,
     cache: 'default',
@@ -34,7 +34,7 @@ test('a cyclic access pattern larger than the store still gets hits, with mixed 
   let hits = 0
   for (let pass = 0, version = 0; pass < passes; pass++) {
     hits = 0
-    for (let object = 0; object < objects; object++) if (ask(store, object, ++version)) hits++
+    for (let object = 0; object < objects; object++) if (getOrSet(store, object, ++version)) hits++
   }
   t.ok(hits / objects > (0.5 * smallStoreBytes) / bytes, `${hits} of ${objects} objects, ${bytes} bytes`)
 })
@@ -44,13 +44,13 @@ test('frequently read objects survive a scan of other objects', async (t) => {
   const hot = 200
   const next = seededRandom(1)
   let version = 0
-  for (let turn = 0; turn < 20_000; turn++) ask(store, Math.floor(next() * hot), ++version)
+  for (let turn = 0; turn < 20_000; turn++) getOrSet(store, Math.floor(next() * hot), ++version)
   for (let object = hot; object < objects; object++) {
-    ask(store, object, ++version)
-    ask(store, Math.floor(next() * hot), ++version)
+    getOrSet(store, object, ++version)
+    getOrSet(store, Math.floor(next() * hot), ++version)
   }
   let stayed = 0
-  for (let object = 0; object < hot; object++) if (ask(store, object, ++version)) stayed++
+  for (let object = 0; object < hot; object++) if (getOrSet(store, object, ++version)) stayed++
   t.ok(stayed > 0.9 * hot, `${stayed} of ${hot}`)
 })
 

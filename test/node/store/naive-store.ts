@@ -10,7 +10,7 @@ export interface Known {
   readonly change: Change
 }
 
-export interface TagCut {
+export interface TagInvalidation {
   readonly cache: string
   readonly tag: string
   readonly version: number
@@ -18,7 +18,7 @@ export interface TagCut {
 
 export class NaiveStore {
   readonly #known = new Map<string, Known>()
-  readonly #cuts: TagCut[] = []
+  readonly #invalidations: TagInvalidation[] = []
   /** The number of entries that the real store was found to have lost. */
   lost = 0
 
@@ -33,13 +33,14 @@ export class NaiveStore {
   set(place: KeyLocation, change: Change): void {
     const key = new Uint8Array(place.key)
     this.#known.set(idOf(place), { place: { ...place, key }, change })
-    for (const cut of this.#cuts) if (isCut(place, change, cut)) this.delete(place)
+    for (const invalidate of this.#invalidations) if (isInvalidated(place, change, invalidate)) this.delete(place)
   }
 
   /** Deletes the entries that have a tag and are at or below a version, including those written later. */
-  cut(cut: TagCut): void {
-    this.#cuts.push(cut)
-    for (const { place, change } of this.#known.values()) if (isCut(place, change, cut)) this.delete(place)
+  cut(invalidate: TagInvalidation): void {
+    this.#invalidations.push(invalidate)
+    for (const { place, change } of this.#known.values())
+      if (isInvalidated(place, change, invalidate)) this.delete(place)
   }
 
   delete(place: KeyLocation): void {
@@ -57,7 +58,7 @@ export class NaiveStore {
   }
 }
 
-function isCut({ cache }: KeyLocation, change: Change, cut: TagCut): boolean {
+function isInvalidated({ cache }: KeyLocation, change: Change, cut: TagInvalidation): boolean {
   if (change.type !== 'entry' || change.tags === undefined || cache !== cut.cache) return false
   return change.version <= cut.version && unpackTags(change.tags).includes(cut.tag)
 }

@@ -36,7 +36,7 @@ export class Chaos {
 
   #happen(fault: Fault) {
     const world = this.#world
-    world.say(`fault ${JSON.stringify(fault)}`)
+    world.log(`fault ${JSON.stringify(fault)}`)
     switch (fault.type) {
       case 'crash':
       case 'unplug':
@@ -44,7 +44,7 @@ export class Chaos {
       case 'freeze': {
         const node = world.named(nameOf(fault.node))
         node?.freeze()
-        if (node) world.troubled(node)
+        if (node) world.markUnreliable(node)
         return this.#for(fault.ms, () => node?.thaw())
       }
       case 'leave':
@@ -80,15 +80,15 @@ export class Chaos {
         return world.replayGossip(nameOf(fault.node), streamOf(world.plan.seed, `replay ${fault.at}`))
       case 'old-ring': {
         const client = world.clients[fault.client - 1]
-        if (client) client.isDeaf = true
+        if (client) client.ignoresTopology = true
         return this.#for(fault.ms, () => {
-          if (client) client.isDeaf = false
+          if (client) client.ignoresTopology = false
         })
       }
       case 'cut-client': {
         const [client, node] = [`client-${fault.client}`, nameOf(fault.node)]
         world.network.cut(client, node)
-        return this.#for(fault.ms, () => world.network.mend(client, node))
+        return this.#for(fault.ms, () => world.network.heal(client, node))
       }
       case 'squeeze':
         world.traffic.isSqueezing = true
@@ -125,9 +125,9 @@ export class Chaos {
     }
     this.#for(ms, () => {
       for (const [a, b] of pairs) {
-        network.mend(a, b)
-        if (ways === 'both') network.mend(b, a)
-        this.#world.coordination.trouble(a, b)
+        network.heal(a, b)
+        if (ways === 'both') network.heal(b, a)
+        this.#world.coordination.noteFault(a, b)
       }
     })
   }
@@ -147,10 +147,10 @@ export class Chaos {
     const once = () => {
       if (!this.#undo.delete(once)) return
       undo()
-      this.#world.breakages()
+      this.#world.faultsChanged()
     }
     this.#undo.add(once)
-    this.#world.breakages()
+    this.#world.faultsChanged()
     this.#world.schedule.after(ms, once)
   }
 }

@@ -8,7 +8,7 @@
 import type { SimNode } from './sim-node.ts'
 
 /** How long after a fault has ended two nodes may still coordinate the same token. */
-const aftermathMs = 15_000
+const overlapGraceMs = 15_000
 
 export interface CoordinationEvents {
   readonly now: () => number
@@ -27,7 +27,7 @@ export class Coordination {
    */
   readonly #excusedUntil: Map<SimNode, number>[]
   readonly #events: CoordinationEvents
-  readonly #trouble = new Map<string, number>()
+  readonly #faultAt = new Map<string, number>()
   /** How many times a replica has coordinated a token provisionally after a failover. */
   provisional = 0
 
@@ -39,14 +39,14 @@ export class Coordination {
   }
 
   /** Records that two nodes have, or have just had, a reason to consider each other dead. */
-  trouble(a: string, b: string): void {
-    this.#trouble.set(a < b ? `${a} ${b}` : `${b} ${a}`, this.#events.now())
+  noteFault(a: string, b: string): void {
+    this.#faultAt.set(a < b ? `${a} ${b}` : `${b} ${a}`, this.#events.now())
   }
 
-  look(node: SimNode): void {
+  check(node: SimNode): void {
     for (let index = 0; index < this.#tokens.length; index++) {
       const token = this.#tokens[index] as number
-      const ownership = node.isParty ? node.copies.ownershipOf(token) : 'none'
+      const ownership = node.isParticipating ? node.copies.ownershipOf(token) : 'none'
       const coordinators = this.#coordinators[index] as Set<SimNode>
       const isCoordinator = ownership === 'held' || ownership === 'provisional'
       if (isCoordinator === coordinators.has(node)) continue
@@ -54,7 +54,7 @@ export class Coordination {
         coordinators.delete(node)
         this.#excusedUntil[index]?.delete(node)
       } else {
-        if (ownership === 'provisional') this.#standsIn(node)
+        if (ownership === 'provisional') this.#failedOver(node)
         for (const other of coordinators) this.#both(node, other, index)
         coordinators.add(node)
       }
@@ -87,21 +87,21 @@ export class Coordination {
    * Records a failover. A node that has only just become a replica may still lack entries when it takes over, so the
    * strict invariants are suspended in that case.
    */
-  #standsIn(node: SimNode): void {
+  #failedOver(node: SimNode): void {
     const { now, unsettled } = this.#events
     this.provisional++
-    if (now() - node.ringChangedAt < aftermathMs) unsettled(`${node.name} stands in soon after a change of its ring`)
+    if (now() - node.ringChangedAt < overlapGraceMs) unsettled(`${node.name} stands in soon after a change of its ring`)
   }
 
   #both(a: SimNode, b: SimNode, index: number): void {
     const { now, breach, isBroken } = this.#events
     const pair = a.name < b.name ? `${a.name} ${b.name}` : `${b.name} ${a.name}`
     // Until the two nodes agree again, each may take back a token that it has just handed to the other.
-    if (isBroken(a, b)) this.#trouble.set(pair, now())
-    const troubleAt = this.#trouble.get(pair) ?? Number.NEGATIVE_INFINITY
+    if (isBroken(a, b)) this.#faultAt.set(pair, now())
+    const troubleAt = this.#faultAt.get(pair) ?? Number.NEGATIVE_INFINITY
     const excusedUntil = this.#excusedUntil[index] as Map<SimNode, number>
-    if (now() - troubleAt < aftermathMs) {
-      for (const node of [a, b]) excusedUntil.set(node, now() + aftermathMs)
+    if (now() - troubleAt < overlapGraceMs) {
+      for (const node of [a, b]) excusedUntil.set(node, now() + overlapGraceMs)
     } else if ((excusedUntil.get(b) ?? Number.NEGATIVE_INFINITY) < now()) {
       const [mine, theirs] = [a, b].map(({ copies }) => copies.ownershipOf(this.#tokens[index] as number))
       breach(`${a.name} (${mine}) and ${b.name} (${theirs}) both coordinate token ${this.#tokens[index]}`)

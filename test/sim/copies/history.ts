@@ -6,7 +6,7 @@ import type { Change } from '#node/store/store.js'
 import type { SimKey } from './keys.ts'
 import type { SimNode } from './sim-node.ts'
 
-export interface Issued {
+export interface IssuedVersion {
   readonly type: Change['type']
   readonly operation: number | undefined
   readonly length: number
@@ -20,7 +20,7 @@ export interface Issued {
   isAcknowledged: boolean
 }
 
-export interface Held {
+export interface HeldCopy {
   readonly version: number
   readonly type: Change['type']
   /** The expiry time of this copy, on the simulation's clock. */
@@ -28,7 +28,7 @@ export interface Held {
 }
 
 /** The latest write to a key that was acknowledged to a client. */
-export interface Acknowledged {
+export interface AcknowledgedWrite {
   readonly version: number
   /**
    * The number of copies reported in the acknowledgement. It is lowered if the fleet later has fewer members than that.
@@ -40,11 +40,11 @@ export interface Acknowledged {
 
 export class History {
   readonly key: SimKey
-  readonly issued = new Map<number, Issued>()
-  readonly holders = new Map<SimNode, Held>()
+  readonly issued = new Map<number, IssuedVersion>()
+  readonly holders = new Map<SimNode, HeldCopy>()
   /** The highest version of the key that each node process has ever held. */
   readonly everHeld = new Map<SimNode, number>()
-  promise: Acknowledged | undefined
+  acknowledged: AcknowledgedWrite | undefined
   /** The highest version that any operation has returned to a client. Later operations must not return a lower one. */
   shown = 0
   /** How many times `shown` was reset, for example because all copies of that version were lost. */
@@ -68,13 +68,13 @@ export class History {
   /**
    * The versions of synthetic tombstones, which a node generated for a key that it does not hold. No delete wrote them.
    */
-  readonly standIns = new Set<number>()
+  readonly syntheticTombstones = new Set<number>()
 
   constructor(key: SimKey) {
     this.key = key
   }
 
-  hideAll(): void {
+  resetShown(): void {
     this.shown = 0
     this.hidings++
   }
@@ -94,7 +94,7 @@ export class History {
 
   /** Returns true if a node process that still takes part in the fleet has ever held this version or a later one. */
   isRemembered(version: number): boolean {
-    for (const [{ isParty }, highest] of this.everHeld) if (isParty && highest >= version) return true
+    for (const [{ isParticipating: isParty }, highest] of this.everHeld) if (isParty && highest >= version) return true
     return false
   }
 
@@ -110,7 +110,7 @@ export class History {
 
   /** Returns true if enough nodes holding this version have crashed to explain its loss. */
   hasCrashed(version: number): boolean {
-    const { promise } = this
+    const { acknowledged: promise } = this
     if (version > this.crashedUpTo) return false
     return promise === undefined || version > promise.version || promise.crashes >= promise.copies
   }

@@ -5,8 +5,8 @@
  * completed so far.
  */
 import { availableParallelism } from 'node:os'
-import { runCrew } from './crew.ts'
 import { crowdedFrom, tinyFrom } from './plan.ts'
+import { runWorkers } from './worker-pool.ts'
 
 /**
  * Events that must occur at least once in a long run. If one never does, the faults are not exercising the code they
@@ -39,7 +39,7 @@ let runs = 0
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interruption.abort())
 
-await runCrew({
+await runWorkers({
   seeds: Array.from({ length: count }, (_, index) => first + index).map(drawn),
   times: 1,
   isRace: false,

@@ -8,13 +8,13 @@ import type { ValueMemory } from '#node/replication/commands/value-memory.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 
-const spoilt = 0x21
+const poisonByte = 0x21
 
 /** An allocator that overwrites each buffer on release, to expose use-after-free bugs. */
-export const spoilingMemory: ValueMemory = {
+export const poisoningMemory: ValueMemory = {
   copy: (value) => new Uint8Array(value),
   release: (copy) => {
-    copy.fill(spoilt)
+    copy.fill(poisonByte)
   },
 }
 
@@ -22,16 +22,16 @@ export const spoilingMemory: ValueMemory = {
  * Calls `take` with a message whose records are valid only during the call. Their keys and values are overwritten
  * afterwards.
  */
-export function lent<Message extends PeerRequest | PeerReply>(
+export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
   message: Message,
   take: (message: Message) => void,
 ): void {
   const hasCopies = message.type === 'apply' || message.type === 'copies'
-  const copies = hasCopies ? message.copies.map(copyOfCopy) : []
+  const copies = hasCopies ? message.copies.map(copyOfRecord) : []
   take(hasCopies ? { ...message, copies } : message)
   for (const copy of copies) {
-    copy.key.fill(spoilt)
-    if (copy.type === 'entry') copy.value.fill(spoilt)
+    copy.key.fill(poisonByte)
+    if (copy.type === 'entry') copy.value.fill(poisonByte)
   }
 }
 
@@ -44,7 +44,7 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
     case 'pull':
       return { ...request, tokens: copyOf(request.tokens) }
     case 'apply':
-      return { ...request, copies: request.copies.map(copyOfCopy) }
+      return { ...request, copies: request.copies.map(copyOfRecord) }
     case 'command':
       return request.command instanceof CommandView ? { ...request, command: read(request.command) } : request
     case 'compare':
@@ -71,7 +71,7 @@ export function copyOfReply(reply: PeerReply): PeerReply {
     case 'keyVersions':
       return { ...reply, keyVersions: reply.keyVersions.slice() }
     case 'copies':
-      return { ...reply, copies: reply.copies.map(copyOfCopy) }
+      return { ...reply, copies: reply.copies.map(copyOfRecord) }
     default:
       return reply
   }
@@ -88,7 +88,7 @@ function read(command: CommandView): CommandView {
   return copy
 }
 
-function copyOfCopy(copy: ReplicatedRecord): ReplicatedRecord {
+function copyOfRecord(copy: ReplicatedRecord): ReplicatedRecord {
   const key = new Uint8Array(copy.key)
   return copy.type === 'entry' ? { ...copy, key, value: new Uint8Array(copy.value) } : { ...copy, key }
 }

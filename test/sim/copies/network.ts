@@ -76,7 +76,7 @@ export class Network {
     this.cuts.set(pair, (this.cuts.get(pair) ?? 0) + 1)
   }
 
-  mend(from: string, to: string): void {
+  heal(from: string, to: string): void {
     const pair = `${from}>${to}`
     const count = (this.cuts.get(pair) ?? 0) - 1
     if (count > 0) this.cuts.set(pair, count)

@@ -16,7 +16,7 @@
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
 import type { Change } from '#node/store/store.js'
-import { History, type Issued } from './history.ts'
+import { History, type IssuedVersion } from './history.ts'
 import { readValue, type SimKey } from './keys.ts'
 import type { SimNode } from './sim-node.ts'
 import type { Cause } from './watched-store.ts'
@@ -29,7 +29,7 @@ const expiryToleranceMs = 1_000
  * because their deadlines depend on the nodes' wall clocks, which differ.
  */
 const lateToleranceMs = 50
-const lateToleranceOfPassedOnMs = 500
+const forwardedLateToleranceMs = 500
 
 /** A write issued by the workload: its key and value size, its deadline, and the version of its latest execution. */
 interface Written {
@@ -38,13 +38,13 @@ interface Written {
   readonly length: number
   readonly until: number
   version: number | undefined
-  isPassedOn: boolean
+  isForwarded: boolean
   /** How many times the client's request for this write has arrived at a node. */
   arrivals: number
 }
 
 /** A client's request and the time at which it started. */
-export interface Asked {
+export interface ClientRequest {
   readonly key: SimKey
   readonly command: ByteCommand
   readonly operation: number
@@ -124,7 +124,7 @@ export class Oracle {
   /** Registers a write and returns its operation number. */
   newOperation(key: SimKey, length: number, ttlMs: number | undefined, until: number): number {
     return (
-      this.#writes.push({ key: key.index, ttlMs, length, until, version: undefined, isPassedOn: false, arrivals: 0 }) -
+      this.#writes.push({ key: key.index, ttlMs, length, until, version: undefined, isForwarded: false, arrivals: 0 }) -
       1
     )
   }
@@ -138,9 +138,9 @@ export class Oracle {
   /**
    * Called when a node forwards a command to a peer. The two nodes estimate the transit time from their wall clocks.
    */
-  passedOn(command: ByteCommand): void {
+  forwarded(command: ByteCommand): void {
     const write = this.#writtenBy(command)
-    if (write !== undefined) write.isPassedOn = true
+    if (write !== undefined) write.isForwarded = true
   }
 
   #writtenBy(command: ByteCommand): Written | undefined {
@@ -149,7 +149,7 @@ export class Oracle {
   }
 
   /** Called when a node issues a version, which marks the start of a write's execution. */
-  stamped(version: number): void {
+  versionIssued(version: number): void {
     this.#stampedAt.set(version, this.#now())
   }
 
@@ -157,8 +157,8 @@ export class Oracle {
     const write = this.#writes[operation]
     if (write === undefined) return
     const lateMs = (this.#stampedAt.get(version) ?? 0) - write.until
-    const toleranceMs = write.isPassedOn ? lateToleranceOfPassedOnMs : lateToleranceMs
-    if ((this.isStrict || !write.isPassedOn) && lateMs > toleranceMs) {
+    const toleranceMs = write.isForwarded ? forwardedLateToleranceMs : lateToleranceMs
+    if ((this.isStrict || !write.isForwarded) && lateMs > toleranceMs) {
       this.breach(`${history.key.name} at ${version} was begun ${Math.round(lateMs)} ms after its deadline`)
     }
     const { version: before } = write
@@ -177,8 +177,8 @@ export class Oracle {
   }
 
   /** Called when a node sends a synthetic tombstone for a key that it does not hold. */
-  stoodIn(name: string, version: number): void {
-    this.#byName.get(name)?.standIns.add(version)
+  sentSyntheticTombstone(name: string, version: number): void {
+    this.#byName.get(name)?.syntheticTombstones.add(version)
   }
 
   // Checks on changes to the nodes' stores.
@@ -193,9 +193,9 @@ export class Oracle {
       const kind = before.type === 'tombstone' ? 'the delete' : 'version'
       this.breach(`${node.name} replaced ${kind} ${before.version} of ${name} by ${change.version}`)
     }
-    const isStandIn = change.type === 'tombstone' && history.standIns.has(change.version)
-    if (isStandIn && history.issued.get(change.version)?.type !== 'tombstone') {
-      return this.#replacedByStandIn(node, history, change.version)
+    const isSynthetic = change.type === 'tombstone' && history.syntheticTombstones.has(change.version)
+    if (isSynthetic && history.issued.get(change.version)?.type !== 'tombstone') {
+      return this.#replacedBySyntheticTombstone(node, history, change.version)
     }
     const issued = this.#issue(node, history, change)
     const deadline = change.type === 'entry' ? change.expiresAt : change.keptUntil
@@ -208,7 +208,7 @@ export class Oracle {
     if (issued.at === now) issued.expiresAt = Math.min(issued.expiresAt, expiresAt)
     history.holders.set(node, { version: change.version, type: change.type, expiresAt })
     history.everHeld.set(node, Math.max(history.everHeld.get(node) ?? 0, change.version))
-    const { promise } = history
+    const { acknowledged: promise } = history
     if (promise !== undefined && history.holdersOf(promise.version, now) >= promise.copies) promise.crashes = 0
   }
 
@@ -216,8 +216,8 @@ export class Oracle {
    * Checks that a synthetic tombstone removes only an entry that was deleted, overwritten or evicted, or that a version
    * floor may hide.
    */
-  #replacedByStandIn(node: SimNode, history: History, version: number): void {
-    const { promise, key } = history
+  #replacedBySyntheticTombstone(node: SimNode, history: History, version: number): void {
+    const { acknowledged: promise, key } = history
     const goneAt = this.#now() + expiryToleranceMs
     const hides =
       promise !== undefined && promise.version < version && history.issued.get(promise.version)?.type === 'entry'
@@ -236,7 +236,7 @@ export class Oracle {
     return (wasPartitioned || this.hasCrashed) && version < this.#highestFloor(key.token)
   }
 
-  #issue(node: SimNode, history: History, change: Change): Issued {
+  #issue(node: SimNode, history: History, change: Change): IssuedVersion {
     const { name } = history.key
     const written = change.type === 'entry' ? readValue(change.value) : undefined
     const known = history.issued.get(change.version)
@@ -245,7 +245,7 @@ export class Oracle {
     }
     // A restarted node may issue a version again if none of the nodes that held that version is still in the fleet.
     const isSame = known?.type === change.type && known.operation === written?.operation
-    const isForgotten = known !== undefined && ![...known.heldBy].some(({ isParty }) => isParty)
+    const isForgotten = known !== undefined && ![...known.heldBy].some(({ isParticipating: isParty }) => isParty)
     if (known !== undefined && !isSame && !isForgotten) {
       this.breach(`${node.name} has something else under version ${change.version} of ${name} than others have`)
     }
@@ -275,7 +275,7 @@ export class Oracle {
     if (held === undefined) return
     history.holders.delete(node)
     const now = this.#now()
-    if (node.isLeaving && cause === 'dropped') this.#hasLess(node, history)
+    if (node.isLeaving && cause === 'dropped') this.#lowerExpectedCopies(node, history)
     if (held.expiresAt <= now + 1) return
     const { name } = history.key
     const isFloored = held.type === 'tombstone' && this.#isUnderFloor(node, history, cause, held.version)
@@ -313,14 +313,14 @@ export class Oracle {
 
   #excuse(history: History, version: number): void {
     history.excusedUpTo = Math.max(history.excusedUpTo, version)
-    if (history.shown <= version) history.hideAll()
+    if (history.shown <= version) history.resetShown()
   }
 
   /**
    * Lowers the expected number of copies when a node leaves. The node can hand its entries only to the members of its
    * own ring, which during a partition are those on its side.
    */
-  #hasLess({ ring }: SimNode, { promise }: History): void {
+  #lowerExpectedCopies({ ring }: SimNode, { acknowledged: promise }: History): void {
     if (promise) promise.copies = Math.min(promise.copies, Math.max(1, ring.members.length))
   }
 
@@ -328,17 +328,17 @@ export class Oracle {
   ended(node: SimNode): void {
     this.hasCrashed ||= !node.isLeaving
     for (const history of this.histories) {
-      if (node.isLeaving) this.#hasLess(node, history)
+      if (node.isLeaving) this.#lowerExpectedCopies(node, history)
       const held = history.holders.get(node)
       history.holders.delete(node)
       if (held !== undefined) this.#lost(node, history, held.version)
       // Once a version is gone and no remaining node has seen it, a node with a slow clock may issue a lower version.
-      if (history.isGone(history.shown, this.#now()) && !history.isRemembered(history.shown)) history.hideAll()
+      if (history.isGone(history.shown, this.#now()) && !history.isRemembered(history.shown)) history.resetShown()
     }
   }
 
   #lost(node: SimNode, history: History, version: number): void {
-    const { promise, key, shown } = history
+    const { acknowledged: promise, key, shown } = history
     const now = this.#now()
     history.crashedUpTo = Math.max(history.crashedUpTo, version)
     if (
@@ -357,7 +357,7 @@ export class Oracle {
     // A version that a client has read but that was never acknowledged may be lost in a single crash.
     if (shown > 0 && history.holdersOf(shown, now) === 0) {
       history.excusedUpTo = Math.max(history.excusedUpTo, shown)
-      history.hideAll()
+      history.resetShown()
     }
   }
 
@@ -365,7 +365,7 @@ export class Oracle {
 
   /** Called when a key's coordinator has finished executing a command. */
   executed(node: SimNode, command: ByteCommand, outcome: Outcome): void {
-    if (node.isZombie) this.breach(`${node.name} answers, but stood still and has heard from nobody since`)
+    if (node.isZombie) this.breach(`${node.name} executed a command after a pause, before any peer had replied`)
     const history = this.#byName.get(Buffer.from(command.key).toString('latin1'))
     const { type } = outcome
     // The counter and tag workloads use other keys and check them themselves.
@@ -385,27 +385,27 @@ export class Oracle {
     if (copies > ever)
       this.breach(`${node.name} acknowledged ${copies} copies of ${name} at ${version}, there are ${ever}`)
     // Cap the count at the replication factor, because one of the copies may be on a former owner that will drop it.
-    this.#promised(history, version, Math.min(copies, ever, this.#copies))
+    this.#acknowledged(history, version, Math.min(copies, ever, this.#copies))
   }
 
-  #promised(history: History, version: number, copies: number): void {
+  #acknowledged(history: History, version: number, copies: number): void {
     const issued = history.issued.get(version)
     if (issued) issued.isAcknowledged = true
-    if (version <= (history.promise?.version ?? 0)) return
+    if (version <= (history.acknowledged?.version ?? 0)) return
     const crashes = Math.max(0, copies - history.holdersOf(version, this.#now()))
-    history.promise = { version, copies, crashes }
+    history.acknowledged = { version, copies, crashes }
     if (crashes >= copies) history.excusedUpTo = Math.max(history.excusedUpTo, version)
   }
 
   // Checks on the results that clients observe.
 
-  ask(key: SimKey, command: ByteCommand, operation: number): Asked {
+  ask(key: SimKey, command: ByteCommand, operation: number): ClientRequest {
     const { shown, hidings } = this.history(key.name)
     return { key, command, operation, at: this.#now(), shown, hidings }
   }
 
   /** Called when a client's operation has completed with an outcome. */
-  answered(asked: Asked, outcome: Outcome) {
+  answered(asked: ClientRequest, outcome: Outcome) {
     const history = this.history(asked.key.name)
     // If all copies of the version that clients had seen were lost during this operation, the operation need not see
     // that version.
@@ -442,7 +442,7 @@ export class Oracle {
     }
   }
 
-  #saw(history: History, { shown, at }: Asked, version: number): void {
+  #saw(history: History, { shown, at }: ClientRequest, version: number): void {
     const issued = history.issued.get(version)
     const { name } = history.key
     if (issued !== undefined && issued.expiresAt + expiryToleranceMs + this.transferMs < at) {
@@ -454,7 +454,7 @@ export class Oracle {
     if (history.holdersOf(version, this.#now()) > 0) history.shown = Math.max(history.shown, version)
   }
 
-  #sawNothing(history: History, { shown, key }: Asked): void {
+  #sawNothing(history: History, { shown, key }: ClientRequest): void {
     if (!this.isStrict || shown === 0 || history.issued.get(shown)?.type === 'tombstone') return
     // A miss is legitimate if there is a later delete, even one whose reply has not reached a client yet.
     if (history.isGone(shown, this.#now() + expiryToleranceMs) || history.isDeletedAbove(shown)) return
@@ -465,7 +465,7 @@ export class Oracle {
    * Checks that a conditional write did not overwrite an acknowledged version newer than the one it expected, unless
    * that version was already gone.
    */
-  #wrote(history: History, { command }: Asked, version: number): void {
+  #wrote(history: History, { command }: ClientRequest, version: number): void {
     const condition = conditionOf(command)
     if (!this.isStrict || condition?.type !== 'version') return
     const [expected = 0] = condition.versions

@@ -7,7 +7,7 @@
  */
 import type { ReplicationSettings } from '#node/replication/settings.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
-import { between, oneOf, type Random, type Range, streamOf, wholeBetween } from './streams.ts'
+import { between, integerBetween, oneOf, type Random, type Range, streamOf } from './streams.ts'
 
 /**
  * A fault to inject. `at` is its start time within the fault phase, and `ms` is its duration. Nodes are numbered from
@@ -102,7 +102,7 @@ export const tinyFrom = 20_000_000
  * When the long partition ends. By then both sides have declared each other dead and have stopped sending death
  * notices.
  */
-const partedUntilMs = 16_000
+const partitionedUntilMs = 16_000
 
 export const kinds: readonly Fault['type'][] = [
   'crash',
@@ -144,14 +144,14 @@ export function planOf(seed: number): Plan {
   const faults = faultsOf(random, { allowed, nodes, chaosMs })
   if (isTiny ? seed % 10 === 0 : seed >= crowdedFrom) {
     const crowd = streamOf(seed, 'crowd')
-    for (let draws = wholeBetween(crowd, [1, 2]); draws > 0; draws--) {
+    for (let draws = integerBetween(crowd, [1, 2]); draws > 0; draws--) {
       faults.push(...faultsOf(crowd, { allowed, nodes, chaosMs }))
     }
   }
   // In some plans the only seed node leaves permanently and the other nodes suffer a long partition. They must then
   // reconnect without a seed node.
   const isSeedGone = nodes > 2 && random() < 0.1
-  if (isSeedGone) faults.push(...partedWithoutSeed(seed, nodes))
+  if (isSeedGone) faults.push(...partitionWithoutSeed(seed, nodes))
   const isSqueezed = faults.some(({ type }) => type === 'squeeze')
   return {
     seed,
@@ -175,7 +175,7 @@ export function planOf(seed: number): Plan {
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
     ...(isTiny && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
-    chaosMs: Math.round(isSeedGone ? partedUntilMs : chaosMs),
+    chaosMs: Math.round(isSeedGone ? partitionedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
   }
 }
@@ -212,8 +212,8 @@ interface Frame {
 
 /** Generates up to seven faults of up to four kinds. */
 function faultsOf(random: Random, { allowed, nodes, chaosMs }: Frame): Fault[] {
-  const chosen = Array.from({ length: wholeBetween(random, [1, 4]) }, () => oneOf(random, allowed))
-  const count = wholeBetween(random, [1, 7])
+  const chosen = Array.from({ length: integerBetween(random, [1, 4]) }, () => oneOf(random, allowed))
+  const count = integerBetween(random, [1, 7])
   const faults: Fault[] = []
   for (let index = 0; index < count; index++) {
     const at = between(random, [1_000, chaosMs - 500])
@@ -222,18 +222,18 @@ function faultsOf(random: Random, { allowed, nodes, chaosMs }: Frame): Fault[] {
   return faults
 }
 
-function partedWithoutSeed(seed: number, nodes: number): Fault[] {
+function partitionWithoutSeed(seed: number, nodes: number): Fault[] {
   const random = streamOf(seed, 'parted')
   const side = [2]
   for (let node = 4; node <= nodes; node++) if (random() < 0.4) side.push(node)
   return [
     { type: 'leave', at: 700, node: 1, ms: 60_000 },
-    { type: 'split', at: 3_000, side, ways: 'both', ms: partedUntilMs - 3_000 },
+    { type: 'split', at: 3_000, side, ways: 'both', ms: partitionedUntilMs - 3_000 },
   ]
 }
 
 /** Returns a random fault duration, from very short to long enough for a node to be declared dead. */
-function pause(random: Random): number {
+function faultDurationMs(random: Random): number {
   return Math.round(
     between(
       random,
@@ -247,9 +247,9 @@ function pause(random: Random): number {
 }
 
 function faultOf(random: Random, { type, at, nodes }: { type: Fault['type']; at: number; nodes: number }): Fault {
-  const node = wholeBetween(random, [1, nodes])
-  const ms = pause(random)
-  const client = wholeBetween(random, [1, 3])
+  const node = integerBetween(random, [1, nodes])
+  const ms = faultDurationMs(random)
+  const client = integerBetween(random, [1, 3])
   switch (type) {
     case 'crash':
     case 'unplug':
@@ -257,7 +257,7 @@ function faultOf(random: Random, { type, at, nodes }: { type: Fault['type']; at:
     case 'leave':
       return { type, at, node, ms }
     case 'join': {
-      const count = wholeBetween(random, [1, Math.min(3, nodesMax - nodes)])
+      const count = integerBetween(random, [1, Math.min(3, nodesMax - nodes)])
       return { type, at, nodes: Array.from({ length: count }, (_, index) => nodes + 1 + index) }
     }
     case 'split':
@@ -265,7 +265,13 @@ function faultOf(random: Random, { type, at, nodes }: { type: Fault['type']; at:
     case 'bridge':
       return { type, at, ms, side: sideOf(random, nodes), middle: node }
     case 'flap':
-      return { type, at, node, times: wholeBetween(random, [2, 5]), periodMs: Math.round(between(random, [50, 2_000])) }
+      return {
+        type,
+        at,
+        node,
+        times: integerBetween(random, [2, 5]),
+        periodMs: Math.round(between(random, [50, 2_000])),
+      }
     case 'lose':
       return { type, at, ms, share: between(random, [0.02, 0.3]) }
     case 'slow':
@@ -298,5 +304,5 @@ function faultOf(random: Random, { type, at, nodes }: { type: Fault['type']; at:
 function sideOf(random: Random, nodes: number): number[] {
   const side: number[] = []
   for (let node = 1; node <= nodes; node++) if (random() < 0.4) side.push(node)
-  return side.length > 0 ? side : [wholeBetween(random, [1, nodes])]
+  return side.length > 0 ? side : [integerBetween(random, [1, nodes])]
 }

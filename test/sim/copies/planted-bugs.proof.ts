@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t, { test } from 'tap'
-import { runCrew } from './crew.ts'
 import { overflowingPartition } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import { clockBugs, plantedBugs } from './planted-bugs.ts'
 import type { Line } from './worker.ts'
+import { runWorkers } from './worker-pool.ts'
 
 t.setTimeout(1_800_000)
 const seedsMax = 200
@@ -26,7 +26,7 @@ for (const { name, seed = 1, ...plant } of plantedBugs) {
     const others = Array.from({ length: seedsMax }, (_, index) => first + index).filter((other) => other !== seed)
     const seeds = [seed, ...others]
     let caught: Line | undefined
-    await runCrew({
+    await runWorkers({
       seeds,
       times: 1,
       isRace: true,

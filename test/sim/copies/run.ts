@@ -3,8 +3,9 @@
  *
  *  start ─► inject faults ─► heal ─► converge ─► traffic without faults ─► converge ─► final checks
  */
+
+import { findDivergence, findLostWrite } from './convergence.ts'
 import type { Plan } from './plan.ts'
-import { lost, unrest } from './rest.ts'
 import { World } from './world.ts'
 
 export interface Result {
@@ -21,7 +22,7 @@ export interface Result {
 }
 
 const startMsMax = 20_000
-const calmMsMax = 60_000
+const convergeMsMax = 60_000
 const finalTrafficMs = 1_500
 const callMsMax = 3_000
 const lastingMsMax = 20_000
@@ -61,7 +62,7 @@ function phases(world: World): void {
   const isBroken = () => oracle.breaches.length > 0
   const wait = (ms: number) => !schedule.runUntil(world.now + ms, isBroken)
   for (const name of world.seedNames) world.start(name)
-  if (!settle(world, 'at the start', startMsMax)) return
+  if (!converge(world, 'at the start', startMsMax)) return
   oracle.isStrict = true
   world.isChaos = true
   for (const load of loads) load.start()
@@ -69,48 +70,48 @@ function phases(world: World): void {
   if (!wait(plan.chaosMs)) return
   world.isChaos = false
   chaos.end()
-  world.say('healed')
+  world.log('healed')
   if (!wait(1_000)) return
   for (const load of loads) load.stop()
-  if (!wait(callMsMax) || !settle(world, 'after the chaos', calmMsMax)) return
+  if (!wait(callMsMax) || !converge(world, 'after the chaos', convergeMsMax)) return
   if (!oracle.isStrict) oracle.healedAt = world.now
   oracle.isStrict = true
-  for (const history of oracle.histories) history.hideAll()
+  for (const history of oracle.histories) history.resetShown()
   for (const load of loads) load.start()
   if (!wait(finalTrafficMs)) return
   for (const load of loads) load.stop()
-  if (!wait(callMsMax) || !settle(world, 'in the end', calmMsMax)) return
+  if (!wait(callMsMax) || !converge(world, 'in the end', convergeMsMax)) return
   traffic.readAll()
   counting.check()
   clearing.check()
   deleting.check()
   if (!wait(callMsMax)) return
-  calm(world)
+  checkIdle(world)
 }
 
 /**
  * Runs the simulation until the fleet has converged, then checks for lost writes. Returns false if an invariant was
  * violated.
  */
-function settle(world: World, when: string, msMax: number): boolean {
+function converge(world: World, when: string, msMax: number): boolean {
   const { schedule, oracle } = world
   const giveUpAt = world.now + msMax
   for (;;) {
     if (schedule.runUntil(world.now + stepMs, () => oracle.breaches.length > 0)) return false
-    const wrong = unrest(world)
+    const wrong = findDivergence(world)
     if (wrong === undefined) break
     if (world.now < giveUpAt) continue
     oracle.breach(`no rest ${when}: ${wrong}`)
     return false
   }
-  const wrong = lost(world)
+  const wrong = findLostWrite(world)
   if (wrong === undefined) return true
   oracle.breach(`${when}: ${wrong}`)
   return false
 }
 
 /** Checks that a converged fleet sends few messages, and that it is still converged a few seconds later. */
-function calm(world: World): void {
+function checkIdle(world: World): void {
   const { network, schedule, oracle, running } = world
   const seconds = 3
   const before = network.messages
@@ -118,5 +119,5 @@ function calm(world: World): void {
   const rate = (network.messages - before) / seconds / running.length
   if (rate > messagesPerSecondMax) oracle.breach(`${Math.round(rate)} messages per node and second at rest`)
   // An entry expires at a slightly different time on each replica, so anti-entropy repair may briefly find differences.
-  settle(world, 'that lasts', lastingMsMax)
+  converge(world, 'that lasts', lastingMsMax)
 }

@@ -18,7 +18,7 @@ import {
 } from '#sdk/fleet/router.js'
 import { cacheName, contentType, fleetName } from './keys.ts'
 import type { End } from './network.ts'
-import type { Asked } from './oracle.ts'
+import type { ClientRequest } from './oracle.ts'
 import type { Answer } from './sim-node.ts'
 import { oneOf, type Random, streamOf } from './streams.ts'
 import type { World } from './world.ts'
@@ -49,7 +49,7 @@ interface Call extends Omit<RoutedCall, 'attempts'> {
 export class SimClient implements End {
   readonly name: string
   /** While true, the client ignores topology updates. */
-  isDeaf = false
+  ignoresTopology = false
   readonly #world: World
   readonly #random: Random
   readonly #breakers = new Map<string, Breaker>()
@@ -118,7 +118,7 @@ export class SimClient implements End {
 
   /** Fetches the ring from a node, and tries another node if the first one does not respond. */
   refresh(preferred?: string): void {
-    if (this.#isFetching || this.isDeaf) return
+    if (this.#isFetching || this.ignoresTopology) return
     this.#isFetching = true
     const at = Math.max(this.#world.now, this.#fetchedAt + refreshIntervalMs)
     this.#world.schedule.at(at, () => this.#fetch(preferred, attemptsOfRefresh))
@@ -134,7 +134,7 @@ export class SimClient implements End {
       isOpen = false
       if (ring === undefined || ring.members.length === 0) {
         if (attempts > 1) return this.#fetch(undefined, attempts - 1)
-      } else if (!this.isDeaf && ring !== this.#routes?.ring) {
+      } else if (!this.ignoresTopology && ring !== this.#routes?.ring) {
         this.#routes = { ring, topology: { fleet: fleetName } } as Routes
       }
       this.#isFetching = false
@@ -245,5 +245,5 @@ export class SimClient implements End {
   }
 }
 
-export type { Asked, Command }
+export type { ClientRequest, Command }
 export { cacheName, contentType }

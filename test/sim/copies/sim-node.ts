@@ -25,7 +25,7 @@ import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#no
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
-import { copyOfReply, copyOfRequest, lent, spoilingMemory } from './messages.ts'
+import { copyOfReply, copyOfRequest, poisoningMemory, withBorrowedBuffers } from './messages.ts'
 import type { Condition, Server } from './network.ts'
 import type { Oracle } from './oracle.ts'
 import { ringOf } from './rings.ts'
@@ -70,7 +70,7 @@ export class SimNode implements Server {
   ringChangedAt = Number.NEGATIVE_INFINITY
   readonly #world: World
   readonly #clock: LocalClock
-  readonly #mark: number
+  readonly #nodeId: number
   readonly #rings: RingOfView
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
@@ -87,7 +87,7 @@ export class SimNode implements Server {
   #requests = 0
   /** The sequence number of the most recently scheduled replication tick. Ticks scheduled earlier are ignored. */
   #ticks = 0
-  #isResting = false
+  #isIdle = false
 
   constructor(world: World, { name, clock, run }: { name: string; clock: LocalClock; run: number }) {
     const { plan } = world
@@ -108,9 +108,9 @@ export class SimNode implements Server {
       random,
     })
     const { oracle } = world
-    const versions = new RisingClock(name, oracle)
+    const versions = new MonotonicityCheckingClock(name, oracle)
     this.versions = versions
-    this.#mark = versions.after(0) % nodeIdsMax
+    this.#nodeId = versions.after(0) % nodeIdsMax
     const index = new Map(keysOf(plan.keys).map((key) => [key.name, key]))
     this.store = new WatchedStore(
       {
@@ -138,7 +138,7 @@ export class SimNode implements Server {
       settings: copiesSettings(plan),
       random,
       answers: (now) => this.membership.answers(now),
-      memory: spoilingMemory,
+      memory: poisoningMemory,
     })
   }
 
@@ -170,7 +170,7 @@ export class SimNode implements Server {
    * True if the node still takes part in the fleet. A node that has announced its departure runs a little longer, but
    * peers no longer request its data.
    */
-  get isParty(): boolean {
+  get isParticipating(): boolean {
     return this.isRunning && this.membership.self.status !== 'left'
   }
 
@@ -187,7 +187,7 @@ export class SimNode implements Server {
    * differ in their last character.
    */
   hasIssued(version: number): boolean {
-    return version % nodeIdsMax === this.#mark
+    return version % nodeIdsMax === this.#nodeId
   }
 
   member(name: string): Member | undefined {
@@ -321,7 +321,7 @@ export class SimNode implements Server {
     this.#input(() => {
       const id = ++this.#requests
       this.#answers.set(id, { command: request.type === 'command' ? request.command : undefined, reply })
-      lent(request, (read) => this.#perform(this.copies.receive(id, envelope, read, this.#moment)))
+      withBorrowedBuffers(request, (read) => this.#perform(this.copies.receive(id, envelope, read, this.#moment)))
     })
   }
 
@@ -345,7 +345,7 @@ export class SimNode implements Server {
     if (this.condition === 'frozen') this.#waiting.push(run)
     if (this.condition !== 'up') return
     run()
-    this.#world.looked(this)
+    this.#world.checkNode(this)
   }
 
   #every(localMs: number, run: () => void): void {
@@ -362,8 +362,8 @@ export class SimNode implements Server {
    */
   #tickLater(): void {
     const tick = ++this.#ticks
-    this.#isResting = this.copies.isIdle
-    this.#later(this.#isResting ? restTickMs : copiesTickMs, () => {
+    this.#isIdle = this.copies.isIdle
+    this.#later(this.#isIdle ? restTickMs : copiesTickMs, () => {
       if (tick !== this.#ticks) return
       this.#perform(this.copies.tick(this.#moment))
       this.#tickLater()
@@ -417,7 +417,7 @@ export class SimNode implements Server {
     if (this.#rings.update(this.membership.view)) this.ringChangedAt = this.#world.now
     const { view, self } = this.membership
     this.#perform(this.copies.viewChanged({ view, ring: this.ring, incarnation: self.incarnation }, this.#moment))
-    this.#world.viewed(this)
+    this.#world.viewChanged(this)
   }
 
   #dropEverything(): void {
@@ -439,7 +439,7 @@ export class SimNode implements Server {
       }
     }
     this.#isPerforming = false
-    if (this.#isResting && !this.copies.isIdle) this.#tickLater()
+    if (this.#isIdle && !this.copies.isIdle) this.#tickLater()
   }
 
   #ask({ id, to, envelope, request }: Extract<CopiesEffect, { type: 'ask' }>): void {
@@ -448,7 +448,8 @@ export class SimNode implements Server {
     const sent = copyOfRequest(request)
     // Skip records with an idempotency key. They are writes in flight, which are not in the store yet but are not
     // synthetic tombstones.
-    if (request.type === 'apply') this.#noteStandIns(request.copies.filter(({ identity }) => identity === undefined))
+    if (request.type === 'apply')
+      this.#noteSyntheticTombstones(request.copies.filter(({ identity }) => identity === undefined))
     world.asked(this, to, request)
     world.network.exchange<Replied>({
       from: this,
@@ -458,7 +459,7 @@ export class SimNode implements Server {
         this.#input(() => {
           if (settled.type !== 'reply') return this.#perform(this.copies.requestCompleted(id, settled, this.#moment))
           const { envelope, reply } = settled.reply
-          lent(reply, (read) =>
+          withBorrowedBuffers(reply, (read) =>
             this.#perform(this.copies.requestCompleted(id, { type: 'reply', envelope, reply: read }, this.#moment)),
           )
         }),
@@ -470,11 +471,11 @@ export class SimNode implements Server {
    * Reports synthetic tombstones to the oracle. These are outgoing tombstones for keys that this node's store does not
    * hold.
    */
-  #noteStandIns(copies: readonly ReplicatedRecord[]): void {
+  #noteSyntheticTombstones(copies: readonly ReplicatedRecord[]): void {
     for (const { type, cache, key, version } of copies) {
       if (type !== 'tombstone' || cache !== cacheName) continue
       const stored = this.store.version({ token: this.ring.tokenOfBytes(key), cache, key }, this.localNow)
-      if (stored === undefined) this.#world.oracle.stoodIn(nameOf(key), version)
+      if (stored === undefined) this.#world.oracle.sentSyntheticTombstone(nameOf(key), version)
     }
   }
 
@@ -484,7 +485,7 @@ export class SimNode implements Server {
     if (waiting?.command && reply.type === 'outcome') {
       this.#world.oracle.executed(this, waiting.command, reply.outcome)
     }
-    if (reply.type === 'copies') this.#noteStandIns(reply.copies)
+    if (reply.type === 'copies') this.#noteSyntheticTombstones(reply.copies)
     this.#world.replied(this, reply)
     waiting?.reply({ envelope, reply: copyOfReply(reply) })
   }
@@ -497,7 +498,7 @@ export interface Replied {
 }
 
 /** A hybrid logical clock that reports a violation if the versions it issues do not strictly increase. */
-class RisingClock extends HybridClock {
+class MonotonicityCheckingClock extends HybridClock {
   readonly #name: string
   readonly #oracle: Oracle
   #issued = 0
@@ -514,7 +515,7 @@ class RisingClock extends HybridClock {
       this.#oracle.breach(`${this.#name}: version ${version} was issued after ${this.#issued}`)
     }
     this.#issued = version
-    this.#oracle.stamped(version)
+    this.#oracle.versionIssued(version)
     return version
   }
 }

@@ -22,7 +22,7 @@ export function between(random: Random, [min, max]: Range): number {
   return min + random() * (max - min)
 }
 
-export function wholeBetween(random: Random, [min, max]: Range): number {
+export function integerBetween(random: Random, [min, max]: Range): number {
   return Math.floor(between(random, [min, max + 1]))
 }
 

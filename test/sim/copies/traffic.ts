@@ -16,7 +16,7 @@ export class Traffic {
   /** The number of finished operations per result type. */
   readonly endings = new Map<string, number>()
   isSqueezing = false
-  underWay = 0
+  inFlight = 0
   readonly #world: World
   readonly #random: Random
   readonly #keys: readonly SimKey[]
@@ -93,9 +93,9 @@ export class Traffic {
   #do(key: SimKey, command: ByteCommand, operation: number): void {
     const world = this.#world
     const asked = world.oracle.ask(key, command, operation)
-    this.underWay++
+    this.inFlight++
     oneOf(this.#random, world.clients as SimClient[]).call(key.name, command, (ending) => {
-      this.underWay--
+      this.inFlight--
       this.endings.set(ending.type, (this.endings.get(ending.type) ?? 0) + 1)
       world.trace(`end ${ending.type}`, operation)
       if (ending.type === 'failed') return

@@ -15,7 +15,7 @@ import { Counting } from './commands/counting.ts'
 import { Deleting } from './commands/deleting.ts'
 import { Tickets } from './commands/tickets.ts'
 import { Coordination } from './coordination.ts'
-import type { Held } from './history.ts'
+import type { HeldCopy } from './history.ts'
 import { cacheName, keysOf, type SimKey } from './keys.ts'
 import { LocalClock } from './local-clock.ts'
 import { Network } from './network.ts'
@@ -30,7 +30,7 @@ const wallMs = 1_790_000_000_000
 const linesMax = Number(process.env.SIM_LINES ?? 120)
 const gossipKept = 100
 /** The number of node events between two checks of the limit on waiting commands. */
-const looksPerStatus = 2_000
+const eventsPerStatusCheck = 2_000
 const waitingMax = 4_096
 
 /**
@@ -78,7 +78,7 @@ export class World {
    */
   readonly #present = new Map<SimNode, ReadonlySet<string>>()
   #hash = 0x811c9dc5
-  #looks = 0
+  #nodeEvents = 0
 
   constructor(plan: Plan, { keepsLines = false } = {}) {
     this.plan = plan
@@ -89,7 +89,7 @@ export class World {
     this.oracle = new Oracle(this.keys, {
       now,
       copies: plan.copies,
-      note: (text) => this.say(text),
+      note: (text) => this.log(text),
       highestFloor: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.floor(token))),
       highestDropped: (token) => Math.max(0, ...this.running.map(({ store }) => store.floors.dropped(token))),
       coordinatorBeside: (node, token) => this.coordination.otherThan(node, token),
@@ -168,7 +168,7 @@ export class World {
     this.#runs.set(name, run)
     const node = new SimNode(this, { name, clock: this.clockOf(name), run })
     this.#byName.set(name, node)
-    this.say(`${name} starts`)
+    this.log(`${name} starts`)
     node.start()
   }
 
@@ -185,7 +185,7 @@ export class World {
     return clock
   }
 
-  *heldBy(node: SimNode, keys: ReadonlyMap<string, SimKey>): Iterable<{ name: string; place: KeyLocation } & Held> {
+  *heldBy(node: SimNode, keys: ReadonlyMap<string, SimKey>): Iterable<{ name: string; place: KeyLocation } & HeldCopy> {
     for (const { holders, key } of this.oracle.histories) {
       const held = holders.get(node)
       if (held === undefined || !keys.has(key.name)) continue
@@ -197,14 +197,14 @@ export class World {
 
   /** Called when a node has announced that it left the fleet. */
   departed(node: SimNode): void {
-    this.say(`${node.name} has left`)
+    this.log(`${node.name} has left`)
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
   }
 
   ended(node: SimNode): void {
-    this.say(`${node.name} ends (${node.condition})`)
+    this.log(`${node.name} ends (${node.condition})`)
     this.oracle.ended(node)
     this.counting.ended(node)
     this.tickets.ended(node)
@@ -219,9 +219,9 @@ export class World {
     }
   }
 
-  looked(node: SimNode): void {
-    this.coordination.look(node)
-    if (++this.#looks % looksPerStatus > 0) return
+  checkNode(node: SimNode): void {
+    this.coordination.check(node)
+    if (++this.#nodeEvents % eventsPerStatusCheck > 0) return
     const { waiting } = node.copies.status
     if (waiting > waitingMax) this.oracle.breach(`${node.name} keeps ${waiting} commands waiting`)
   }
@@ -230,7 +230,7 @@ export class World {
    * Called when a node's membership view changes. Records the running members that the node wrongly considers suspect
    * or gone.
    */
-  viewed(node: SimNode): void {
+  viewChanged(node: SimNode): void {
     this.trace(`view ${node.name} ${node.ring.checksum}`, 0)
     const before = this.#wrong.get(node)
     const presentBefore = this.#present.get(node)
@@ -244,14 +244,14 @@ export class World {
     }
     this.#wrong.set(node, wrong)
     this.#present.set(node, present)
-    for (const name of new Set([...(before ?? []), ...wrong])) this.coordination.trouble(node.name, name)
+    for (const name of new Set([...(before ?? []), ...wrong])) this.coordination.noteFault(node.name, name)
     if (wrong.size > 0) this.#notStrict(`${node.name} holds ${[...wrong].join(', ')} gone`)
   }
 
   asked(node: SimNode, to: string, request: PeerRequest): void {
     this.trace(`${node.name} asks ${to} ${request.type}`, request.type === 'apply' ? request.copies.length : 0)
     this.count(request.type)
-    if (request.type === 'command') this.oracle.passedOn(request.command)
+    if (request.type === 'command') this.oracle.forwarded(request.command)
   }
 
   replied(node: SimNode, reply: PeerReply): void {
@@ -278,19 +278,19 @@ export class World {
   /**
    * Records that this node and its peers may legitimately consider each other dead, and relaxes the strict invariants.
    */
-  troubled(node: SimNode): void {
-    for (const name of this.everStarted) if (name !== node.name) this.coordination.trouble(node.name, name)
-    this.#notStrict(`${node.name} stands still`)
+  markUnreliable(node: SimNode): void {
+    for (const name of this.everStarted) if (name !== node.name) this.coordination.noteFault(node.name, name)
+    this.#notStrict(`${node.name} is paused`)
   }
 
   /** Called when a fault begins or ends. Relaxes the strict invariants if a link is faulty or a node is paused. */
-  breakages(): void {
+  faultsChanged(): void {
     const { network } = this
     const isCut = [...network.cuts.keys()].some((pair) => !pair.includes('client'))
     if (isCut || network.loss > 0 || network.resets > 0 || network.slow.size > 0) this.#notStrict('links are broken')
-    for (const node of this.running) if (node.condition === 'frozen') this.troubled(node)
+    for (const node of this.running) if (node.condition === 'frozen') this.markUnreliable(node)
     if (network.loss > 0 || network.resets > 0 || network.slow.size > 0) {
-      for (const node of this.running) this.troubled(node)
+      for (const node of this.running) this.markUnreliable(node)
     }
   }
 
@@ -303,10 +303,10 @@ export class World {
     let hash = Math.imul(this.#hash ^ (this.now * 64), 0x01000193) ^ figure
     for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
     this.#hash = hash
-    if (this.#keepsLines) this.say(`${text} ${figure || ''}`)
+    if (this.#keepsLines) this.log(`${text} ${figure || ''}`)
   }
 
-  say(text: string): void {
+  log(text: string): void {
     if (!this.#keepsLines) return
     this.lines.push(`${this.now.toFixed(1).padStart(9)} ${text}`)
     if (this.lines.length > 2 * linesMax && this.oracle.breaches.length === 0) this.lines.splice(0, linesMax)
@@ -315,19 +315,19 @@ export class World {
   #notStrict(why: string): void {
     if (!this.oracle.isStrict) return
     this.oracle.isStrict = false
-    this.say(`rules have exceptions from here on: ${why}`)
+    this.log(`rules have exceptions from here on: ${why}`)
   }
 
   #isBroken(a: SimNode, b: SimNode): boolean {
     if (this.network.isBroken(a.name, b.name) || a.condition === 'frozen' || b.condition === 'frozen') return true
-    return this.#isApart(a, b) || this.#isApart(b, a) || (this.#misjudges(a) && this.#misjudges(b))
+    return this.#isPartitioned(a, b) || this.#isPartitioned(b, a) || (this.#misjudges(a) && this.#misjudges(b))
   }
 
   /**
    * Returns true if the first node wrongly considers the second one gone, or any member of the second one's ring. In
    * that case the first node did not contact that member before taking over tokens.
    */
-  #isApart(node: SimNode, { name, ring }: SimNode): boolean {
+  #isPartitioned(node: SimNode, { name, ring }: SimNode): boolean {
     const wrong = this.#wrong.get(node)
     return wrong !== undefined && (wrong.has(name) || ring.members.some((member) => wrong.has(member.name)))
   }

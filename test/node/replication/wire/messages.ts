@@ -22,13 +22,13 @@ const list = <T>(arbitrary: fc.Arbitrary<T>) => fc.array(arbitrary, { maxLength:
 const type = <T extends string>(name: T) => fc.constant(name)
 
 const named = { client: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), sequence: u32 }
-const anyIdentity = fc.oneof(fc.record(named), fc.record({ ...named, savedReply: anyOutcome }))
-const anyNoted: fc.Arbitrary<DedupEntry> = fc.record({
+const anyIdempotencyKey = fc.oneof(fc.record(named), fc.record({ ...named, savedReply: anyOutcome }))
+const anyDedupEntry: fc.Arbitrary<DedupEntry> = fc.record({
   ...named,
   ...{ token, version: whole, type: fc.constantFrom(...outcomeTypes), savedReply: maybe(anyOutcome) },
 })
 
-const anyCopy: fc.Arbitrary<ReplicatedRecord> = fc.oneof(
+const anyRecord: fc.Arbitrary<ReplicatedRecord> = fc.oneof(
   fc.record({
     type: type('entry'),
     cache,
@@ -38,15 +38,18 @@ const anyCopy: fc.Arbitrary<ReplicatedRecord> = fc.oneof(
     contentType: fc.constantFrom('application/octet-stream', 'application/json', 'text/plain', 'a/b'),
     tags: maybe(anyTags),
     ttlMs: maybe(whole),
-    identity: maybe(anyIdentity),
+    identity: maybe(anyIdempotencyKey),
   }),
-  fc.record({ type: type('tombstone'), cache, key, version: whole, ttlMs: whole, identity: maybe(anyIdentity) }),
+  fc.record({ type: type('tombstone'), cache, key, version: whole, ttlMs: whole, identity: maybe(anyIdempotencyKey) }),
 )
-const anySpot = fc.record({ cache, key })
-const anyStamp: fc.Arbitrary<KeyVersion> = fc.record({ cache, key, version: whole })
+const anyKeyReference = fc.record({ cache, key })
+const anyKeyVersion: fc.Arbitrary<KeyVersion> = fc.record({ cache, key, version: whole })
 const anyDigest: fc.Arbitrary<TokenDigest> = fc.record({ token, entries: u32, low: u32, high: u32 })
-const cutFields = { cache, tag: maybe(u32), version: whole, ttlMs: whole }
-const anyCut = fc.oneof(fc.record(cutFields), fc.record({ ...cutFields, isComing: fc.constant(true) }))
+const invalidationFields = { cache, tag: maybe(u32), version: whole, ttlMs: whole }
+const anyInvalidation = fc.oneof(
+  fc.record(invalidationFields),
+  fc.record({ ...invalidationFields, isComing: fc.constant(true) }),
+)
 const anyTokens = fc.array(token, { maxLength: 20 }).map((tokens) => TokenSet.of(tokens))
 const ring = fc.stringMatching(/^[0-9a-f]{0,16}$/)
 
@@ -59,9 +62,9 @@ export const anyEnvelope: fc.Arbitrary<PeerEnvelope> = fc.record({
 export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('command'), command: anyCommand }),
   fc.record({ type: type('command'), command: anyCommand, failover: fc.constant(true) }),
-  fc.record({ type: type('apply'), copies: list(anyCopy) }),
+  fc.record({ type: type('apply'), copies: list(anyRecord) }),
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
-  fc.record({ type: type('cut'), cuts: list(anyCut) }),
+  fc.record({ type: type('cut'), cuts: list(anyInvalidation) }),
   fc.record({ type: type('reclaim'), tokens: anyTokens }),
   fc.record({ type: type('compare'), digests: list(anyDigest) }),
   fc.record({
@@ -76,8 +79,8 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
     cursor: maybe(whole),
     bytesMax: u32,
   }),
-  fc.record({ type: type('fetch'), references: list(anySpot) }),
-  fc.record({ type: type('evict'), keyVersions: list(anyStamp) }),
+  fc.record({ type: type('fetch'), references: list(anyKeyReference) }),
+  fc.record({ type: type('evict'), keyVersions: list(anyKeyVersion) }),
   fc.record({
     type: type('scan'),
     ring,
@@ -97,19 +100,19 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   fc.record({ type: type('released'), held: anyTokens, digests: list(anyDigest) }),
   fc.record({
     type: type('released'),
-    ...{ held: anyTokens, digests: list(anyDigest), outcomes: fc.array(anyNoted, { minLength: 1, maxLength: 6 }) },
+    ...{ held: anyTokens, digests: list(anyDigest), outcomes: fc.array(anyDedupEntry, { minLength: 1, maxLength: 6 }) },
   }),
   fc.record({
     type: type('released'),
     held: anyTokens,
     digests: list(anyDigest),
-    cuts: fc.array(anyCut, { minLength: 1, maxLength: 6 }),
+    cuts: fc.array(anyInvalidation, { minLength: 1, maxLength: 6 }),
   }),
   fc.record({ type: type('other-ring'), ring }),
   fc.record({ type: type('compared'), differing: list(anyDigest), known: list(anyDigest) }),
   fc.record({ type: type('compared-buckets'), differing: list(token) }),
-  fc.record({ type: type('keyVersions'), keyVersions: list(anyStamp), cursor: maybe(whole) }),
-  fc.record({ type: type('copies'), copies: list(anyCopy), cursor: maybe(whole) }),
+  fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),
+  fc.record({ type: type('copies'), copies: list(anyRecord), cursor: maybe(whole) }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
   fc.record({ type: type('noted') }),
 )

@@ -155,7 +155,7 @@ test('messages are decoded correctly however the stream is split into chunks', a
 })
 
 /** Returns a buffer pool that overwrites each returned buffer, to expose use-after-free bugs. */
-function spoilingRoom() {
+function poisoningPool() {
   const lent = new Set<Uint8Array>()
   const take = (bytes: number) => {
     const piece = new Uint8Array(bytes)
@@ -192,7 +192,7 @@ test('with a buffer pool, replicated records are valid until the next message, a
       const writer = newWriter()
       for (const request of sent) assert.ok(writer.request(1, { envelope, request }))
       const bytes = writer.take().slice()
-      const room = spoilingRoom()
+      const room = poisoningPool()
       const reader = new PeerReader({ limits: defaultLimits, fault, room })
       const read: (() => unknown)[] = []
       let at = 0

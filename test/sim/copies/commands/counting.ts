@@ -56,7 +56,7 @@ export class Counting {
     if (!node.isLeaving || node.ring.members.length > 0) return
     for (const [name, { asked }] of this.#counts) {
       const version = versionAt(node, name)
-      const others = this.#world.running.filter((other) => other !== node && other.isParty)
+      const others = this.#world.running.filter((other) => other !== node && other.isParticipating)
       if (version === 0 || others.some((other) => versionAt(other, name) >= version)) continue
       this.#counts.set(name, { asked, acknowledged: 0 })
     }

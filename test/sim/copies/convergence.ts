@@ -1,6 +1,6 @@
 /** Convergence checks: the conditions that every node and every key must meet once all faults have ended. */
 import type { Ring } from '@ringhold/sdk/ring'
-import type { Held, History } from './history.ts'
+import type { HeldCopy, History } from './history.ts'
 import type { SimNode } from './sim-node.ts'
 import type { World } from './world.ts'
 
@@ -10,11 +10,11 @@ const expiryToleranceMs = 1_500
 const countsOf = new WeakMap<Ring, Map<string, number>>()
 
 /** Returns a description of the first way in which the fleet has not converged, or undefined if it has. */
-export function unrest(world: World): string | undefined {
-  return unrestOfFleet(world) ?? unrestOfCopies(world)
+export function findDivergence(world: World): string | undefined {
+  return divergenceOfFleet(world) ?? divergenceOfCopies(world)
 }
 
-function unrestOfFleet({ running, coordination, oracle, now }: World): string | undefined {
+function divergenceOfFleet({ running, coordination, oracle, now }: World): string | undefined {
   const isUneven = oracle.histories.some((history) => isKnownToDiffer(history, now))
   const names = running
     .map(({ name }) => name)
@@ -46,15 +46,15 @@ function isKnownToDiffer({ holders, evictedUpTo }: History, now: number): boolea
   return false
 }
 
-function unrestOfCopies(world: World): string | undefined {
+function divergenceOfCopies(world: World): string | undefined {
   for (const history of world.oracle.histories) {
-    const wrong = unrestOfKey(world, history)
+    const wrong = divergenceOfKey(world, history)
     if (wrong !== undefined) return wrong
   }
   return undefined
 }
 
-function unrestOfKey({ running, now }: World, history: History): string | undefined {
+function divergenceOfKey({ running, now }: World, history: History): string | undefined {
   const { key, holders, excusedUpTo } = history
   // Once a node has dropped deletion records of a token, the token's owners need not hold the same tombstones.
   const hasFloor = running.some(({ store }) => store.floors.dropped(key.token) > 0)
@@ -84,14 +84,14 @@ function unrestOfKey({ running, now }: World, history: History): string | undefi
  * Describes the first acknowledged write or delete that the converged fleet has lost. Returns undefined if there is
  * none.
  */
-export function lost({ oracle, running, now }: World): string | undefined {
+export function findLostWrite({ oracle, running, now }: World): string | undefined {
   for (const history of oracle.histories) {
-    const { promise, holders, key } = history
+    const { acknowledged: promise, holders, key } = history
     if (promise === undefined || history.isGone(promise.version, now + expiryToleranceMs)) continue
     const owners = running[0]?.ring.owners(key.token) ?? []
     // While evictions leave the owners with different entries, stray copies may remain on other nodes. Ignore them,
     // because no read reaches them.
-    const isRead = ([{ name }]: [SimNode, Held]) => owners.includes(name) || !isKnownToDiffer(history, now)
+    const isRead = ([{ name }]: [SimNode, HeldCopy]) => owners.includes(name) || !isKnownToDiffer(history, now)
     const tops = [...holders].filter(isRead).flatMap(([, held]) => (held.expiresAt > now ? [held] : []))
     const top = Math.max(0, ...tops.map(({ version }) => version))
     if (history.issued.get(promise.version)?.type === 'tombstone') {

@@ -11,7 +11,7 @@ const keys = Array.from({ length: 60 }, (_, at) => `key-${at}`)
  * The time for three round trips. The first invalidation needs the third one to check that all members support
  * invalidations.
  */
-const cutMs = 7
+const invalidationMs = 7
 
 function fleetWithKeys(names: readonly string[]): SmallNet {
   const net = new SmallNet(names, {
@@ -19,7 +19,7 @@ function fleetWithKeys(names: readonly string[]): SmallNet {
     parts: dataParts,
     settings: { compareIntervalMs: 300, tombstoneGraceMs: 5_000 },
   })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(40)
   for (const key of keys) net.node('a').set(key, 'old')
   net.node('a').set('kept', 'old', { cache: 'other' })
@@ -39,7 +39,7 @@ function clear(net: SmallNet, at: string): { error: RingholdError | 'none' | und
 }
 
 /** Reads all test keys through one node and returns those that still exist. */
-function left(net: SmallNet, at: string): string[] {
+function remainingKeys(net: SmallNet, at: string): string[] {
   const answers = keys.map((key) => ({ key, box: net.node(at).get(key) }))
   for (let ms = 0; ms < 3_000 && answers.some(({ box }) => box.answer === undefined); ms++) net.run(1)
   return answers.flatMap(({ key, box: { answer } }) => {
@@ -50,14 +50,14 @@ function left(net: SmallNet, at: string): string[] {
 
 test('a clear empties the cache on every node, and later writes are kept', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
-  t.strictSame(left(net, 'b'), keys)
+  t.strictSame(remainingKeys(net, 'b'), keys)
   const cleared = clear(net, 'c')
-  net.run(cutMs)
+  net.run(invalidationMs)
   t.equal(cleared.error, 'none')
-  for (const name of ['a', 'b', 'c']) t.strictSame(left(net, name), [])
+  for (const name of ['a', 'b', 'c']) t.strictSame(remainingKeys(net, name), [])
   net.node('b').set('key-7', 'new')
   net.run(500)
-  t.strictSame(left(net, 'a'), ['key-7'])
+  t.strictSame(remainingKeys(net, 'a'), ['key-7'])
   for (const { store } of net.nodes.values()) while (store.cleanUp());
   const entries = [...net.nodes.values()].map(({ store }) => store.stats(net.now).caches.get('default')?.entries ?? 0)
   t.equal(
@@ -72,23 +72,24 @@ test('cleared entries do not reappear when a partitioned node returns or a new n
   const others = ['a', 'b']
   // Partition the fleet so that each side considers the other dead.
   net.fate = ({ from, to }) => (from === 'c' || to === 'c' ? 'refused' : 1)
-  net.tell({ a: 'alive', b: 'alive', c: 'dead' }, others)
-  net.tell({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
+  net.setView({ a: 'alive', b: 'alive', c: 'dead' }, others)
+  net.setView({ a: 'dead', b: 'dead', c: 'alive' }, ['c'])
   net.run(200)
   const cleared = clear(net, 'a')
   net.run(20)
   t.equal(cleared.error, 'none')
-  t.strictSame(left(net, 'b'), [])
-  t.strictSame(left(net, 'c'), keys, 'the other side of the partition has not received the clear')
+  t.strictSame(remainingKeys(net, 'b'), [])
+  t.strictSame(remainingKeys(net, 'c'), keys, 'the other side of the partition has not received the clear')
 
   net.fate = () => 1
   for (const node of net.nodes.values()) node.incarnation++
   net.add('d')
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
-  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), [], `read through ${name}`)
+  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(remainingKeys(net, name), [], `read through ${name}`)
   net.run(1_000)
-  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), [], `read through ${name} a second later`)
+  for (const name of ['a', 'b', 'c', 'd'])
+    t.strictSame(remainingKeys(net, name), [], `read through ${name} a second later`)
 })
 
 test('a clear waits for an unresponsive member until that member is declared dead', async (t) => {
@@ -97,10 +98,10 @@ test('a clear waits for an unresponsive member until that member is declared dea
   const cleared = clear(net, 'a')
   net.run(300)
   t.equal(cleared.error, undefined)
-  net.tell({ ...net.all, c: 'dead' }, ['a', 'b'])
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
   net.run(100)
   t.equal(cleared.error, 'none')
-  t.strictSame(left(net, 'b'), [])
+  t.strictSame(remainingKeys(net, 'b'), [])
 })
 
 /** Invalidates a tag through one node. The returned object receives the result when the invalidation completes. */
@@ -124,17 +125,18 @@ test('invalidating a tag removes its entries on every node, and older values of 
   net.node('a').execute({ type: 'touch', cache: 'default', key: Buffer.from('key-1') })
   net.run(1_100)
   const invalidated = invalidate(net, 'b', 'list')
-  net.run(cutMs)
+  net.run(invalidationMs)
   t.equal(invalidated.error, 'none')
-  t.strictSame(left(net, 'a'), keys.slice(20))
+  t.strictSame(remainingKeys(net, 'a'), keys.slice(20))
   net.fate = () => 1
   net.add('d')
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(2_000)
-  for (const name of ['a', 'b', 'c', 'd']) t.strictSame(left(net, name), keys.slice(20), `read through ${name}`)
+  for (const name of ['a', 'b', 'c', 'd'])
+    t.strictSame(remainingKeys(net, name), keys.slice(20), `read through ${name}`)
   net.node('d').set('key-3', 'newer', { tags: packTags(['list']) })
   net.run(100)
-  t.strictSame(left(net, 'a'), ['key-3', ...keys.slice(20)])
+  t.strictSame(remainingKeys(net, 'a'), ['key-3', ...keys.slice(20)])
 })
 
 test('tagged writes wait for the capability check, and are rejected if a member does not support tags', async (t) => {
@@ -153,7 +155,7 @@ test('tagged writes wait for the capability check, and are rejected if a member 
       ? [{ type: 'answer', requestId, envelope, reply }]
       : receive(requestId, envelope, request, moment)
   }
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   const [tagged, plain] = [net.node('a').set('key-1', 'newer', { tags }), net.node('a').set('key-2', 'newer')]
   const invalidated = invalidate(net, 'a', 'list')
@@ -163,7 +165,7 @@ test('tagged writes wait for the capability check, and are rejected if a member 
   const cleared = clear(net, 'b')
   net.run(100)
   t.match(cleared.error, { code: 'RINGHOLD_UNSUPPORTED' })
-  t.strictSame(left(net, 'a'), keys, 'the rejected requests deleted nothing')
+  t.strictSame(remainingKeys(net, 'a'), keys, 'the rejected requests deleted nothing')
 })
 
 test('values above 1 MiB wait for the capability check, and are rejected if a member does not support them', async (t) => {
@@ -180,7 +182,7 @@ test('values above 1 MiB wait for the capability check, and are rejected if a me
       ? [{ type: 'answer', requestId, envelope, reply }]
       : receive(requestId, envelope, request, moment)
   }
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(100)
   const tags = packTags(['list'])
   const [refused, tagged] = [net.node('a').set('key-1', large), net.node('a').set('key-2', 'new', { tags })]
@@ -201,7 +203,7 @@ test('a touch misses during a pending invalidation, because its new version woul
 test('the capability check runs only once, so the second clear takes two round trips', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   clear(net, 'c')
-  net.run(cutMs)
+  net.run(invalidationMs)
   const next = clear(net, 'c')
   net.run(5)
   t.equal(next.error, 'none')
@@ -218,7 +220,7 @@ test('an invalidation times out if a member neither responds nor is declared dea
 test('invalidations beyond the limit of concurrent rounds are batched into one round, not rejected', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
   clear(net, 'a')
-  net.run(cutMs)
+  net.run(invalidationMs)
   net.sent.length = 0
   const boxes = Array.from({ length: 3_000 }, (_, tag) => invalidate(net, 'a', `tag-${tag}`))
   let abandoned: RingholdError | undefined
@@ -226,7 +228,7 @@ test('invalidations beyond the limit of concurrent rounds are batched into one r
   copies.invalidate({ cache: 'other', caller: { destroyed: true } }, moment, (error) => {
     abandoned = error
   })
-  net.run(3 * cutMs)
+  net.run(3 * invalidationMs)
   t.strictSame(new Set(boxes.map(({ error }) => error)), new Set(['none']))
   t.equal(
     net.sent.filter(({ request }) => request.type === 'cut' && request.ring !== undefined).length,
@@ -239,14 +241,14 @@ test('invalidations beyond the limit of concurrent rounds are batched into one r
 test('a joining node fetches only the invalidations that some member missed, and only once', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   for (let tag = 0; tag < 100; tag++) invalidate(net, 'a', `delivered-${tag}`)
-  net.run(3 * cutMs)
+  net.run(3 * invalidationMs)
   net.node('c').isDown = true
-  net.tell({ ...net.all, c: 'dead' }, ['a', 'b'])
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b'])
   for (let tag = 0; tag < 5_000; tag++) invalidate(net, 'a', `missed-${tag}`)
   net.run(100)
   net.sent.length = 0
   const { store } = net.add('d')
-  net.tell({ ...net.all, c: 'dead' }, ['a', 'b', 'd'])
+  net.setView({ ...net.all, c: 'dead' }, ['a', 'b', 'd'])
   net.run(1_000)
   const knows = (tag: string) => store.tagInvalidationOf('default', tagHash(encodeTag(tag))) !== undefined
   t.strictSame([knows('delivered-0'), knows('missed-4999')], [false, true])
@@ -258,14 +260,14 @@ test('a node receives the invalidations that a peer made before the two knew eac
   const net = fleetWithKeys(['a'])
   for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })
   net.add('b')
-  net.tell({ b: 'alive' }, ['b'])
+  net.setView({ b: 'alive' }, ['b'])
   net.run(100)
   const invalidated = invalidate(net, 'b', 'list')
   net.run(100)
   t.equal(invalidated.error, 'none')
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(1_000)
-  t.strictSame(left(net, 'a'), [])
+  t.strictSame(remainingKeys(net, 'a'), [])
 })
 
 test('an invalidation reaches a new member that the initiating node did not yet know', async (t) => {
@@ -273,16 +275,16 @@ test('an invalidation reaches a new member that the initiating node did not yet 
   for (const key of keys) net.node('a').set(key, 'new', { tags: packTags(['list']) })
   net.run(100)
   net.add('c')
-  net.tell(net.all, ['b', 'c'])
+  net.setView(net.all, ['b', 'c'])
   net.run(1_500)
   const invalidated = invalidate(net, 'a', 'list')
   net.run(100)
   t.equal(invalidated.error, undefined)
-  net.tell(net.all, ['a'])
+  net.setView(net.all, ['a'])
   for (let ms = 0; ms < 100 && invalidated.error === undefined; ms++) net.run(1)
   t.equal(invalidated.error, 'none')
   t.ok(net.node('c').store.tagInvalidationOf('default', tagHash(encodeTag('list'))))
-  t.strictSame(left(net, 'c'), [])
+  t.strictSame(remainingKeys(net, 'c'), [])
 })
 
 for (const how of ['clear', 'invalidateTag']) {
@@ -301,7 +303,7 @@ for (const how of ['clear', 'invalidateTag']) {
     }
     net.run(50)
     t.equal(ended?.error, 'none')
-    const count = Number(net.node('a').holding(key))
+    const count = Number(net.node('a').storedValue(key))
     t.ok(count > 0 && count < 30, `the counter is ${count}`)
   })
 }
@@ -313,13 +315,13 @@ test('a node with a correct clock clears entries whose versions are years ahead'
   net.run(100)
   net.node('a').aheadMs = 0
   net.add('c')
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(500)
   const cleared = clear(net, 'c')
-  net.run(cutMs)
+  net.run(invalidationMs)
   t.equal(cleared.error, 'none')
-  t.strictSame(left(net, 'c'), [])
+  t.strictSame(remainingKeys(net, 'c'), [])
   for (const key of keys) net.node('c').set(key, 'newer')
   net.run(100)
-  t.strictSame(left(net, 'b'), keys)
+  t.strictSame(remainingKeys(net, 'b'), keys)
 })

@@ -8,7 +8,7 @@ import type { Job, Line } from './worker.ts'
 /** V8 flags for the workers. Each worker has only one core, and a simulation allocates many short-lived objects. */
 const memory = ['--single-threaded-gc', '--max-semi-space-size=64']
 
-export interface CrewOptions extends Job {
+export interface WorkerPoolOptions extends Job {
   readonly onLine: (line: Line) => void
   /** The number of worker processes. Defaults to the number of CPU cores. */
   readonly processes?: number
@@ -23,7 +23,7 @@ export interface CrewOptions extends Job {
  * Runs the seeds in worker processes. Resolves when all seeds have run, when the signal aborts, or, if `isRace` is set,
  * when the first seed fails. Rejects if a worker process crashes.
  */
-export async function runCrew(options: CrewOptions): Promise<void> {
+export async function runWorkers(options: WorkerPoolOptions): Promise<void> {
   const { seeds, onLine, processes = availableParallelism(), isRace, signal } = options
   const children: ChildProcess[] = []
   const stop = () => {
@@ -57,7 +57,7 @@ export async function runCrew(options: CrewOptions): Promise<void> {
   }
 }
 
-async function work(options: CrewOptions, children: ChildProcess[], onLine: (line: Line) => void): Promise<void> {
+async function work(options: WorkerPoolOptions, children: ChildProcess[], onLine: (line: Line) => void): Promise<void> {
   const { seeds, times, isRace, execArguments = [], environment } = options
   if (seeds.length === 0) return
   const worker = fileURLToPath(new URL('worker.js', import.meta.url))
@@ -67,15 +67,15 @@ async function work(options: CrewOptions, children: ChildProcess[], onLine: (lin
     env: { ...process.env, ...environment },
   })
   children.push(child)
-  let complaint = ''
+  let stderr = ''
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    complaint = (complaint + text).slice(-4_000)
+    stderr = (stderr + text).slice(-4_000)
   })
   createInterface({ input: child.stdout }).on('line', (line) => onLine(JSON.parse(line) as Line))
   await new Promise<void>((resolve, reject) => {
     child.once('error', reject)
     child.once('close', (code) =>
-      code === 0 ? resolve() : reject(new Error(`a worker ended with ${code}: ${complaint}`)),
+      code === 0 ? resolve() : reject(new Error(`a worker ended with ${code}: ${stderr}`)),
     )
   })
 }

@@ -6,7 +6,7 @@ import { dataParts, type PartsFactory } from '#node/replication/engine.js'
 
 const nothing = () => {}
 
-export const settledParts: PartsFactory = (dependencies) => ({
+export const stubParts: PartsFactory = (dependencies) => ({
   sync: {
     claimed: nothing,
     alsoHeld: nothing,

@@ -5,14 +5,14 @@ import { SmallNet } from './small-net.ts'
 
 function fleet(names: readonly string[]): SmallNet {
   const net = new SmallNet(names, { parts: dataParts })
-  net.tell(net.all)
+  net.setView(net.all)
   net.run(5_000)
   return net
 }
 
 test('replication is idle once the nodes have claimed their tokens and compared digests', async (t) => {
   const net = new SmallNet(['a', 'b'], { parts: dataParts })
-  net.tell(net.all)
+  net.setView(net.all)
   t.notOk(net.node('a').copies.isIdle, 'the node is still claiming tokens')
   net.run(5_000)
   for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
@@ -51,7 +51,7 @@ test('replication is not idle while the node holds a hint for an unreachable own
 test('replication is not idle after a ring change until rebalancing ends', async (t) => {
   const net = fleet(['a', 'b'])
   net.add('c')
-  net.tell(net.all)
+  net.setView(net.all)
   for (const { copies } of net.nodes.values()) t.notOk(copies.isIdle)
   net.run(5_000)
   for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
