@@ -5,6 +5,32 @@ import type { Plan } from './plan.ts'
 export const overflowingPartition = 'the budgets for deletion records overflow during a partition'
 
 export const keptPlans: Readonly<Record<string, Plan>> = {
+  'a coordinator pulls an entry from its replica and then a tombstone for it from a former owner': {
+    seed: 20004363,
+    nodes: 3,
+    seedsKnown: 1,
+    copies: 2,
+    keys: 40,
+    clients: 1,
+    gapMs: 20,
+    latencyMs: [5, 60],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 24000,
+    hasTickets: true,
+    limits: {
+      bytesMax: 393216,
+      budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 176 },
+      settings: { waitingMax: 2, extraDeletesMax: 1, pullsMax: 1, dedupWritesMax: 64, dedupValueBytesMax: 4000 },
+    },
+    chaosMs: 16000,
+    faults: [
+      { type: 'leave', at: 700, node: 1, ms: 60000 },
+      { type: 'split', at: 3000, side: [2], ways: 'both', ms: 13000 },
+      { type: 'leave', at: 5708, node: 1, ms: 208 },
+    ],
+  },
   'five nodes start at once, and two of them see all others joining': {
     seed: 5,
     nodes: 5,

@@ -168,6 +168,7 @@ export class Repair implements PullListener {
   /** Records that a token has received newer records, so the pages sent to replicas earlier are incomplete. */
   outgrew(token: number): void {
     this.#grown.add(token)
+    this.#options.differences.reconsiderToken(token)
     for (const comparison of this.#comparisons.values()) comparison.outgrew(token)
   }
 
@@ -323,6 +324,7 @@ export class Repair implements PullListener {
       }
       this.#confirmations.confirm(token, peer)
       const rest = known.get(token)
+      if (rest === undefined) this.#options.differences.equal(peer, [token])
       if (rest === undefined || this.#isKnown(peer, rest)) comparison.agree(token, digest.low)
       else comparison.doubtful.add(token)
     }

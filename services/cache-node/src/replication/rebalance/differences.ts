@@ -103,11 +103,24 @@ export class Differences {
    */
   reconsider(): void {
     for (const differences of this.#ofPeers.values()) {
-      for (const difference of differences.values()) {
-        difference.knownUntil = 0
-        difference.noticedAt = this.#core.now
-      }
+      for (const difference of differences.values()) this.#reopen(difference)
     }
+  }
+
+  /**
+   * Reopens the differences of a token that has received records. If one of those records is deleted later, the old
+   * difference reappears, and this time it is the peer that must catch up.
+   */
+  reconsiderToken(token: number): void {
+    for (const differences of this.#ofPeers.values()) {
+      const difference = differences.get(token)
+      if (difference !== undefined) this.#reopen(difference)
+    }
+  }
+
+  #reopen(difference: Difference): void {
+    difference.knownUntil = 0
+    difference.noticedAt = this.#core.now
   }
 
   #differencesOf(peer: string): Map<number, Difference> {
