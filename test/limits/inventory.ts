@@ -46,10 +46,10 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a wrong variable is named, with its value and what it should be': ['config/caches#memoryShareMax'],
   },
   'node/observability/event-log': {
-    'a burst of one type leaves the others, and is itself bounded': ['observability/event-log#keptMax'],
+    'a burst of one type leaves the others, and is itself bounded': ['observability/event-log#retainedMax'],
   },
   'node/observability/observer': {
-    'cuts are one event for each cache in a while': ['observability/observer#cutCachesMax'],
+    'cuts are one event for each cache in a while': ['observability/observer#invalidatedCachesMax'],
   },
   'node/fleet/fleet': {
     'a node that stops waits only so long for a request that does not come to its end': ['node#drainMsMax'],
@@ -262,7 +262,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/scans/scans': {
     'pages beyond the limit wait, and many scans of one cache do not starve another cache': [
-      'scans/page-queue#activePagesMax',
+      'scans/scans#activePagesMax',
     ],
   },
   'node/session/command-stream': {
@@ -344,7 +344,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'replication/commands/replicas': ['batchMax'],
   'replication/commands/routing': ['behindMax'],
   'replication/commands/waiting': ['backoffMsMax'],
-  'observability/hot-keys': ['countersMax', 'notedMax'],
+  'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],
   'session/command-stream': ['copiedBytesMax'],
   'session/hit-frame': ['smallBytesMax'],
   'store/content-types': ['inlineTypeCharsMax'],

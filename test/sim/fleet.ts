@@ -242,7 +242,7 @@ export class SimProcess {
 
   /** Whether it serves commands at this moment. */
   get answers(): ReturnType<Membership['answers']> {
-    return this.membership.answers(this.clock.now() + this.clock.doubtMs)
+    return this.membership.answers(this.clock.now() + this.clock.suspectedPauseMs)
   }
 
   /** happened returns the times at which an effect of that type came. */
@@ -323,7 +323,7 @@ export class SimProcess {
 
   #now(): number {
     const now = this.clock.now()
-    const doubtMs = this.clock.takeDoubt()
+    const doubtMs = this.clock.takeSuspectedPause()
     if (doubtMs > 0) this.perform(this.membership.doubt(doubtMs, now))
     return now
   }

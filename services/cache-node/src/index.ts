@@ -1,6 +1,5 @@
 export { configOf, type NodeConfig, variables } from './config/config.ts'
-export { helpText } from './config/help.ts'
 export type { Explanation } from './http/admin/explain-route.ts'
 export type { NodeStats } from './http/admin/stats-route.ts'
 export { CacheNode } from './node.ts'
-export { newNode, oneLine, type StartNodeOptions, startNode } from './start-node.ts'
+export { helpText, newNode, oneLine, type StartNodeOptions, startNode } from './start-node.ts'

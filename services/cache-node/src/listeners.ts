@@ -1,5 +1,6 @@
 /** Builds a node's two HTTP listeners, one for clients and one for peers, and registers their routes. */
 import type { IncomingMessage } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import { allowed, type Principal, unrestricted } from './auth/principal.ts'
@@ -28,7 +29,7 @@ import { commandsRoute } from './session/commands-route.ts'
 import type { SessionHandler } from './session/handler.ts'
 import { Streams } from './session/streams.ts'
 import { commandsOffer, streamRoute, upgradeTo } from './session/upgrade.ts'
-import { explanationOf, membersOf, ownCopyOf, processFigures, statsOf, unreadinessOf } from './status.ts'
+import { explanationOf, membersOf, ownCopyOf, processStats, statsOf, unreadinessOf } from './status.ts'
 
 /** An HTTP server together with the binary streams that its connections were upgraded to. */
 export interface Listener {
@@ -49,7 +50,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   const self = node.config.name
   const { executor, pools, gate } = node
   const streams = new Streams()
-  const handlerOf = handlers(node, logger, streams)
+  const handlerOf = sessionHandlerFactory(node, logger, streams)
   const refusal = gate.refusal.bind(gate)
   const offers = [commandsOffer({ streams, refusal, handlerOf })]
   const execute: RestExecute = (request, command, origin, sink) => {
@@ -106,8 +107,8 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   })
   app.register(keyChanges, { writes })
   app.register(keysRoutes, {
-    enter: (request, asked) => {
-      gate.enter(request, asked)
+    enter: (request, action) => {
+      gate.enter(request, action)
       return node.scans
     },
   })
@@ -123,14 +124,14 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   app.register(statsRoute, {
     stats: (cache, request) => {
       const stats = statsOf(node, cache)
-      const pass = gate.principalOf(request)
-      return { ...stats, hotKeys: stats.hotKeys.filter(({ cache }) => allowed(pass, { type: 'get', cache })) }
+      const principal = gate.principalOf(request)
+      return { ...stats, hotKeys: stats.hotKeys.filter(({ cache }) => allowed(principal, { type: 'get', cache })) }
     },
   })
   app.register(metricsRoute, {
     stats: () => statsOf(node),
     members: () => membersOf(node),
-    process: processFigures,
+    process: processStats,
     durations: node.durations,
   })
   app.register(eventsRoute, { events: node.events, whenRevoked })
@@ -168,32 +169,32 @@ function healthOf(node: CacheNode): HealthOptions {
  * Returns a function that picks the session handler for a request. Each principal has its own handler, which authorizes
  * every command and is retired when the principal's access token is revoked.
  */
-function handlers(
+function sessionHandlerFactory(
   node: CacheNode,
   logger: FastifyBaseLogger,
   streams: Streams,
 ): (request: IncomingMessage) => SessionHandler {
   const { gate } = node
-  const free = sessionHandler(node, logger)
-  const bound = new Map<Principal, SessionHandler>()
+  const unrestrictedHandler = sessionHandler(node, logger)
+  const byPrincipal = new Map<Principal, SessionHandler>()
   return (request) => {
-    const pass = gate.principalOf(request)
-    if (pass === unrestricted) return free
-    const known = bound.get(pass)
+    const principal = gate.principalOf(request)
+    if (principal === unrestricted) return unrestrictedHandler
+    const known = byPrincipal.get(principal)
     if (known !== undefined) return known
-    let isOver = false
-    const execute: SessionHandler['execute'] = (command, origin, sink, heardAt) => {
+    let isRevoked = false
+    const execute: SessionHandler['execute'] = (command, origin, sink, receivedAt) => {
       // After a revocation the streams are closed, but an HTTP request body may still deliver commands.
-      if (isOver) throw new RingholdError('RINGHOLD_UNAUTHORIZED')
-      gate.check(pass, command)
-      return free.execute(command, origin, sink, heardAt)
+      if (isRevoked) throw new RingholdError('RINGHOLD_UNAUTHORIZED')
+      gate.check(principal, command)
+      return unrestrictedHandler.execute(command, origin, sink, receivedAt)
     }
-    const handler = { ...free, execute }
-    bound.set(pass, handler)
+    const handler = { ...unrestrictedHandler, execute }
+    byPrincipal.set(principal, handler)
     gate.whenRevoked(request, () => {
-      bound.delete(pass)
+      byPrincipal.delete(principal)
       streams.endOf(handler, () => {
-        isOver = true
+        isRevoked = true
       })
     })
     return handler
@@ -206,7 +207,7 @@ function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHand
     self: config.name,
     limits: limitsOf(config.caches),
     pools: node.pools,
-    execute: (command, origin, sink, heardAt) => executor.begin(command, origin, sink, clock.at(heardAt)),
+    execute: (command, origin, sink, receivedAt) => executor.begin(command, origin, sink, clock.at(receivedAt)),
     ahead: executor,
     watches: node.watches,
     isServing: () => node.answers(clock.now()) === 'yes',
@@ -214,4 +215,38 @@ function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHand
     trace: commandLog(logger),
     onFault: (error) => logger.error({ err: error }, 'a command failed'),
   }
+}
+
+export interface ListenAddress {
+  readonly host: string
+  readonly port: number
+  /** The environment variable that sets the port. Error messages name it. */
+  readonly variable: string
+}
+
+/**
+ * The TCP accept backlog. When it is full, the operating systems of further clients retry after a second. With a longer
+ * backlog, every client of an overloaded node would time out before its connection is accepted. The kernel may impose a
+ * lower limit (net.core.somaxconn).
+ */
+const acceptBacklog = 511
+
+/** Starts listening and returns the bound port. Rejects with RINGHOLD_PORT_IN_USE or RINGHOLD_BAD_CONFIG. */
+export async function listenOn(app: FastifyInstance, { host, port, variable }: ListenAddress): Promise<number> {
+  try {
+    await app.listen({ host, port, backlog: acceptBacklog, listenTextResolver: (address) => `${variable} ${address}` })
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException
+    if (code === 'EADDRINUSE') {
+      throw new RingholdError('RINGHOLD_PORT_IN_USE', {
+        detail: `${variable}: port ${port} on ${host} is already in use`,
+        cause,
+      })
+    }
+    const isConfigError = ['EADDRNOTAVAIL', 'EACCES', 'ENOTFOUND', 'EAI_AGAIN', 'EINVAL'].includes(code ?? '')
+    if (!isConfigError) throw cause
+    const detail = `cannot listen on RINGHOLD_HOST ${host}, ${variable} ${port} (${code})`
+    throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail, cause })
+  }
+  return (app.server.address() as AddressInfo).port
 }

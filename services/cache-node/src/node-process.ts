@@ -4,10 +4,8 @@ import { keepTicksFast } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
-import { refuseSmallContainer } from './config/container.ts'
-import { helpText } from './config/help.ts'
-import { serviceVariables } from './config/service-variables.ts'
-import { endLog, newLogger, newNode, oneLine } from './start-node.ts'
+import { refuseSmallContainer, serviceVariables } from './config/container.ts'
+import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
  * How long a graceful shutdown may take on top of the leave timeout. It exceeds the sum of the steps: 0.5 s to announce

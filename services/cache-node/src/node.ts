@@ -14,22 +14,20 @@ import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import { Authorizer } from './auth/authorizer.ts'
-import { advertisedUrl, isLocal } from './config/addresses.ts'
-import { AdvertisedNames } from './config/advertised-names.ts'
+import { AdvertisedNames, advertisedUrl, isLocal } from './config/addresses.ts'
 import { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
 import { WatchedFiles } from './config/watched-files.ts'
 import type { Durations } from './http/admin/metrics-route.ts'
 import { TopologyFeed } from './http/admin/topology-route.ts'
-import { listenOn } from './listen.ts'
-import { type ClientListener, clientListener, type Listener, peerListener } from './listeners.ts'
+import { type ClientListener, clientListener, type Listener, listenOn, peerListener } from './listeners.ts'
 import { Membership, type PeerMessage, type Sightings } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { BufferPools, tickEveryMs as roomsEveryMs } from './net/buffer-pools.ts'
 import { PeerBufferPool } from './net/peer-buffer-pool.ts'
-import { CommandSamples } from './observability/command-samples.ts'
 import { EventLog } from './observability/event-log.ts'
+import { CommandSamples } from './observability/hot-keys.ts'
 import { Observer } from './observability/observer.ts'
 import { type GossipProtocol, gossipProtocol } from './peers/gossip-protocol.ts'
 import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
@@ -44,7 +42,7 @@ import { isHandedOver } from './replication/handover.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
 import type { ReplicationStatus } from './replication/status.ts'
-import { Upkeep } from './runtime/maintenance.ts'
+import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
 import { Scans } from './scans/scans.ts'
@@ -63,12 +61,12 @@ export interface NodeOptions {
 /** How long in-flight requests may take to finish during shutdown. */
 const drainMsMax = 2_000
 /** How often a leaving node checks whether the other nodes have taken over its data. */
-const handOverLookMs = 50
+const handoverPollMs = 50
 
 /** How often the node polls its counters for the event log and the hot-key sketch. */
-const lookEveryMs = 500
+const observeEveryMs = 500
 
-const nobody: View = new Map()
+const emptyView: View = new Map()
 
 export class CacheNode {
   readonly config: NodeConfig
@@ -101,11 +99,11 @@ export class CacheNode {
   #membership: Membership | undefined
   #gossiper: Gossiper | undefined
   readonly #timer = new SharedTimer()
-  readonly #upkeep: Upkeep
+  readonly #maintenance: Maintenance
   #names: AdvertisedNames | undefined
-  #stopRoomLooks = () => {}
-  #stopNameLooks = () => {}
-  #stopLooks = () => {}
+  #stopPoolTicks = () => {}
+  #stopNameChecks = () => {}
+  #stopObserving = () => {}
   #stopWatching: (() => void)[] = []
   /** Becomes true when the node first finishes claiming its ring tokens, and then stays true. */
   #hasClaimed = false
@@ -131,7 +129,7 @@ export class CacheNode {
       shares: new Map([...config.caches].map(([name, { memoryShare = 0 }]) => [name, memoryShare])),
     })
     this.pools = new BufferPools(config.memoryBytesMax)
-    this.#upkeep = new Upkeep(this.store, this.#timer, this.clock)
+    this.#maintenance = new Maintenance(this.store, this.#timer, this.clock)
     const fleet = { seed: seedOfFleet(config.fleet), copies: config.copies }
     this.rings = new RingOfView(fleet)
     this.#pool = new PeerBufferPool(config.memoryBytesMax)
@@ -170,7 +168,7 @@ export class CacheNode {
       settings: defaultReplicationSettings,
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
-      onCut: (cache, isOfTag) => this.#observer.cut(cache, isOfTag),
+      onCut: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
     this.executor = new Executor({
       engine: this.#copies,
@@ -205,7 +203,7 @@ export class CacheNode {
   }
 
   get view(): View {
-    return this.#membership?.view ?? nobody
+    return this.#membership?.view ?? emptyView
   }
 
   /** This node's own record in the member list. Undefined until the node is listening. */
@@ -280,7 +278,7 @@ export class CacheNode {
   }
 
   answers(now: number): Readiness {
-    return this.#membership?.answers(now + this.clock.doubtMs) ?? 'joining'
+    return this.#membership?.answers(now + this.clock.suspectedPauseMs) ?? 'joining'
   }
 
   /**
@@ -293,7 +291,7 @@ export class CacheNode {
   async start(): Promise<void> {
     const { config, logger, onFatal, membershipSettings } = this.#options
     const { host } = config
-    if (this.#keyring.isEmpty && !config.isInsecure && !(await isLocal(host))) throw unprotected(host)
+    if (this.#keyring.isEmpty && !config.isInsecure && !(await isLocal(host))) throw missingSecretError(host)
     const peerPort = await listenOn(this.#peers.app, { host, port: config.peerPort, variable: 'RINGHOLD_PEER_PORT' })
     const clientPort = await listenOn(this.#clients.app, { host, port: config.port, variable: 'RINGHOLD_PORT' })
     // While TLS is optional during a migration, advertise http URLs so that clients and nodes without TLS can connect.
@@ -334,10 +332,10 @@ export class CacheNode {
         onFatal,
       },
     })
-    this.#upkeep.start()
-    this.#stopRoomLooks = this.#timer.every(roomsEveryMs, () => this.pools.tick())
-    this.#stopNameLooks = this.#names.watch(this.#timer)
-    this.#stopLooks = this.#timer.every(lookEveryMs, () => this.#look())
+    this.#maintenance.start()
+    this.#stopPoolTicks = this.#timer.every(roomsEveryMs, () => this.pools.tick())
+    this.#stopNameChecks = this.#names.watch(this.#timer)
+    this.#stopObserving = this.#timer.every(observeEveryMs, () => this.#observe())
     this.#stopWatching.push(this.gate.watch(this.#timer))
     for (const files of [this.certificates?.files, this.gate.files, this.#secretFile])
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
@@ -380,7 +378,7 @@ export class CacheNode {
     const startedAt = performance.now()
     const isOver = () => isHandedOver(this.config.name, this.view, this.copies)
     while (!isOver() && performance.now() - startedAt < leaveTimeoutMs) {
-      await new Promise((resolve) => setTimeout(resolve, handOverLookMs))
+      await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
     }
     const { tokens, entries } = this.copies
     const ms = Math.round(performance.now() - startedAt)
@@ -388,10 +386,10 @@ export class CacheNode {
   }
 
   async #close(listeners: readonly Listener[], drainMs: number): Promise<void> {
-    this.#upkeep.stop()
-    this.#stopRoomLooks()
-    this.#stopNameLooks()
-    this.#stopLooks()
+    this.#maintenance.stop()
+    this.#stopPoolTicks()
+    this.#stopNameChecks()
+    this.#stopObserving()
     for (const stop of this.#stopWatching) stop()
     this.feed.close()
     this.replicator.close()
@@ -413,10 +411,10 @@ export class CacheNode {
   #viewChanged(): void {
     const { view } = this
     this.#observer.viewChanged(view)
-    const isOtherRing = this.rings.update(view)
+    const hasRingChanged = this.rings.update(view)
     const { ring } = this
     this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })
-    if (isOtherRing) {
+    if (hasRingChanged) {
       this.#clients.streams.notifyRingChange(ring.checksum)
       const members = ring.members.map((member) => member.name)
       const tokens = ring.tokensOf().get(this.config.name) ?? 0
@@ -429,12 +427,12 @@ export class CacheNode {
     this.feed.changed()
   }
 
-  #look(): void {
+  #observe(): void {
     const { pulledEntries, syncingTokens } = this.copies
     const { evictions } = this.store
     const now = performance.now()
-    this.#observer.look({ pulledEntries, isPulling: syncingTokens > 0, evictions }, now)
-    this.samples.hotKeys.look(now)
+    this.#observer.poll({ pulledEntries, isPulling: syncingTokens > 0, evictions }, now)
+    this.samples.hotKeys.tick(now)
   }
 
   #dropEntries(why: string): void {
@@ -443,7 +441,7 @@ export class CacheNode {
   }
 }
 
-function unprotected(host: string): RingholdError {
+function missingSecretError(host: string): RingholdError {
   const detail =
     `RINGHOLD_HOST=${host} is reachable from other machines, but no secret is set: set the same RINGHOLD_SECRET on all nodes ` +
     '(generate one with `openssl rand -hex 32`), or set RINGHOLD_INSECURE=1 to let anyone on the network read and write all data'

@@ -1,7 +1,7 @@
 /** Creates and starts nodes, and formats what a node process prints: its log, its errors and its help text. */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type Logger, pino } from 'pino'
-import { configOf, type NodeConfig } from './config/config.ts'
+import { configOf, type NodeConfig, variables } from './config/config.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { CacheNode } from './node.ts'
 
@@ -38,10 +38,10 @@ export function endLog(): Promise<void> {
 
 /** Creates a node without starting it. Settings that `config` omits take their defaults. */
 export function newNode(config: Partial<NodeConfig>, options: StartNodeOptions = {}): CacheNode {
-  const whole = { ...configOf({}), ...config }
-  const logger = newLogger(whole)
+  const withDefaults = { ...configOf({}), ...config }
+  const logger = newLogger(withDefaults)
   const logFatal = (error: RingholdError): void => logger.fatal({ code: error.code }, error.message)
-  return new CacheNode({ onFatal: logFatal, ...options, config: whole, logger })
+  return new CacheNode({ onFatal: logFatal, ...options, config: withDefaults, logger })
 }
 
 /** Starts a node in this process, and resolves when it has joined its fleet. Rejects like `CacheNode.start`. */
@@ -63,4 +63,15 @@ export function oneLine(error: unknown): string {
       ? `${error.code}: ${error.message}`
       : `RINGHOLD_INTERNAL: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`
   return `ringhold: ${text.replace(/\s*\n\s*/g, ' ')}`
+}
+
+/** Returns the `--help` text, which lists the node's environment variables and their defaults. */
+export function helpText(): string {
+  const entries = Object.entries(variables.properties) as [string, { description?: string; default?: unknown }][]
+  const width = Math.max(...entries.map(([name]) => name.length))
+  const lines = entries.map(([name, { description, default: value }]) => {
+    const suffix = value === undefined ? '' : ` (default: ${value === '' ? 'empty' : value})`
+    return `  ${name.padEnd(width)}  ${description}${suffix}`
+  })
+  return `Usage: node main.js [--help]\n\nStarts one node of a Ringhold fleet, configured by environment variables:\n\n${lines.join('\n')}\n`
 }

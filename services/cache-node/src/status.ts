@@ -52,7 +52,7 @@ export function statsOf(node: CacheNode, cache?: string): NodeStats {
     store: { ...store, bytes: bytesByKind },
     memoryBytesMax: bytesMax,
     caches: Object.fromEntries(
-      listed(withSettings(caches, node.config.caches), cache).map(([name, held]) => {
+      cachesToList(withSettings(caches, node.config.caches), cache).map(([name, held]) => {
         const settings = node.config.caches.get(name)
         return [name, { ...coordinatedOf(held), ...(settings && { settings }) }]
       }),
@@ -74,7 +74,7 @@ function withSettings(caches: ReadonlyMap<string, CacheStats>, settings: Caches)
   return new Map([...[...settings.keys()].map((name) => [name, empty] as const), ...caches])
 }
 
-function listed(caches: ReadonlyMap<string, CacheStats>, name: string | undefined): [string, CacheStats][] {
+function cachesToList(caches: ReadonlyMap<string, CacheStats>, name: string | undefined): [string, CacheStats][] {
   if (name !== undefined) return [...caches].filter(([each]) => each === name)
   if (caches.size <= listedMax) return [...caches]
   return [...caches].sort(([, a], [, b]) => b.bytes - a.bytes).slice(0, listedMax)
@@ -95,7 +95,7 @@ export function membersOf({ view }: CacheNode): ReadonlyMap<string, number> {
 }
 
 /** Returns the CPU time, memory use and start time of the process. */
-export function processFigures(): ProcessMetrics {
+export function processStats(): ProcessMetrics {
   const { user, system } = process.cpuUsage()
   const { rss, heapUsed } = process.memoryUsage()
   return {

@@ -88,7 +88,7 @@ test('an access token can be rotated under load without failures, and removing o
   const load = (async () => {
     while (!isOver) await Promise.all(Array.from({ length: 20 }, () => client.set(`k${calls++ % 100}`, calls)))
   })()
-  const read = () => node.gate.files?.look(silent)
+  const read = () => node.gate.files?.reload(silent)
   writeFileSync(tokens, `${before}\n${after}`)
   await read()
   token = 'token-2'
@@ -129,7 +129,7 @@ test('removing an access token ends its streams, subscriptions and long polls, a
   await until(() => node.feed.waiting === 2 && node.streams === 1, 'all connections are open')
 
   writeFileSync(tokens, lines[1] as string)
-  await node.gate.files?.look(silent)
+  await node.gate.files?.reload(silent)
   await events.text()
   t.equal((await wait)?.status, 304)
   await stream

@@ -3,9 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
 import { configOf, nameOfHost, variables } from '#node/config/config.js'
-import { overheadBytes, refuseSmallContainer } from '#node/config/container.js'
-import { helpText } from '#node/config/help.js'
-import { serviceVariables } from '#node/config/service-variables.js'
+import { overheadBytes, refuseSmallContainer, serviceVariables } from '#node/config/container.js'
+import { helpText } from '#node/start-node.js'
 
 test('without any variable a node has a working configuration', async (t) => {
   t.match(configOf({}), {

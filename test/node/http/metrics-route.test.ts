@@ -2,7 +2,7 @@ import Fastify from 'fastify'
 import { test } from 'tap'
 import { metricsRoute } from '#node/http/admin/metrics-route.js'
 import type { CacheNode } from '#node/node.js'
-import { membersOf, processFigures, statsOf } from '#node/status.js'
+import { membersOf, processStats, statsOf } from '#node/status.js'
 import { startFleet } from '../fleet/in-process-fleet.ts'
 import { send } from './wire.ts'
 
@@ -66,7 +66,7 @@ test('a scrape blocks the event loop for at most 10 ms, even with many entries a
   const app = Fastify().register(metricsRoute, {
     stats: () => statsOf(node),
     members: () => membersOf(node),
-    process: processFigures,
+    process: processStats,
     durations: node.durations,
   })
   t.teardown(() => app.close())

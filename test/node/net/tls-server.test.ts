@@ -102,12 +102,12 @@ test('a renewed certificate is used once its key has been replaced too', async (
   const errors: unknown[] = []
   const logger = { info: () => {}, error: (...error: unknown[]) => errors.push(error) } as never
   copyFileSync(file('n2.pem'), files.cert)
-  await certificates.files.look(logger)
-  await certificates.files.look(logger)
+  await certificates.files.reload(logger)
+  await certificates.files.reload(logger)
   t.equal(errors.length, 1, 'the mismatch is logged once')
   t.match(await ask(port), { by: 'n1' })
   copyFileSync(file('n2-key.pem'), files.key)
-  await certificates.files.look(logger)
+  await certificates.files.reload(logger)
   await until(async () => (await ask(port)).by === 'n2', 'the new certificate')
 })
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { EventLog, keptMax } from '#node/observability/event-log.js'
-import type { NodeEvent } from '#node/observability/node-event.js'
+import type { NodeEvent } from '#node/observability/event-log.js'
+import { EventLog, retainedMax } from '#node/observability/event-log.js'
 import { holds } from '../../property.ts'
 
 const ring: NodeEvent = { type: 'ring', ring: 'r', members: 1, tokens: 1 }
@@ -10,7 +10,7 @@ const cut: NodeEvent = { type: 'cut', cache: 'c' }
 const newLog = (start = 'a') => new EventLog({ node: 'n', start, time: () => 'noon' })
 
 test('whoever names the last event it heard is told what came later, in order', async (t) => {
-  const batches = fc.array(fc.boolean(), { maxLength: keptMax })
+  const batches = fc.array(fc.boolean(), { maxLength: retainedMax })
   holds(
     t,
     'heard and later are all',
@@ -30,9 +30,9 @@ test('whoever names the last event it heard is told what came later, in order', 
 test('a burst of one type leaves the others, and is itself bounded', async (t) => {
   const log = newLog()
   log.add(ring)
-  for (let at = 0; at < 3 * keptMax; at++) log.add(cut)
+  for (let at = 0; at < 3 * retainedMax; at++) log.add(cut)
   const kept = log.since(undefined)
-  t.equal(kept.length, keptMax + 1)
+  t.equal(kept.length, retainedMax + 1)
   t.match(kept[0], { type: 'ring', id: 'a-1', node: 'n', time: 'noon' })
 })
 

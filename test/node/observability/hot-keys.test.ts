@@ -16,9 +16,9 @@ function load(
     const weight = hotKeys.next()
     if (weight > 0) {
       noted++
-      hotKeys.note('default', keyOf(at), weight)
+      hotKeys.record('default', keyOf(at), weight)
     }
-    if ((at + 1) % (perSecond / 2) === 0) hotKeys.look(from + ((at + 1) * 1_000) / perSecond)
+    if ((at + 1) % (perSecond / 2) === 0) hotKeys.tick(from + ((at + 1) * 1_000) / perSecond)
   }
   return noted
 }

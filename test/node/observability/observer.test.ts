@@ -1,6 +1,6 @@
 import type { Member, Status } from '@ringhold/sdk/membership'
 import { test } from 'tap'
-import type { NodeEvent } from '#node/observability/node-event.js'
+import type { NodeEvent } from '#node/observability/event-log.js'
 import { Observer } from '#node/observability/observer.js'
 
 function observed() {
@@ -29,7 +29,7 @@ test('evictions and moves are two events each, however long they go on', async (
   const { events, observer } = observed()
   const quiet = { pulledEntries: 0, isPulling: false, evictions: 0 }
   for (let now = 0; now <= 60_000; now += 500) {
-    observer.look({ ...quiet, evictions: now < 30_000 ? now : 29_500, isPulling: now === 1_000 }, now)
+    observer.poll({ ...quiet, evictions: now < 30_000 ? now : 29_500, isPulling: now === 1_000 }, now)
   }
   t.strictSame(events, [
     { type: 'evictions', state: 'begun' },
@@ -41,11 +41,11 @@ test('evictions and moves are two events each, however long they go on', async (
 
 test('cuts are one event for each cache in a while', async (t) => {
   const { events, observer } = observed()
-  for (let at = 0; at < 1_000; at++) observer.cut('pages', true)
-  observer.cut('users', false)
-  observer.cut('users', true)
-  for (let at = 0; at < 1_000; at++) observer.cut(`cache-${at}`, false)
-  observer.look({ pulledEntries: 0, isPulling: false, evictions: 0 }, 0)
+  for (let at = 0; at < 1_000; at++) observer.invalidated('pages', true)
+  observer.invalidated('users', false)
+  observer.invalidated('users', true)
+  for (let at = 0; at < 1_000; at++) observer.invalidated(`cache-${at}`, false)
+  observer.poll({ pulledEntries: 0, isPulling: false, evictions: 0 }, 0)
   t.strictSame(events.slice(0, 2), [
     { type: 'cut', cache: 'pages', tags: 1_000 },
     { type: 'cut', cache: 'users' },

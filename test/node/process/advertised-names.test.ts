@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { AdvertisedNames } from '#node/config/advertised-names.js'
+import { AdvertisedNames } from '#node/config/addresses.js'
 import { addressesOf } from '#node/net/reachability.js'
 
 const urls = { client: 'http://cache-1.example:7001', peer: 'http://10.0.0.1:7101' }
@@ -12,13 +12,13 @@ test('an advertised name without an address is a warning for as long as it has n
     logger: { warn: (text: string) => logged.push(text) },
     lookUp: async (host) => (host === '10.0.0.1' ? [host] : known),
   })
-  await names.look()
-  await names.look()
+  await names.check()
+  await names.check()
   t.match(names.warnings, [/cache-1\.example.* set RINGHOLD_URL /])
   t.equal(names.warnings.length, 1)
   t.same(logged, names.warnings, 'it is said once')
   known = undefined
-  await names.look()
+  await names.check()
   t.same(names.warnings, [], 'a resolver that does not answer says nothing of the name')
 })
 

@@ -1,12 +1,12 @@
 import { type Test, test } from 'tap'
-import { beatMs, SharedTimer } from '#node/runtime/shared-timer.js'
+import { SharedTimer, tickMs } from '#node/runtime/shared-timer.js'
 
 /** A shared timer whose beats the test gives, and the timers that it holds. */
 function metronomeOf(t: Test) {
   const timers = new Map<object, () => void>()
   t.intercept(globalThis, 'setInterval', {
     value: (run: () => void, ms: number) => {
-      t.equal(ms, beatMs)
+      t.equal(ms, tickMs)
       const timer = {}
       timers.set(timer, run)
       return timer

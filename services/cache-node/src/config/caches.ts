@@ -34,17 +34,17 @@ export const memoryShareMax = 0.9
 
 /** A validator for each setting, and a description of the valid values for error messages. */
 const fields: Readonly<
-  Record<keyof CacheSettings, { readonly isGood: (value: unknown) => boolean; readonly is: string }>
+  Record<keyof CacheSettings, { readonly isValid: (value: unknown) => boolean; readonly expected: string }>
 > = {
-  ttlMs: { isGood: isTtlMs, is: `an integer from 1 to ${ttlMsMax} (milliseconds)` },
+  ttlMs: { isValid: isTtlMs, expected: `an integer from 1 to ${ttlMsMax} (milliseconds)` },
   valueBytesMax: {
-    isGood: (value) =>
+    isValid: (value) =>
       Number.isInteger(value) && (value as number) > 0 && (value as number) <= highestLimits.valueBytesMax,
-    is: `an integer from 1 to ${highestLimits.valueBytesMax} (bytes)`,
+    expected: `an integer from 1 to ${highestLimits.valueBytesMax} (bytes)`,
   },
   memoryShare: {
-    isGood: (value) => typeof value === 'number' && value > 0 && value <= memoryShareMax,
-    is: `a number greater than 0 and at most ${memoryShareMax}`,
+    isValid: (value) => typeof value === 'number' && value > 0 && value <= memoryShareMax,
+    expected: `a number greater than 0 and at most ${memoryShareMax}`,
   },
 }
 const cacheName = /^[a-z0-9][a-z0-9_-]{0,63}$/
@@ -55,25 +55,30 @@ export function readCaches(json: string): Caches {
   try {
     parsed = JSON.parse(json)
   } catch (error) {
-    throw bad(`invalid JSON: ${(error as Error).message}`)
+    throw invalidCaches(`invalid JSON: ${(error as Error).message}`)
   }
-  if (!isObject(parsed)) throw bad('must be an object like {"pages":{"ttlMs":60000}}')
+  if (!isObject(parsed)) throw invalidCaches('must be an object like {"pages":{"ttlMs":60000}}')
   let shares = 0
   for (const [name, settings] of Object.entries(parsed)) {
     if (!cacheName.test(name))
-      throw bad(
+      throw invalidCaches(
         `${JSON.stringify(name)} is not a valid cache name; use 1 to 64 lowercase letters, digits, "_" or "-", starting with a letter or digit`,
       )
-    if (!isObject(settings)) throw bad(`${name} must be an object like {"ttlMs":60000}`)
+    if (!isObject(settings)) throw invalidCaches(`${name} must be an object like {"ttlMs":60000}`)
     for (const [field, value] of Object.entries(settings)) {
       const rule = Object.hasOwn(fields, field) ? fields[field as keyof CacheSettings] : undefined
       if (rule === undefined)
-        throw bad(`${name}.${field} is not a known setting; valid settings are ${Object.keys(fields).join(', ')}`)
-      if (!rule.isGood(value)) throw bad(`${name}.${field} is ${JSON.stringify(value)}, but must be ${rule.is}`)
+        throw invalidCaches(
+          `${name}.${field} is not a known setting; valid settings are ${Object.keys(fields).join(', ')}`,
+        )
+      if (!rule.isValid(value))
+        throw invalidCaches(`${name}.${field} is ${JSON.stringify(value)}, but must be ${rule.expected}`)
     }
     shares += (settings as CacheSettings).memoryShare ?? 0
     if (shares > memoryShareMax)
-      throw bad(`${name}.memoryShare brings the sum of all memory shares above the maximum of ${memoryShareMax}`)
+      throw invalidCaches(
+        `${name}.memoryShare brings the sum of all memory shares above the maximum of ${memoryShareMax}`,
+      )
   }
   return new Map(Object.entries(parsed as Record<string, CacheSettings>))
 }
@@ -93,7 +98,7 @@ export function limitsOf(caches: Caches): Limits {
  * Applies a cache's value size limit and default TTL to a client's write, and returns the modified command. Throws
  * RINGHOLD_VALUE_TOO_LARGE.
  */
-export function keepTo(caches: Caches, command: CommandView): CommandView {
+export function applyCacheSettings(caches: Caches, command: CommandView): CommandView {
   const settings = caches.size === 0 ? undefined : caches.get(command.cache)
   const { type, value, cache } = command
   const valueBytesMax = settings?.valueBytesMax ?? defaultLimits.valueBytesMax
@@ -113,6 +118,6 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-function bad(detail: string): RingholdError {
+function invalidCaches(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_CONFIG', { detail: `RINGHOLD_CACHES: ${detail}` })
 }

@@ -16,7 +16,7 @@ export interface CertificateFiles {
 export class Certificates {
   readonly files: WatchedFiles
   #options: SecureContextOptions = {}
-  readonly #users = new Set<() => void>()
+  readonly #listeners = new Set<() => void>()
 
   /** Throws RINGHOLD_BAD_CONFIG if a file is unreadable or the key does not match the certificate. */
   constructor({ cert, key, ca }: CertificateFiles) {
@@ -28,7 +28,7 @@ export class Certificates {
         // Throws if the key does not match the certificate, which happens when only one file has been renewed so far.
         createSecureContext(options)
         this.#options = options
-        for (const change of this.#users) change()
+        for (const listener of this.#listeners) listener()
       },
     })
   }
@@ -39,7 +39,7 @@ export class Certificates {
   }
 
   /** Registers a listener that is called after each certificate reload. */
-  onChange(change: () => void): void {
-    this.#users.add(change)
+  onChange(listener: () => void): void {
+    this.#listeners.add(listener)
   }
 }

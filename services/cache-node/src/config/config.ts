@@ -12,7 +12,7 @@ import { readSecrets } from '../peers/keyring.ts'
 import { bytesMaxMin } from '../store/byte-store.ts'
 import { type Caches, readCaches } from './caches.ts'
 import type { CertificateFiles } from './certificates.ts'
-import { isServiceVariable } from './service-variables.ts'
+import { isServiceVariable } from './container.ts'
 
 const port = { minimum: 0, maximum: 65_535 }
 const namePattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
@@ -161,7 +161,12 @@ const defaults = Object.fromEntries(
 )
 
 /** Variables that belong to other Ringhold programs. The node ignores them instead of rejecting them as unknown. */
-const variablesOfOthers = new Set(['RINGHOLD_ADDRESS_MAP', 'RINGHOLD_NODES', 'RINGHOLD_STATE_DIR', 'RINGHOLD_TOKEN'])
+const otherProgramsVariables = new Set([
+  'RINGHOLD_ADDRESS_MAP',
+  'RINGHOLD_NODES',
+  'RINGHOLD_STATE_DIR',
+  'RINGHOLD_TOKEN',
+])
 
 /** A node's TLS settings. */
 export interface TlsConfig extends CertificateFiles {
@@ -213,7 +218,7 @@ export interface NodeConfig {
  * Parses the configuration from environment variables. Throws RINGHOLD_BAD_CONFIG, naming the first invalid variable.
  */
 export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
-  const values = checked(ownvariables(environment))
+  const values = validate(nodeVariables(environment))
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
     throw badConfig(
@@ -257,10 +262,10 @@ export function nameOfHost(host: string): string {
  * Returns the node's own variables, and throws on unknown ones. Empty values count as unset, because Compose files and
  * shells pass unset variables as empty strings.
  */
-function ownvariables(environment: NodeJS.ProcessEnv): Record<string, string> {
+function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   const own: Record<string, string> = {}
   for (const [name, value] of Object.entries(environment)) {
-    if (!name.startsWith('RINGHOLD_') || variablesOfOthers.has(name)) continue
+    if (!name.startsWith('RINGHOLD_') || otherProgramsVariables.has(name)) continue
     if (isServiceVariable(name, value)) continue
     if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}`)
     if (value) own[name] = value
@@ -269,17 +274,17 @@ function ownvariables(environment: NodeJS.ProcessEnv): Record<string, string> {
 }
 
 /** Converts numeric variables to numbers, adds the defaults and validates the result against the schema. */
-function checked(texts: Record<string, string>): Static<typeof variables> {
-  const values = Object.entries(texts).map(([name, text]) => {
+function validate(strings: Record<string, string>): Static<typeof variables> {
+  const values = Object.entries(strings).map(([name, text]) => {
     const isNumber = 'minimum' in variables.properties[name as VariableName] && !Number.isNaN(Number(text))
     return [name, isNumber ? Number(text) : text]
   })
-  const whole = { ...defaults, ...Object.fromEntries(values) }
-  const [, [error]] = Errors(variables, whole)
-  if (error === undefined) return whole as Static<typeof variables>
+  const withDefaults = { ...defaults, ...Object.fromEntries(values) }
+  const [, [error]] = Errors(variables, withDefaults)
+  if (error === undefined) return withDefaults as Static<typeof variables>
   const name = error.instancePath.slice(1) as VariableName
   const { description } = variables.properties[name] as { description?: string }
-  throw badConfig(`${name}=${texts[name]} ${error.message} (${description})`)
+  throw badConfig(`${name}=${strings[name]} ${error.message} (${description})`)
 }
 
 function listOf(text: string): string[] {
@@ -296,8 +301,8 @@ function seedsOf(text: string, scheme: 'http' | 'https'): string[] {
 function baseUrl(variable: string, text: string | undefined): string | undefined {
   if (text === undefined) return undefined
   const url = URL.canParse(text) ? new URL(text) : undefined
-  const isOfHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
-  const isBase = isOfHttp && url.pathname === '/' && url.search === '' && url.hash === ''
+  const isHttp = url?.protocol === 'http:' || url?.protocol === 'https:'
+  const isBase = isHttp && url.pathname === '/' && url.search === '' && url.hash === ''
   if (isBase && url.username === '' && url.password === '') return url.origin
   throw badConfig(
     `${variable}: ${text} is not a valid address; use http://host:port or https://host:port, without a path, query or credentials`,

@@ -8,10 +8,10 @@
  * The limit is per type, so a burst of one type never pushes out events of another. An event ID is a random prefix,
  * chosen at start-up, followed by a sequence number, so subscribers can detect both gaps and restarts.
  */
-import type { NodeEvent } from './node-event.ts'
+import type { Status } from '@ringhold/sdk/membership'
 
 /** The maximum number of retained events of each type. */
-export const keptMax = 128
+export const retainedMax = 128
 
 /** An event with its ID, its timestamp and the name of the node that observed it. */
 export type LoggedEvent = NodeEvent & { readonly id: string; readonly time: string; readonly node: string }
@@ -24,17 +24,17 @@ export interface EventLogOptions {
   readonly time: () => string
 }
 
-type Follower = (event: LoggedEvent) => void
+type Subscriber = (event: LoggedEvent) => void
 
-interface Kept {
+interface RetainedEvent {
   readonly number: number
   readonly event: LoggedEvent
 }
 
 export class EventLog {
   readonly #options: EventLogOptions
-  readonly #kept = new Map<NodeEvent['type'], Kept[]>()
-  readonly #followers = new Set<Follower>()
+  readonly #retained = new Map<NodeEvent['type'], RetainedEvent[]>()
+  readonly #subscribers = new Set<Subscriber>()
   #count = 0
 
   constructor(options: EventLogOptions) {
@@ -45,11 +45,11 @@ export class EventLog {
     const { node, start, time } = this.#options
     const number = ++this.#count
     const logged = { id: `${start}-${number}`, time: time(), node, ...event }
-    const kept = this.#kept.get(event.type) ?? []
-    kept.push({ number, event: logged })
-    if (kept.length > keptMax) kept.shift()
-    this.#kept.set(event.type, kept)
-    for (const follower of this.#followers) follower(logged)
+    const retained = this.#retained.get(event.type) ?? []
+    retained.push({ number, event: logged })
+    if (retained.length > retainedMax) retained.shift()
+    this.#retained.set(event.type, retained)
+    for (const subscriber of this.#subscribers) subscriber(logged)
   }
 
   /**
@@ -58,13 +58,36 @@ export class EventLog {
   since(id: string | undefined): LoggedEvent[] {
     const [start, number] = id?.split('-') ?? []
     const last = start === this.#options.start ? Number(number) : 0
-    const later = [...this.#kept.values()].flat().filter((kept) => !(kept.number <= last))
+    const later = [...this.#retained.values()].flat().filter((retained) => !(retained.number <= last))
     return later.sort((a, b) => a.number - b.number).map(({ event }) => event)
   }
 
   /** Subscribes to all future events, and returns a function that unsubscribes. */
-  follow(follower: Follower): () => void {
-    this.#followers.add(follower)
-    return () => this.#followers.delete(follower)
+  follow(subscriber: Subscriber): () => void {
+    this.#subscribers.add(subscriber)
+    return () => this.#subscribers.delete(subscriber)
   }
 }
+
+/** The state of a prolonged activity, such as rebalancing, which is reported once at its start and once at its end. */
+export type BurstState =
+  | { readonly state: 'begun' }
+  | { readonly state: 'done'; readonly entries: number; readonly ms: number }
+
+/** A change to the fleet or to the cached entries, as observed by one node. */
+export type NodeEvent =
+  | {
+      readonly type: 'member'
+      readonly name: string
+      readonly url: string
+      /** The member's new status. `forgotten` means that it was removed from the member list. */
+      readonly status: Status | 'forgotten'
+      readonly incarnation: number
+    }
+  /** The ring changed. `members` counts the nodes on it, and `tokens` the ring tokens assigned to this node. */
+  | { readonly type: 'ring'; readonly ring: string; readonly members: number; readonly tokens: number }
+  /** The node is fetching entries from other nodes. */
+  | ({ readonly type: 'move' } & BurstState)
+  | ({ readonly type: 'evictions' } & BurstState)
+  /** An invalidation. `tags` is the number of invalidated tags, and is absent if the whole cache was cleared. */
+  | { readonly type: 'cut'; readonly cache: string; readonly tags?: number }

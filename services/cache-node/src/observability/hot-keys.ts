@@ -10,6 +10,9 @@
  * longer hot fade out.
  */
 
+import type { ByteCommand } from '@ringhold/sdk/protocol'
+import { Histogram } from './histogram.ts'
+
 /** A hot key, with a lower bound for the number of commands per second that it receives. */
 export interface HotKey {
   readonly cache: string
@@ -26,7 +29,7 @@ interface Counter {
 
 const countersMax = 256
 /** The number of samples within one tick (half a second) after which the sampling rate is halved. */
-const notedMax = 100
+const samplesPerTickMax = 100
 const halveEveryMs = 10_000
 /** A key must receive at least this fraction of all commands to count as hot. */
 const shareMin = 0.01
@@ -37,10 +40,10 @@ export class HotKeys {
   readonly #random: () => number
   readonly #counters = new Map<string, Counter>()
   /** The sampling interval: on average, one in this many commands is sampled. */
-  #every = 1
+  #interval = 1
   /** The number of commands until the next sample. */
-  #left = 1
-  #noted = 0
+  #untilNextSample = 1
+  #samples = 0
   #total = 0
   /** A lower bound for the smallest counter, which lets the search for that counter stop early. */
   #least = 0
@@ -59,18 +62,18 @@ export class HotKeys {
    * it. This is cheap enough to call for every command.
    */
   next(): number {
-    if (--this.#left > 0) return 0
-    const every = this.#every
+    if (--this.#untilNextSample > 0) return 0
+    const every = this.#interval
     // Randomize the interval, because sampling every nth command would be biased when clients cycle through their keys.
-    this.#left = 1 + Math.floor(this.#random() * (2 * every - 1))
-    if (++this.#noted >= notedMax) {
-      this.#noted = 0
-      this.#every = 2 * every
+    this.#untilNextSample = 1 + Math.floor(this.#random() * (2 * every - 1))
+    if (++this.#samples >= samplesPerTickMax) {
+      this.#samples = 0
+      this.#interval = 2 * every
     }
     return every
   }
 
-  note(cache: string, key: string, weight: number): void {
+  record(cache: string, key: string, weight: number): void {
     this.#total += weight
     // Cache names cannot contain a slash, so this ID is unambiguous.
     const id = `${cache}/${key}`
@@ -89,12 +92,12 @@ export class HotKeys {
   }
 
   /** Adapts the sampling rate and decays the counts. Call it twice per second. */
-  look(now: number): void {
-    if (this.#noted < notedMax / 4 && this.#every > 1) {
-      this.#every /= 2
-      this.#left = Math.min(this.#left, this.#every)
+  tick(now: number): void {
+    if (this.#samples < samplesPerTickMax / 4 && this.#interval > 1) {
+      this.#interval /= 2
+      this.#untilNextSample = Math.min(this.#untilNextSample, this.#interval)
     }
-    this.#noted = 0
+    this.#samples = 0
     if (now - this.#halvedAt < halveEveryMs) return
     this.#pastMs = (this.#pastMs + now - this.#halvedAt) / 2
     this.#halvedAt = now
@@ -128,5 +131,32 @@ export class HotKeys {
     const [, { count }] = smallest as [string, Counter]
     this.#least = count
     return smallest as [string, Counter]
+  }
+}
+
+/** Derives hot keys and latency histograms from a sample of the node's commands. */
+/** Latency bucket bounds, ranging from a local cache hit to the client's default timeout. */
+const boundsSeconds = [
+  0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 2.5,
+]
+const decoder = new TextDecoder()
+
+export class CommandSamples {
+  readonly hotKeys: HotKeys
+  readonly reads = new Histogram(boundsSeconds)
+  readonly writes = new Histogram(boundsSeconds)
+
+  constructor(random: () => number, now: number) {
+    this.hotKeys = new HotKeys(random, now)
+  }
+
+  /**
+   * Records a sampled command that represents `weight` commands. Returns a callback to call with the command's duration
+   * in milliseconds.
+   */
+  record({ cache, key, type }: ByteCommand, weight: number): (ms: number) => void {
+    this.hotKeys.record(cache, decoder.decode(key), weight)
+    const histogram = type === 'get' ? this.reads : this.writes
+    return (ms) => histogram.add(ms, weight)
   }
 }

@@ -13,7 +13,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { sliceMs } from '../net/time-slice.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
-import { lendReads } from '../runtime/tuning/lent-reads.ts'
+import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
 import type { Bond } from './keyring.ts'
 import type { MessageReader, MessageWriter } from './protocol.ts'
 
@@ -73,7 +73,7 @@ export class Connection {
     this.#options = options
     this.#socket = socket
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk))
-    lendReads(socket, (chunk) => this.receiveLent(chunk))
+    useSharedReadBuffer(socket, (chunk) => this.receiveLent(chunk))
     socket.on('drain', () => {
       this.flush()
       this.#work(sliceMs)

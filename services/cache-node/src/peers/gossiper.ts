@@ -156,7 +156,7 @@ export class Gossiper {
   #now(): number {
     const { clock, membership } = this.#options
     const now = clock.now()
-    const doubtMs = clock.takeDoubt()
+    const doubtMs = clock.takeSuspectedPause()
     if (doubtMs > 0) this.#perform(membership.doubt(doubtMs, now))
     return now
   }

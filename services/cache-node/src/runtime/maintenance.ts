@@ -12,35 +12,35 @@ import type { NodeClock } from './node-clock.ts'
 import type { SharedTimer } from './shared-timer.ts'
 
 /** How often to check whether the store needs maintenance. */
-const lookIntervalMs = 100
+const pollIntervalMs = 100
 /** The maximum number of expired entries that one maintenance slice frees. */
 const sweepBudget = 2_000
-const restsPerSlice = 3
+const idleFactor = 3
 
-export type Kept = Pick<ByteStore, 'sweep' | 'cleanUp' | 'compact' | 'isFragmented'>
+export type MaintainedStore = Pick<ByteStore, 'sweep' | 'cleanUp' | 'compact' | 'isFragmented'>
 
-export class Upkeep {
-  readonly #store: Kept
+export class Maintenance {
+  readonly #store: MaintainedStore
   readonly #timer: Pick<SharedTimer, 'every'>
   readonly #clock: Pick<NodeClock, 'now'>
-  #stopLooking = () => {}
+  #stopPolling = () => {}
   #nextSlice: NodeJS.Timeout | undefined
-  #restsUntil = 0
+  #idleUntil = 0
 
-  constructor(store: Kept, timer: Pick<SharedTimer, 'every'>, clock: Pick<NodeClock, 'now'>) {
+  constructor(store: MaintainedStore, timer: Pick<SharedTimer, 'every'>, clock: Pick<NodeClock, 'now'>) {
     this.#store = store
     this.#timer = timer
     this.#clock = clock
   }
 
   start(): void {
-    this.#stopLooking = this.#timer.every(lookIntervalMs, () => {
-      if (this.#clock.now() >= this.#restsUntil) this.#work()
+    this.#stopPolling = this.#timer.every(pollIntervalMs, () => {
+      if (this.#clock.now() >= this.#idleUntil) this.#work()
     })
   }
 
   stop(): void {
-    this.#stopLooking()
+    this.#stopPolling()
     clearTimeout(this.#nextSlice)
   }
 
@@ -49,9 +49,9 @@ export class Upkeep {
     const begunAt = this.#clock.now()
     const hasMore = this.#slice(begunAt)
     const endedAt = this.#clock.now()
-    const restMs = restsPerSlice * (endedAt - begunAt)
-    this.#restsUntil = endedAt + restMs
-    if (hasMore) this.#nextSlice = setTimeout(() => this.#work(), restMs)
+    const idleMs = idleFactor * (endedAt - begunAt)
+    this.#idleUntil = endedAt + idleMs
+    if (hasMore) this.#nextSlice = setTimeout(() => this.#work(), idleMs)
   }
 
   /** Runs one slice of maintenance, and returns whether more work may be pending. */

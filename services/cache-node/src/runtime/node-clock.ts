@@ -19,14 +19,14 @@ export interface ClockSources {
 }
 
 /** The minimum interval between reads of the wall clock, because one read costs as much as a key lookup. */
-const lookEveryMs = 1
+const compareEveryMs = 1
 /**
  * Smaller clock jumps are ignored: time synchronization makes small corrections, and peers do not declare a node dead
  * after so short a pause.
  */
 const gapMsMin = 1_000
 
-const clocksOfMachine: ClockSources = {
+const systemClocks: ClockSources = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   uptimeMs: () => 1_000 * uptime(),
@@ -34,19 +34,19 @@ const clocksOfMachine: ClockSources = {
 
 export class NodeClock {
   readonly #sources: ClockSources
-  #lookedAt: number
+  #comparedAt: number
   /** The offsets of the wall clock and the system uptime from the monotonic clock. */
   #wallLeadMs: number
   #uptimeLeadMs: number
   #addedMs = 0
   /** The length of a suspected pause that only the wall clock shows. It is not included in `now()`. */
-  doubtMs = 0
+  suspectedPauseMs = 0
 
-  constructor(sources: ClockSources = clocksOfMachine) {
+  constructor(sources: ClockSources = systemClocks) {
     this.#sources = sources
-    this.#lookedAt = sources.monotonicMs()
-    this.#wallLeadMs = sources.wallMs() - this.#lookedAt
-    this.#uptimeLeadMs = sources.uptimeMs() - this.#lookedAt
+    this.#comparedAt = sources.monotonicMs()
+    this.#wallLeadMs = sources.wallMs() - this.#comparedAt
+    this.#uptimeLeadMs = sources.uptimeMs() - this.#comparedAt
   }
 
   now(): number {
@@ -55,14 +55,14 @@ export class NodeClock {
 
   /** Converts a fresh reading of the monotonic clock to this clock's time. */
   at(monotonicMs: number): number {
-    if (monotonicMs - this.#lookedAt >= lookEveryMs) this.#look(monotonicMs)
+    if (monotonicMs - this.#comparedAt >= compareEveryMs) this.#detectPause(monotonicMs)
     return monotonicMs + this.#addedMs
   }
 
   /** Returns the length of the suspected pause and resets it to 0. The caller must verify the pause with the peers. */
-  takeDoubt(): number {
-    const ms = this.doubtMs
-    this.doubtMs = 0
+  takeSuspectedPause(): number {
+    const ms = this.suspectedPauseMs
+    this.suspectedPauseMs = 0
     return ms
   }
 
@@ -71,9 +71,9 @@ export class NodeClock {
     this.#addedMs += ms
   }
 
-  #look(monotonicMs: number): void {
+  #detectPause(monotonicMs: number): void {
     const { monotonicMs: monotonic, wallMs, uptimeMs } = this.#sources
-    this.#lookedAt = monotonicMs
+    this.#comparedAt = monotonicMs
     let leadMs = wallMs() - monotonicMs
     // The process may have been paused between the two clock reads, so read both again.
     if (Math.abs(leadMs - this.#wallLeadMs) >= gapMsMin) leadMs = wallMs() - monotonic()
@@ -87,7 +87,7 @@ export class NodeClock {
       this.#uptimeLeadMs = uptimeLeadMs
       this.#addedMs += sleptMs
     }
-    const doubtMs = gapMs - (isSleep ? sleptMs : 0)
-    if (doubtMs >= gapMsMin) this.doubtMs += doubtMs
+    const suspectedPauseMs = gapMs - (isSleep ? sleptMs : 0)
+    if (suspectedPauseMs >= gapMsMin) this.suspectedPauseMs += suspectedPauseMs
   }
 }

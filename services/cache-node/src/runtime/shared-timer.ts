@@ -10,7 +10,7 @@
 import { Histogram } from '../observability/histogram.ts'
 
 /** The interval between ticks, in milliseconds. */
-export const beatMs = 100
+export const tickMs = 100
 
 /** A tick that is `behindMs` late marks the event loop as lagging for the next `behindForMs`. */
 const behindMs = 100
@@ -19,18 +19,18 @@ const behindForMs = 5_000
 /** Histogram bucket bounds for event-loop delay, in seconds. */
 const delayBounds = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5]
 
-interface Part {
-  readonly everyBeats: number
-  readonly play: () => void
+interface PeriodicTask {
+  readonly everyTicks: number
+  readonly run: () => void
 }
 
 export class SharedTimer {
   /** Event-loop delay, measured as how late each tick fires. */
   readonly delays = new Histogram(delayBounds)
-  readonly #parts = new Set<Part>()
-  #beats = 0
+  readonly #tasks = new Set<PeriodicTask>()
+  #ticks = 0
   #timer: NodeJS.Timeout | undefined
-  #beatAt = 0
+  #tickAt = 0
   #lateAt = Number.NEGATIVE_INFINITY
 
   /**
@@ -39,8 +39,8 @@ export class SharedTimer {
    */
   get isBehind(): boolean {
     // Sockets may be read before the overdue tick fires, so also check whether a tick is overdue right now.
-    const isLate = this.#timer !== undefined && performance.now() - this.#beatAt >= beatMs + behindMs
-    return isLate || this.#beatAt - this.#lateAt < behindForMs
+    const isLate = this.#timer !== undefined && performance.now() - this.#tickAt >= tickMs + behindMs
+    return isLate || this.#tickAt - this.#lateAt < behindForMs
   }
 
   /**
@@ -48,28 +48,28 @@ export class SharedTimer {
    * Tasks with the same interval share their ticks, so the first call may come early. The timer keeps the process alive
    * until all tasks are cancelled.
    */
-  every(ms: number, play: () => void): () => void {
-    const part = { everyBeats: Math.max(1, Math.round(ms / beatMs)), play }
-    this.#parts.add(part)
+  every(ms: number, run: () => void): () => void {
+    const task: PeriodicTask = { everyTicks: Math.max(1, Math.round(ms / tickMs)), run }
+    this.#tasks.add(task)
     if (this.#timer === undefined) {
-      this.#beatAt = performance.now()
-      this.#timer = setInterval(() => this.#beat(), beatMs)
+      this.#tickAt = performance.now()
+      this.#timer = setInterval(() => this.#tick(), tickMs)
     }
     return () => {
-      this.#parts.delete(part)
-      if (this.#parts.size > 0) return
+      this.#tasks.delete(task)
+      if (this.#tasks.size > 0) return
       clearInterval(this.#timer)
       this.#timer = undefined
     }
   }
 
-  #beat(): void {
-    this.#beats++
+  #tick(): void {
+    this.#ticks++
     const now = performance.now()
-    const delayMs = Math.max(0, now - this.#beatAt - beatMs)
+    const delayMs = Math.max(0, now - this.#tickAt - tickMs)
     this.delays.add(delayMs)
-    this.#beatAt = now
+    this.#tickAt = now
     if (delayMs >= behindMs) this.#lateAt = now
-    for (const { everyBeats, play } of this.#parts) if (this.#beats % everyBeats === 0) play()
+    for (const { everyTicks: everyBeats, run: play } of this.#tasks) if (this.#ticks % everyBeats === 0) play()
   }
 }

@@ -3,6 +3,8 @@
  * fleet by the replication engine, and has a cursor for the next page. A cursor is valid on any node, even after nodes
  * join or leave. Its format is `<ring token>` or `<ring token>.<last key in base64url>`.
  */
+
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import {
   type ByteCommand,
   CommandView,
@@ -18,7 +20,6 @@ import type { InvalidationRequest } from '../replication/invalidation/invalidati
 import type { Origin } from '../replication/ownership/decide.ts'
 import type { ScanPosition } from '../replication/wire/messages.ts'
 import { tagHash } from '../store/tag-log.ts'
-import { PageQueue } from './page-queue.ts'
 
 export interface ScansOptions {
   readonly copies: ReplicationEngine
@@ -63,8 +64,8 @@ const keysDefault = 1_000
  * How long a page is retried while a node does not answer, which is long enough to detect a dead node, and the delay
  * between attempts.
  */
-const patienceMs = 3_000
-const pauseMs = 50
+const retryTimeoutMs = 3_000
+const retryDelayMs = 50
 
 export class Scans {
   readonly #options: ScansOptions
@@ -78,8 +79,8 @@ export class Scans {
   async keys({ cache, prefix = '', limit = keysDefault, cursor }: KeysRequest, caller?: Requester): Promise<KeysPage> {
     checkCacheName(cache)
     if (!Number.isInteger(limit) || limit < 1 || limit > keysMax)
-      throw bad(`the page limit must be an integer from 1 to ${keysMax}, not ${limit}`)
-    const from = cursor === undefined ? { token: 0, after: undefined } : placeOf(cursor)
+      throw badRequest(`the page limit must be an integer from 1 to ${keysMax}, not ${limit}`)
+    const from = cursor === undefined ? { token: 0, after: undefined } : parseCursor(cursor)
     const { keys, next } = await this.#page({ cache, prefix: Buffer.from(prefix), from, keysMax: limit }, { caller })
     return { keys: keys.map(textOf), cursor: next && cursorOf(next) }
   }
@@ -101,7 +102,7 @@ export class Scans {
   async clear(what: Selection, caller?: Requester): Promise<void> {
     const { cache, prefix } = what
     const { execute } = this.#options
-    if (prefix === undefined) return this.#cut({ cache }, caller)
+    if (prefix === undefined) return this.#invalidate({ cache }, caller)
     const remove = async (key: Uint8Array) => {
       const command = CommandView.of({ type: 'delete', cache, key })
       command.caller = caller
@@ -113,13 +114,13 @@ export class Scans {
   /** Deletes all entries of a cache that have at least one of the tags. */
   async invalidate(cache: string, tags: readonly string[], caller?: Requester): Promise<void> {
     if (tags.length === 0) throw new RingholdError('RINGHOLD_BAD_OPTION', { detail: 'at least one tag is required' })
-    return this.#cut({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) }, caller)
+    return this.#invalidate({ cache, tags: tags.map((tag) => tagHash(encodeTag(tag))) }, caller)
   }
 
-  #cut(what: InvalidationRequest, caller: Requester): Promise<void> {
+  #invalidate(what: InvalidationRequest, caller: Requester): Promise<void> {
     const { copies, moment, onEffects } = this.#options
     checkCacheName(what.cache)
-    checkWaiting(caller)
+    checkConnected(caller)
     return new Promise((resolve, reject) => {
       copies.invalidate({ ...what, caller }, moment(), (error) => (error === undefined ? resolve() : reject(error)))
       onEffects()
@@ -139,7 +140,7 @@ export class Scans {
     let startedAt: number | undefined
     for (;;) {
       const page = await this.#queue.run(request.cache, async () => {
-        checkWaiting(caller)
+        checkConnected(caller)
         startedAt ??= moment().now
         const found = await new Promise<ScanPage | RingholdError>((resolve) => {
           copies.scan(request, moment(), resolve)
@@ -150,9 +151,9 @@ export class Scans {
         return found
       })
       if (page.next === undefined || page.keys.length > 0 || page.next.token > request.from.token) return page
-      if (moment().now - (startedAt as number) > patienceMs)
+      if (moment().now - (startedAt as number) > retryTimeoutMs)
         throw new RingholdError('RINGHOLD_RING_UNSETTLED', { retryAfterMs: 1_000 })
-      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
     }
   }
 }
@@ -161,7 +162,7 @@ export class Scans {
  * Throws if the client has disconnected. It may have retried on another node and written new entries since, which this
  * request must not delete.
  */
-function checkWaiting(caller: Requester): void {
+function checkConnected(caller: Requester): void {
   if (caller?.destroyed) throw new RingholdError('RINGHOLD_TIMEOUT', { detail: 'the client disconnected' })
 }
 
@@ -173,16 +174,61 @@ function cursorOf({ token, after }: ScanPosition): string {
   return after === undefined ? String(token) : `${token}.${Buffer.from(after).toString('base64url')}`
 }
 
-function placeOf(cursor: string): ScanPosition {
+function parseCursor(cursor: string): ScanPosition {
   const [, token, after] = /^(\d{1,5})(?:\.([\w-]+))?$/.exec(cursor) ?? []
-  const place = {
+  const position = {
     token: Number(token ?? tokenCount),
     after: after === undefined ? undefined : Buffer.from(after, 'base64url'),
   }
-  if (place.token < tokenCount && (place.after?.length ?? 0) <= defaultLimits.keyBytesMax) return place
-  throw bad(`invalid cursor ${JSON.stringify(cursor)}; pass the cursor of the previous page unchanged`)
+  if (position.token < tokenCount && (position.after?.length ?? 0) <= defaultLimits.keyBytesMax) return position
+  throw badRequest(`invalid cursor ${JSON.stringify(cursor)}; pass the cursor of the previous page unchanged`)
 }
 
-function bad(detail: string): RingholdError {
+function badRequest(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_REQUEST', { detail })
+}
+
+export const activePagesMax = 4
+
+/**
+ * Limits how many pages of scans a node works on at once, which bounds the memory for their keys and the deletes that
+ * `clear` with a prefix has in flight. Further pages wait and are never refused. Caches are served round-robin, so many
+ * scans of one cache do not starve a scan of another.
+ */
+export class PageQueue {
+  /** The waiting pages of each cache. The first cache is served next. */
+  readonly #waiting = new Map<string, (() => void)[]>()
+  #active = 0
+
+  /** Runs `work` when a slot is free, and returns its result. */
+  async run<Result>(cache: string, work: () => Promise<Result>): Promise<Result> {
+    if (this.#active < activePagesMax) this.#active++
+    else await new Promise<void>((start) => this.#enqueue(cache, start))
+    try {
+      // A single node finds a page without any I/O, so a long scan would otherwise block the event loop until its end.
+      await nextIteration()
+      return await work()
+    } finally {
+      this.#startNext()
+    }
+  }
+
+  #enqueue(cache: string, start: () => void): void {
+    const queue = this.#waiting.get(cache)
+    if (queue === undefined) this.#waiting.set(cache, [start])
+    else queue.push(start)
+  }
+
+  #startNext(): void {
+    const [next] = this.#waiting
+    if (next === undefined) {
+      this.#active--
+      return
+    }
+    const [cache, queue] = next
+    const start = queue.shift() as () => void
+    this.#waiting.delete(cache)
+    if (queue.length > 0) this.#waiting.set(cache, queue)
+    start()
+  }
 }

@@ -1,7 +1,7 @@
 /** Runs a binary protocol session over an upgraded socket. */
 import type { Duplex } from 'node:stream'
 import type { LoopCounter } from '../net/time-slice.ts'
-import { lendReads } from '../runtime/tuning/lent-reads.ts'
+import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
 import type { SessionHandler } from './handler.ts'
 import type { SessionTransport } from './session.ts'
 import { Session } from './session.ts'
@@ -47,7 +47,7 @@ export class CommandStream implements SessionTransport {
       this.#receivedMs = this.#now()
       this.session.receive(chunk)
     })
-    lendReads(socket, (chunk) => {
+    useSharedReadBuffer(socket, (chunk) => {
       this.#receivedMs = this.#now()
       this.session.receiveBorrowed(chunk)
     })

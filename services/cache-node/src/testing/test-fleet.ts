@@ -24,16 +24,21 @@ export interface TestFleetOptions {
 }
 
 /** The default configuration of a test node: free ports, little memory and no logging. */
-const usual = { RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0', RINGHOLD_MEMORY: '64MiB', RINGHOLD_LOG_LEVEL: 'silent' }
+const defaultEnv = {
+  RINGHOLD_PORT: '0',
+  RINGHOLD_PEER_PORT: '0',
+  RINGHOLD_MEMORY: '64MiB',
+  RINGHOLD_LOG_LEVEL: 'silent',
+}
 const nodesMax = 16
 /** How long to wait for all nodes to agree on membership. It is generous, so that a slow machine does not reach it. */
-const agreeMsMax = 60_000
+const convergeMsMax = 60_000
 
 interface Thread {
   readonly worker: Worker
   readonly urls: { readonly client: string; readonly peer: string }
   /** The shared memory on which a frozen node's thread blocks. Undefined unless the node is frozen. */
-  gate?: Int32Array | undefined
+  latch?: Int32Array | undefined
 }
 
 /**
@@ -91,16 +96,16 @@ export class TestFleet {
     if (this.#threads.has(name) || this.#starting.has(name)) throw badOption(`${name} is already running`)
     this.#starting.add(name)
     const seeds = [...this.#threads.values()].map(({ urls }) => urls.peer).join()
-    const env = { ...usual, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
+    const env = { ...defaultEnv, ...this.#env, RINGHOLD_NAME: name, RINGHOLD_SEEDS: seeds }
     // Clear `execArgv` so that the nodes do not inherit the test runner's loader hooks.
     const worker = new Worker(new URL('./thread.js', import.meta.url), { env, execArgv: [] })
     try {
-      const urls = (await answerOf(worker)) as Thread['urls']
+      const urls = (await nextMessage(worker)) as Thread['urls']
       this.#threads.set(name, { worker, urls })
     } finally {
       this.#starting.delete(name)
     }
-    await this.#agreed()
+    await this.#waitForConvergence()
   }
 
   /** Terminates a node immediately, like SIGKILL. Its peers are not notified, and its data is lost. */
@@ -113,19 +118,19 @@ export class TestFleet {
   /** Pauses a node until `thaw` is called, like SIGSTOP. It still accepts connections, but does not answer. */
   async freeze(name: string): Promise<void> {
     const thread = this.#thread(name)
-    if (thread.gate) return
-    thread.gate = new Int32Array(new SharedArrayBuffer(4))
-    thread.worker.postMessage(thread.gate)
-    await answerOf(thread.worker)
+    if (thread.latch) return
+    thread.latch = new Int32Array(new SharedArrayBuffer(4))
+    thread.worker.postMessage(thread.latch)
+    await nextMessage(thread.worker)
   }
 
   /** Resumes a frozen node, like SIGCONT. Does nothing if the node is not frozen. */
   thaw(name: string): void {
     const thread = this.#thread(name)
-    if (!thread.gate) return
-    Atomics.store(thread.gate, 0, 1)
-    Atomics.notify(thread.gate, 0)
-    thread.gate = undefined
+    if (!thread.latch) return
+    Atomics.store(thread.latch, 0, 1)
+    Atomics.notify(thread.latch, 0)
+    thread.latch = undefined
   }
 
   /** Terminates all nodes. */
@@ -150,25 +155,25 @@ export class TestFleet {
    * Resolves when every unfrozen node has exactly the running nodes on its ring and has synced its replicas. After
    * that, any single node can be killed safely.
    */
-  async #agreed(): Promise<void> {
-    const endMs = performance.now() + agreeMsMax
-    while (!(await this.#isAgreed())) {
+  async #waitForConvergence(): Promise<void> {
+    const endMs = performance.now() + convergeMsMax
+    while (!(await this.#hasConverged())) {
       if (performance.now() > endMs)
         throw new RingholdError('RINGHOLD_TIMEOUT', {
-          detail: `the nodes of the test fleet did not converge within ${agreeMsMax} ms`,
+          detail: `the nodes of the test fleet did not converge within ${convergeMsMax} ms`,
         })
       await pause(5)
     }
   }
 
-  async #isAgreed(): Promise<boolean> {
+  async #hasConverged(): Promise<boolean> {
     const names = [...this.#threads.keys()].sort().join()
-    const awake = [...this.#threads.values()].filter(({ gate }) => !gate)
-    return (await Promise.all(awake.map(({ urls }) => isSettled(urls.client, names)))).every(Boolean)
+    const awake = [...this.#threads.values()].filter(({ latch: gate }) => !gate)
+    return (await Promise.all(awake.map(({ urls }) => hasNodeConverged(urls.client, names)))).every(Boolean)
   }
 }
 
-async function isSettled(url: string, names: string): Promise<boolean> {
+async function hasNodeConverged(url: string, names: string): Promise<boolean> {
   const { members } = (await (await fetch(`${url}/v1/topology`)).json()) as Partial<Topology>
   const serving = members?.filter(({ status }) => status === 'alive' || status === 'suspect') ?? []
   const found = serving.map(({ name }) => name).sort()
@@ -182,7 +187,7 @@ async function isSettled(url: string, names: string): Promise<boolean> {
  * Waits for a worker's next message, and rejects if the worker exits first. The worker keeps the process alive only
  * during this wait.
  */
-async function answerOf(worker: Worker): Promise<unknown> {
+async function nextMessage(worker: Worker): Promise<unknown> {
   worker.ref()
   const over = new AbortController()
   const ended = once(worker, 'exit', { signal: over.signal }).then(() => {

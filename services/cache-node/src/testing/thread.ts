@@ -1,9 +1,9 @@
 /** The worker thread of a test fleet node. It runs the production program, and blocks on request to imitate SIGSTOP. */
 import { parentPort } from 'node:worker_threads'
 
-parentPort?.on('message', (gate: Int32Array) => {
+parentPort?.on('message', (latch: Int32Array) => {
   parentPort?.postMessage('frozen')
-  Atomics.wait(gate, 0, 0)
+  Atomics.wait(latch, 0, 0)
 })
 // Import by URL, because main.js is bundled from this compiler output and does not exist at compile time.
 await import(new URL('../main.js', import.meta.url).href)

@@ -6,8 +6,8 @@
  * DeferredResult or a promise.
  */
 import { type ByteCommand, CommandView, KeysAhead } from '@ringhold/sdk/protocol'
-import { type Caches, keepTo } from '../../config/caches.ts'
-import type { CommandSamples } from '../../observability/command-samples.ts'
+import { applyCacheSettings, type Caches } from '../../config/caches.ts'
+import type { CommandSamples } from '../../observability/hot-keys.ts'
 import type { Store } from '../../store/store.ts'
 import type { Moment, ReplicationEngine } from '../engine.ts'
 import type { HitSink } from '../hit-sink.ts'
@@ -91,7 +91,7 @@ export class Executor implements Prefetcher {
     if (samples === undefined || weight === 0) return this.#execute(input, origin, sink, receivedAt)
     const startedAt = receivedAt ?? this.#options.now()
     const result = this.#execute(input, origin, sink, receivedAt)
-    this.#recordLatency(result, startedAt, samples.note(input, weight))
+    this.#recordLatency(result, startedAt, samples.record(input, weight))
     return result
   }
 
@@ -116,7 +116,7 @@ export class Executor implements Prefetcher {
     receivedAt: number | undefined,
   ): CommandResult | DeferredResult | undefined {
     const { engine, caches, onEffects } = this.#options
-    const command = input.type === 'get' ? input : keepTo(caches ?? noCaches, CommandView.of(input))
+    const command = input.type === 'get' ? input : applyCacheSettings(caches ?? noCaches, CommandView.of(input))
     this.#readClocks(command.type === 'get' ? receivedAt : undefined)
     const result = engine.execute(command, origin, this.#moment, this.#deferred, sink)
     if (engine.hasEffects) onEffects(result === undefined || !engine.canDeferFlush ? 'awaited' : 'unawaited')

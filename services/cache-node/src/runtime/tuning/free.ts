@@ -18,10 +18,10 @@ const bytesMin = 16_384
  * allocate enough objects to trigger garbage collection soon anyway, and typed arrays are slightly faster in a process
  * that has never detached a buffer.
  */
-const bytesPerThingMin = 2_048
+const bytesPerItemMin = 2_048
 
-const { port1: nowhere } = new MessageChannel()
-nowhere.close()
+const { port1: closedPort } = new MessageChannel()
+closedPort.close()
 
 /**
  * Frees the memory of a byte array immediately, if the array is large and spans its whole ArrayBuffer. A freed array
@@ -29,12 +29,12 @@ nowhere.close()
  */
 export function free({ byteLength, buffer }: Uint8Array): void {
   if (byteLength < bytesMin || byteLength !== buffer.byteLength || !(buffer instanceof ArrayBuffer)) return
-  nowhere.postMessage(undefined, [buffer])
+  closedPort.postMessage(undefined, [buffer])
 }
 
 /** Frees a chunk that was read from a socket and held `items` commands or records, if the items were large. */
-export function freeRead(chunk: Uint8Array, things: number): void {
-  if (chunk.length > bytesPerThingMin * things) free(chunk)
+export function freeRead(chunk: Uint8Array, items: number): void {
+  if (chunk.length > bytesPerItemMin * items) free(chunk)
 }
 
 /**

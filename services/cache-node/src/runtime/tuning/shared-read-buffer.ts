@@ -23,7 +23,7 @@ const [bufferKey, callbackKey] = ['kBuffer', 'kBufferCb'].map((name) =>
   Object.getOwnPropertySymbols(model).find(({ description }) => description === name),
 )
 
-interface Lending extends Duplex {
+interface SocketInternals extends Duplex {
   _handle?: { useUserBuffer?: (buffer: Uint8Array) => void }
   [key: symbol]: unknown
 }
@@ -32,14 +32,14 @@ interface Lending extends Duplex {
  * Passes a socket's future reads to `receive`. Each chunk is valid only until `receive` returns. Data that was read
  * earlier still arrives as 'data' events. Returns false and changes nothing if the socket cannot use the shared buffer.
  */
-export function lendReads(socket: Duplex, receive: (chunk: Uint8Array) => void): boolean {
-  const lending = socket as Lending
-  const { _handle: handle } = lending
+export function useSharedReadBuffer(socket: Duplex, receive: (chunk: Uint8Array) => void): boolean {
+  const internals = socket as SocketInternals
+  const { _handle: handle } = internals
   // TLS sockets deliver decrypted data, which does not come directly from socket reads.
   if ('encrypted' in socket) return false
   if (bufferKey === undefined || callbackKey === undefined || typeof handle?.useUserBuffer !== 'function') return false
-  lending[bufferKey] = buffer
-  lending[callbackKey] = (length: number) => {
+  internals[bufferKey] = buffer
+  internals[callbackKey] = (length: number) => {
     receive(new Uint8Array(memory, 0, length))
     return true
   }

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { type Test, test } from 'tap'
-import { lendReads } from '#node/runtime/tuning/lent-reads.js'
+import { useSharedReadBuffer } from '#node/runtime/tuning/shared-read-buffer.js'
 import { until } from '#support/until.js'
 
 /** A connection by its accepted end and the one that connected. */
@@ -29,7 +29,7 @@ function listen(socket: Socket) {
   socket.on('end', () => {
     heard.isEnded = true
   })
-  const isLent = lendReads(socket, (chunk) => {
+  const isLent = useSharedReadBuffer(socket, (chunk) => {
     heard.lent += Buffer.from(chunk).toString('latin1')
     heard.memory.add(chunk.buffer)
   })
@@ -83,7 +83,7 @@ test('a socket that is paused lends nothing until it is resumed, and its end com
 test('what is no socket lends nothing, and its data come as before', async (t) => {
   const stream = new PassThrough()
   t.equal(
-    lendReads(stream, () => t.fail('nothing is lent')),
+    useSharedReadBuffer(stream, () => t.fail('nothing is lent')),
     false,
   )
   stream.end('all')

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { Upkeep } from '#node/runtime/maintenance.js'
+import { Maintenance } from '#node/runtime/maintenance.js'
 import { SharedTimer } from '#node/runtime/shared-timer.js'
 
 const sliceMs = 4
@@ -9,7 +9,7 @@ test('upkeep rests three times as long as its slices take, however much there is
   const begunAt = performance.now()
   let slices = 0
   const isDone = new Promise<void>((resolve) => {
-    const upkeep = new Upkeep(
+    const upkeep = new Maintenance(
       {
         sweep: () => 0,
         cleanUp: () => {
@@ -38,7 +38,7 @@ test('upkeep rests three times as long as its slices take, however much there is
 test('what is left to do goes on before the next look, and ends with compaction', async (t) => {
   const done: string[] = []
   await new Promise<void>((resolve) => {
-    const upkeep = new Upkeep(
+    const upkeep = new Maintenance(
       {
         sweep: (_, budget) => (done.push('sweep') === 1 ? budget : 0),
         cleanUp: () => done.push('settle') < 4,
@@ -74,7 +74,11 @@ test('a look that comes while it rests does nothing', (t) => {
     slices++
     return false
   }
-  const upkeep = new Upkeep({ sweep: () => 0, cleanUp: () => false, compact, isFragmented: true }, timer, performance)
+  const upkeep = new Maintenance(
+    { sweep: () => 0, cleanUp: () => false, compact, isFragmented: true },
+    timer,
+    performance,
+  )
   t.teardown(() => upkeep.stop())
   upkeep.start()
   look()
