@@ -9,7 +9,7 @@ import { defaultLimits, FrameWriter, writeCommand, writeHello } from '@ringhold/
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { LoopCounter } from '#node/net/time-slice.js'
-import { newCounters } from '#node/replication/commands/counters.js'
+import { newCounters } from '#node/replication/commands/execution.js'
 import { Executor } from '#node/replication/commands/executor.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
 import { Session } from '#node/session/session.js'

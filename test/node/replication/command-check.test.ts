@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { CommandCheck } from '#node/replication/commands/command-check.js'
+import { CommandCheck } from '#node/replication/commands/execution.js'
 import { CommandView, defaultLimits } from '#sdk/protocol/index.js'
 
 test('an empty cache name or content type is rejected, even in the first command that a node checks', async (t) => {

@@ -1,7 +1,7 @@
 /** Tests when a leaving node has completed its handover and may exit. */
 import type { Status, View } from '@ringhold/sdk/membership'
 import { test } from 'tap'
-import { isHandedOver } from '#node/replication/handover.js'
+import { isHandedOver } from '#node/replication/status.js'
 
 const urls = { client: 'http://x', peer: 'http://x' }
 const viewOf = (statuses: Record<string, Status>): View =>

@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { RoundTrips } from '#node/replication/round-trips.js'
+import { RoundTrips } from '#node/replication/rpc.js'
 
 test('a timeout grows after a late reply, up to a maximum factor, and later returns to normal', async (t) => {
   const roundTrips = new RoundTrips()

@@ -4,7 +4,7 @@
  * exposes code that keeps them without copying.
  */
 import { CommandView } from '@ringhold/sdk/protocol'
-import type { ValueMemory } from '#node/replication/commands/value-memory.js'
+import type { ValueMemory } from '#node/replication/commands/write.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 

@@ -7,13 +7,11 @@ import { isGone, type View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import { Ring } from '@ringhold/sdk/ring'
 import type { HybridClock } from '../store/hybrid-clock.ts'
-import type { KeyLocation, ReadTarget, ReplicatedStore } from '../store/store.ts'
-import { rangeOf } from '../store/store.ts'
+import { type KeyLocation, type ReadTarget, type ReplicatedStore, rangeOf } from '../store/store.ts'
 import { AbsentMembers } from './absences.ts'
 import { Leases } from './commands/leases.ts'
 import { Watches } from './commands/watches.ts'
 import { DedupTable } from './dedup/dedup-table.ts'
-import type { ReplicationEffect } from './effect.ts'
 import { FloorExchange } from './floor-exchange.ts'
 import { PeerRpc } from './rpc.ts'
 import type { ReplicationSettings } from './settings.ts'
@@ -180,3 +178,28 @@ export class ReplicationContext {
     this.effects.push({ type: 'log', level, text, fields })
   }
 }
+
+/** An action that the replication engine asks the I/O layer to perform. Effects must be performed in order. */
+export type ReplicationEffect =
+  /**
+   * Send a request to the named member, and pass the result to `requestCompleted()`. The engine enforces the timeout.
+   */
+  | {
+      readonly type: 'ask'
+      readonly id: number
+      readonly to: string
+      readonly envelope: PeerEnvelope
+      readonly request: PeerRequest
+    }
+  /** Send the reply to a request that was passed to `receive()`. */
+  | { readonly type: 'answer'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
+  /** Exchange membership views with this member, because its ring differs from the local one. */
+  | { readonly type: 'suspect-ring'; readonly member: string }
+  /** Report that a whole cache, or all entries with a tag, were invalidated. */
+  | { readonly type: 'cut'; readonly cache: string; readonly isOfTag: boolean }
+  | {
+      readonly type: 'log'
+      readonly level: 'debug' | 'info' | 'warn'
+      readonly text: string
+      readonly fields: Record<string, unknown>
+    }

@@ -20,23 +20,22 @@ import { rangeOf } from '../store/store.ts'
 import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
 import { Repair } from './anti-entropy/repair.ts'
 import { Strays } from './anti-entropy/strays.ts'
-import { CommandCheck } from './commands/command-check.ts'
-import type { Counters } from './commands/counters.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/executed.ts'
-import { LocalExecution } from './commands/execution.ts'
+import type { Counters } from './commands/execution.ts'
+import { CommandCheck, LocalExecution } from './commands/execution.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
-import type { PendingCommand } from './commands/pending-command.ts'
 import { Replicas } from './commands/replicas.ts'
 import { Retries } from './commands/retries.ts'
 import { Routing } from './commands/routing.ts'
 import { Scan, type ScanPage, type ScanRequest } from './commands/scan.ts'
-import { heapMemory, type ValueMemory } from './commands/value-memory.ts'
+import type { PendingCommand } from './commands/waiting.ts'
 import { WaitingCommands } from './commands/waiting.ts'
 import type { Watches } from './commands/watches.ts'
+import { heapMemory, type ValueMemory } from './commands/write.ts'
 import { Writes } from './commands/writes.ts'
+import type { ReplicationEffect } from './context.ts'
 import { ReplicationContext } from './context.ts'
 import type { OutcomeType } from './dedup/dedup-table.ts'
-import type { ReplicationEffect } from './effect.ts'
 import type { HitSink } from './hit-sink.ts'
 import { type InvalidationRequest, Invalidator } from './invalidation/invalidations.ts'
 import { Claims } from './ownership/claims.ts'
@@ -82,8 +81,6 @@ export interface ViewChange {
   readonly ring: Ring
   /** This node's incarnation number. */
   readonly incarnation: number
-  /** Whether others may have held this node dead until it took this incarnation. Default: true. */
-  readonly mayHaveBeenDead?: boolean
 }
 
 /** Once this many records are buffered for replicas, they are sent without waiting for more. */
@@ -269,7 +266,7 @@ export class ReplicationEngine {
   }
 
   /** Applies a membership change. The caller computes the ring from the new view. */
-  viewChanged({ view, ring, incarnation, mayHaveBeenDead = true }: ViewChange, moment: Moment): ReplicationEffect[] {
+  viewChanged({ view, ring, incarnation }: ViewChange, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     const context = this.#context
     const before = context.ring
@@ -284,11 +281,12 @@ export class ReplicationEngine {
     this.#invalidator.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
-    if (isRefuted && mayHaveBeenDead) this.#releaseAll()
+    // A higher incarnation means that peers may have declared this node dead and taken over its tokens.
+    if (isRefuted) this.#releaseAll()
     if (hasRingChanged) this.#releaseProvisional(before)
-    if (hasRingChanged || (isRefuted && mayHaveBeenDead)) this.#claims.restart()
+    if (hasRingChanged || isRefuted) this.#claims.restart()
     else this.#claims.peersChanged()
-    if (isRefuted && !mayHaveBeenDead) this.#claims.claimAgain(this.#held(), 'owners')
+
     this.#data.sync.ringChanged()
     if (hasRingChanged) {
       this.#data.repair.ringChanged()

@@ -1,3 +1,6 @@
+import type { View } from '@ringhold/sdk/membership'
+import { isOnRing } from '@ringhold/sdk/protocol'
+
 /** A node's replication statistics. They appear in /v1/stats, and tell a leaving node when it may shut down. */
 export interface ReplicationStatus {
   readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
@@ -17,4 +20,23 @@ export interface ReplicationStatus {
   readonly waiting: number
   readonly repairBytesSent: number
   readonly bytesReplicated: number
+}
+
+/**
+ * Returns whether a leaving node may shut down: other nodes have taken over all its tokens and entries, or no member is
+ * left to take them. A joining member counts as a successor, because it will claim tokens as soon as it is on the ring
+ * and would otherwise start empty.
+ */
+export function isHandedOver(
+  self: string,
+  view: View,
+  replication: Pick<ReplicationStatus, 'tokens' | 'strayTokens'>,
+): boolean {
+  for (const { name, status } of view.values()) {
+    if (name === self || !(isOnRing(status) || status === 'joining')) continue
+    const { held, claiming, provisional } = replication.tokens
+    // Count strays last, because that takes a pass over all tokens while the node is still serving.
+    return held + claiming + provisional === 0 && replication.strayTokens === 0
+  }
+  return true
 }

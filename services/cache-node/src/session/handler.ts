@@ -1,7 +1,7 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { BufferPools } from '../net/buffer-pools.ts'
+import type { DeferredResult } from '../replication/commands/executed.ts'
 import type { CommandResult, Prefetcher } from '../replication/commands/executor.ts'
-import type { DeferredResult } from '../replication/commands/later.ts'
 import type { Watches } from '../replication/commands/watches.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
 import type { Origin } from '../replication/ownership/decide.ts'

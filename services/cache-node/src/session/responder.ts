@@ -20,7 +20,7 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import { tooLarge } from '../replication/commands/derive.ts'
-import { DeferredResult } from '../replication/commands/later.ts'
+import { DeferredResult } from '../replication/commands/executed.ts'
 import type { Watch } from '../replication/commands/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'

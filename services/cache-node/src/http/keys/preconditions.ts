@@ -12,8 +12,8 @@ import {
   type Version,
 } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
-import { conditionHolds } from '../../replication/commands/condition.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
+import { conditionHolds } from '../../replication/commands/write.ts'
 
 /** How often a write with a very long list of entity tags is attempted while other writes keep changing its key. */
 export const longConditionAttemptsMax = 16

@@ -8,9 +8,9 @@
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
-import { keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { CopyApplier } from '../rebalance/copy-applier.ts'
+import { keyReferenceText } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/messages.ts'
 

@@ -2,17 +2,26 @@
  * Validates, executes and counts commands on the node that coordinates their token. Reads are served straight from the
  * store, and writes go through replication (writes.ts).
  */
-import type { CommandView, Outcome } from '@ringhold/sdk/protocol'
+import {
+  type CommandView,
+  checkCacheName,
+  checkContentType,
+  checkKeyBytes,
+  checkTtlMs,
+  isUtf8,
+  type Limits,
+  type Outcome,
+  RingholdError,
+  tagsIn,
+} from '@ringhold/sdk/protocol'
 import type { AbsenceReason } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
-import type { Counters } from './counters.ts'
 import { isDeduplicated } from './derive.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './executed.ts'
 import type { LeaseResult } from './leases.ts'
-import type { PendingCommand } from './pending-command.ts'
 import type { Retries } from './retries.ts'
-import type { WaitingCommands } from './waiting.ts'
+import type { PendingCommand, WaitingCommands } from './waiting.ts'
 import type { Writes } from './writes.ts'
 
 export interface LocalExecutionOptions {
@@ -148,4 +157,63 @@ class CopyingSink implements HitSink {
     const hit = { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, now) } as const
     return tags === undefined ? hit : { ...hit, tags }
   }
+}
+
+/** Validates commands against the node's limits. */
+export class CommandCheck {
+  readonly #limits: Limits
+  /**
+   * The cache name and content type that were validated last, so that most commands need a string comparison instead of
+   * a pattern match. They start as undefined, because a client could send an empty string.
+   */
+  #checkedCache: string | undefined
+  #checkedType: string | undefined
+
+  constructor(limits: Limits) {
+    this.#limits = limits
+  }
+
+  /** Throws a RingholdError if the command's cache name, key, TTL, tags, value size or content type is invalid. */
+  check(command: CommandView): void {
+    const { cache, bytes, from, to } = command
+    const { keyBytesMax, valueBytesMax } = this.#limits
+    if (cache !== this.#checkedCache) {
+      checkCacheName(cache)
+      this.#checkedCache = cache
+    }
+    // Check the key in place. A view of it is allocated only to build the error.
+    if (from === to || to - from > keyBytesMax || !isUtf8(bytes, from, to)) checkKeyBytes(command.key, this.#limits)
+    if (command.type === 'get') return
+    const { value, contentType, ttlMs, tags } = command
+    if (ttlMs !== undefined) checkTtlMs(ttlMs)
+    if (command.type !== 'set') return
+    // Parsing the tags throws if they are malformed.
+    if (tags !== undefined) tagsIn(tags)
+    if (value.length > valueBytesMax) {
+      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+        detail: `the value has ${value.length} bytes, but the limit is ${valueBytesMax}`,
+      })
+    }
+    if (contentType === this.#checkedType) return
+    checkContentType(contentType, this.#limits)
+    this.#checkedType = contentType
+  }
+}
+
+/** Monotonic command counters, which the replication engine increments and /v1/stats reports. */
+export interface Counters {
+  hits: number
+  misses: number
+  /** The number of values written. */
+  sets: number
+  /** The number of entries deleted. */
+  deletes: number
+  /** The number of commands forwarded to another node. */
+  forwarded: number
+  /** The number of commands refused with RINGHOLD_WRONG_OWNER (HTTP 421). */
+  wrongOwner: number
+}
+
+export function newCounters(): Counters {
+  return { hits: 0, misses: 0, sets: 0, deletes: 0, forwarded: 0, wrongOwner: 0 }
 }

@@ -12,8 +12,7 @@ import type { Store } from '../../store/store.ts'
 import type { Moment, ReplicationEngine } from '../engine.ts'
 import type { HitSink } from '../hit-sink.ts'
 import type { Origin } from '../ownership/decide.ts'
-import { type CommandResult, HIT_IN_SINK } from './executed.ts'
-import { DeferredResult } from './later.ts'
+import { type CommandResult, DeferredResult, HIT_IN_SINK } from './executed.ts'
 
 export type { CommandResult } from './executed.ts'
 

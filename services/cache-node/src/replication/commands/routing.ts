@@ -20,12 +20,10 @@ import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import type { RpcResult } from '../wire/messages.ts'
-import type { Counters } from './counters.ts'
 import { isDerived } from './derive.ts'
 import type { CommandResult } from './executed.ts'
-import type { LocalExecution } from './execution.ts'
-import type { PendingCommand } from './pending-command.ts'
-import type { WaitingCommands } from './waiting.ts'
+import type { Counters, LocalExecution } from './execution.ts'
+import type { PendingCommand, WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
 /** How long other commands skip a member after it was found unreachable. */

@@ -2,11 +2,13 @@
  * Holds the commands that cannot proceed yet, because they are waiting for a claim, a peer, a backoff or an earlier
  * command from the same client. All of them count against one limit, and each has a deadline.
  */
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { type CommandView, type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import type { Origin } from '../ownership/decide.ts'
+import { isSameKey } from '../record.ts'
 import type { TokenSet } from '../token-set.ts'
-import { ClientOrder } from './client-order.ts'
-import type { PendingCommand } from './pending-command.ts'
+import type { KeyReference } from '../wire/messages.ts'
+import type { CommandCallback } from './executed.ts'
 
 const retryAfterMs = 1_000
 /**
@@ -133,4 +135,121 @@ function isPlainDelete({ command }: PendingCommand): boolean {
 
 function bytesOf({ command }: PendingCommand): number {
   return command.key.length + command.value.length
+}
+
+/** One client's unfinished commands on one key, which `ClientOrder` keeps in order. */
+export interface ClientQueue extends KeyReference {
+  readonly client: number
+  /** The number of the queue's commands that are running: either one write (`isWriting`) or any number of reads. */
+  inFlight: number
+  isWriting: boolean
+  readonly behind: PendingCommand[]
+}
+
+/** The routing state of a command that could not be completed synchronously. */
+export interface PendingCommand {
+  readonly command: CommandView
+  readonly token: number
+  readonly origin: Origin
+  readonly done: CommandCallback
+  /** The monotonic time at which the command times out. */
+  dueAt: number
+  /** The queue that orders this command among its client's other commands on the same key. */
+  queue: ClientQueue | undefined
+  /** Whether the command counts against the limit on waiting commands. */
+  isAdmitted: boolean
+  /**
+   * The index of the next owner to try; earlier owners were unreachable. It is valid only for the ring whose checksum
+   * is `rankedUnder`.
+   */
+  rank: number
+  rankedUnder: string
+  /** The time when the command was last tried on the token's first owner. */
+  firstTriedAt: number
+  /**
+   * Whether the command was already forwarded to the token's previous coordinator while this node's claim is pending.
+   */
+  isSentToPreviousHolder: boolean
+  /** The delay before the command is routed again, which doubles with each retry. */
+  backoffMs: number
+  /** Whether the command's key has been fetched from the token's previous holders. */
+  isFetched: boolean
+  /** Whether another node may have executed the command without confirming it. */
+  mayBeExecuted: boolean
+  /**
+   * For a forwarded write, a version reserved when it was sent. It is lower than any version that the receiving node
+   * would assign.
+   */
+  reserved: Version
+  /** The error code to report if the command times out. `waitReason` says what it last waited for. */
+  timeoutCode: ErrorCode
+  waitReason: string
+}
+
+/**
+ * Keeps one client's commands on one key in order. While a command waits for a claim, a fetch or another node, later
+ * ones queue behind it. Only reads run concurrently.
+ *
+ *      in flight │ queued
+ *      set       │ get  get  set      once the set has started here, or its forward was answered,
+ *      get  get  │ set                the reads run together, and the last set waits for both
+ */
+export class ClientOrder {
+  /** The per-client queues, by ring token. Their number is bounded because each holds at least one waiting command. */
+  readonly #queues = new Map<number, ClientQueue[]>()
+
+  /** Returns the queue in which a command must wait, or undefined if it can run now. */
+  blockingQueue(command: CommandView, origin: Origin): ClientQueue | undefined {
+    const queue = this.#queues.size > 0 && isOrdered(command, origin) ? this.#queueOf(command) : undefined
+    return queue !== undefined && (command.isWrite || queue.isWriting || queue.behind.length > 0) ? queue : undefined
+  }
+
+  /** Adds a command that cannot complete immediately to the queue for its client and key. */
+  enter(pending: PendingCommand): void {
+    const { command, origin, token } = pending
+    if (!isOrdered(command, origin)) return
+    pending.queue = this.#queueOf(command)
+    if (pending.queue === undefined) {
+      const { client, cache, key, isWrite } = command
+      pending.queue = { client, cache, key, inFlight: 1, isWriting: isWrite, behind: [] }
+      const others = this.#queues.get(token)
+      if (others === undefined) this.#queues.set(token, [pending.queue])
+      else others.push(pending.queue)
+    } else if (this.blockingQueue(command, origin) === undefined) pending.queue.inFlight++
+    else pending.queue.behind.push(pending)
+  }
+
+  /**
+   * Removes a command that can no longer be reordered from its queue, and returns the queued commands that may run
+   * next.
+   */
+  leave(pending: PendingCommand): PendingCommand[] {
+    const { queue, token } = pending
+    pending.queue = undefined
+    if (queue === undefined || --queue.inFlight > 0) return []
+    const firstWrite = queue.behind.findIndex(({ command }) => command.isWrite)
+    queue.isWriting = firstWrite === 0
+    queue.inFlight = firstWrite < 0 ? queue.behind.length : Math.max(1, firstWrite)
+    if (queue.inFlight === 0) {
+      const queues = this.#queues.get(token) as ClientQueue[]
+      queues.splice(queues.indexOf(queue), 1)
+      if (queues.length === 0) this.#queues.delete(token)
+    }
+    return queue.behind.splice(0, queue.inFlight)
+  }
+
+  #queueOf(command: CommandView): ClientQueue | undefined {
+    return this.#queues
+      .get(command.token)
+      ?.find((queue) => queue.client === command.client && isSameKey(queue, command))
+  }
+}
+
+/**
+ * Returns whether a command must keep its order relative to its client's other commands. Forwarded commands were
+ * already ordered by the sending node. Lease requests are exempt, because one may be waiting for a later write from the
+ * same client.
+ */
+function isOrdered({ client, type }: CommandView, origin: Origin): boolean {
+  return client !== 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')
 }

@@ -2,9 +2,10 @@
  * The state of one in-flight write, and the helpers that the write path (writes.ts) uses to check, store and pipeline
  * it.
  */
-import type { RingholdError, Version } from '@ringhold/sdk/protocol'
-import type { Change, KeyLocation } from '../../store/store.ts'
+import type { CommandView, Condition, RingholdError, Version } from '@ringhold/sdk/protocol'
+import type { Change, Entry, KeyLocation } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import { isSameKey } from '../record.ts'
 import type { DerivedWrite } from './derive.ts'
 import type { CommandCallback } from './executed.ts'
 
@@ -66,5 +67,75 @@ export class Write {
     this.keySlot = keySlot
     this.change = change
     this.epoch = epoch
+  }
+}
+
+/** An allocator for the values of writes that are waiting for replicas. */
+export interface ValueMemory {
+  /** Returns a copy of a value. */
+  copy(value: Uint8Array): Uint8Array
+  /** Frees a copy that is no longer needed. */
+  release(copy: Uint8Array): void
+}
+
+/** The default ValueMemory, which leaves copies to the garbage collector. */
+export const heapMemory: ValueMemory = { copy: (value) => new Uint8Array(value), release: () => {} }
+
+interface IncrementRun {
+  last: Write
+  size: number
+}
+
+/**
+ * Tracks in-flight increments, so that the next increment of a counter can build on the previous one without waiting
+ * for it to be applied. This is safe because records are replicated in version order, and a later value includes all
+ * earlier increments.
+ */
+export class PipelinedIncrements {
+  /** The in-flight increments, by the hash slot of their key. */
+  readonly #runs = new Map<number, IncrementRun>()
+
+  started(write: Write): void {
+    const run = this.#runs.get(write.keySlot)
+    if (run === undefined) this.#runs.set(write.keySlot, { last: write, size: 1 })
+    else {
+      run.last = write
+      run.size++
+    }
+  }
+
+  ended({ keySlot }: Write): void {
+    const run = this.#runs.get(keySlot)
+    if (run !== undefined && --run.size === 0) this.#runs.delete(keySlot)
+  }
+
+  /**
+   * Returns the entry that a counter will have after its in-flight increments. Returns undefined unless all `inFlight`
+   * writes in the slot are increments and the last one is for this key.
+   */
+  last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
+    const run = this.#runs.get(slot)
+    if (run?.size !== inFlight) return undefined
+    const { place, change } = run.last
+    return isSameKey(place, command) && change.type === 'entry' ? change : undefined
+  }
+}
+
+/**
+ * Returns whether a write's condition holds for a key at this version. An undefined version means that the key is
+ * absent.
+ */
+export function conditionHolds(condition: Condition, version: Version | undefined): boolean {
+  switch (condition.type) {
+    case 'absent':
+      return version === undefined
+    case 'present':
+      return version !== undefined
+    case 'version':
+      return version !== undefined && condition.versions.includes(version)
+    case 'not-version':
+      return version === undefined || !condition.versions.includes(version)
+    case 'lease':
+      return false
   }
 }

@@ -12,8 +12,8 @@
  */
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
-import { keyReferenceBytes, keyReferenceText } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import { keyReferenceBytes, keyReferenceText } from '../record.ts'
 import { pulledPageFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
 import type {

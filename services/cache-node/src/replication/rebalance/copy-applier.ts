@@ -1,8 +1,7 @@
 /** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
-import { recordBytes } from '../key-reference.ts'
-import { changeOf } from '../record.ts'
+import { changeOf, recordBytes } from '../record.ts'
 import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
 
 /**

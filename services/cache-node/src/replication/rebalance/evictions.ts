@@ -10,9 +10,8 @@ import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
-import { keyReferenceBytes } from '../key-reference.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import { changeOf } from '../record.ts'
+import { changeOf, keyReferenceBytes } from '../record.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 
 /**
