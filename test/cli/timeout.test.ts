@@ -1,9 +1,9 @@
 import { test } from 'tap'
-import { smallFleet } from '../sdk/small-fleet.ts'
+import { fakeFleet } from '../sdk/fake-fleet.ts'
 import { called } from './ringhold.ts'
 
 test('--timeout-ms applies to commands that have a longer default', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   // The node serves its topology and leaves all other requests unanswered.
   fleet.owner('a').hook = ({ url }) => url?.startsWith('/v1/caches/') === true
   const run = (command: string) => called([command, '--seeds', fleet.urls.join(), '--timeout-ms', '1500'], {})

@@ -3,16 +3,16 @@ import { BusyWait, countedMsMax, roundCalls, trialIntervalMax } from '#sdk/tunin
 
 /** Returns a BusyWait with a fake clock that advances by `stepMs` each time it is read. */
 function busyWaitOf({ awakeMs = 10, stepMs = 1 } = {}) {
-  const state = { now: 0, looks: 0, isLone: true }
+  const state = { now: 0, clockReads: 0, isOnlyCall: true }
   const busyWait = new BusyWait({
     awakeMs,
     inFlight: {
       get calls() {
-        return state.isLone ? 1 : 2
+        return state.isOnlyCall ? 1 : 2
       },
     },
     now: () => {
-      state.looks++
+      state.clockReads++
       state.now += stepMs
       return state.now
     },
@@ -26,10 +26,10 @@ async function settled(): Promise<void> {
 }
 
 /** Returns the simulated latency of a call, given whether it busy-waits and its sequence number. */
-type Took = (isAwake: boolean, call: number) => number
+type LatencyModel = (isAwake: boolean, call: number) => number
 
 /** Simulates single calls in sequence, and returns the fraction of them that busy-waited. */
-function awakeShare(busyWait: BusyWait, rounds: number, took: Took): number {
+function awakeShare(busyWait: BusyWait, rounds: number, took: LatencyModel): number {
   let awake = 0
   for (let call = 0; call < rounds * roundCalls; call++) {
     const { isAwake } = busyWait
@@ -40,17 +40,17 @@ function awakeShare(busyWait: BusyWait, rounds: number, took: Took): number {
 }
 
 /** Returns a latency model with a constant latency for each mode. */
-function always(awakeMs: number, asleepMs: number): Took {
+function always(awakeMs: number, asleepMs: number): LatencyModel {
   return (isAwake) => (isAwake ? awakeMs : asleepMs)
 }
 
 /** Adds outliers to a latency model: one in `oneIn` calls takes 3 ms. */
-function late(usual: Took, oneIn: { readonly awake: number; readonly asleep: number }): Took {
+function withOutliers(usual: LatencyModel, oneIn: { readonly awake: number; readonly asleep: number }): LatencyModel {
   return (isAwake, call) => (call % (isAwake ? oneIn.awake : oneIn.asleep) === 0 ? 3 : usual(isAwake, call))
 }
 
 /** Simulates calls, and returns how many ran in each of the alternating busy-wait and sleep phases. */
-function stretches(busyWait: BusyWait, count: number, took: Took): number[] {
+function stretches(busyWait: BusyWait, count: number, took: LatencyModel): number[] {
   const lengths: number[] = []
   for (let stretch = 0; stretch < count; stretch++) {
     const { isAwake } = busyWait
@@ -65,45 +65,45 @@ test('a single call spins the event loop until the time limit, and no longer', a
   const { busyWait, state } = busyWaitOf({ awakeMs: 10, stepMs: 1 })
   busyWait.begin(state.now)
   await settled()
-  t.equal(state.looks, 10)
+  t.equal(state.clockReads, 10)
 })
 
 test('spinning stops as soon as a second call is in flight', async (t) => {
   const { busyWait, state } = busyWaitOf({ awakeMs: 1_000 })
   busyWait.begin(state.now)
   await new Promise((resolve) => setImmediate(resolve))
-  state.isLone = false
+  state.isOnlyCall = false
   await settled()
-  t.ok(state.looks <= 2, `${state.looks} iterations`)
+  t.ok(state.clockReads <= 2, `${state.clockReads} iterations`)
 })
 
 test('consecutive calls share one spin loop', async (t) => {
   const { busyWait, state } = busyWaitOf({ awakeMs: 10, stepMs: 1 })
   for (let call = 0; call < 100; call++) busyWait.begin(state.now)
   await settled()
-  t.equal(state.looks, 10)
+  t.equal(state.clockReads, 10)
 })
 
 test('a limit of 0 disables busy-waiting', async (t) => {
   const { busyWait, state } = busyWaitOf({ awakeMs: 0 })
   busyWait.begin(state.now)
   await settled()
-  t.equal(state.looks, 0)
+  t.equal(state.clockReads, 0)
 })
 
 test('nearly all calls use the faster mode, at any latency', (t) => {
-  const rows: readonly [what: string, took: Took, isAwake: boolean][] = [
+  const rows: readonly [what: string, took: LatencyModel, isAwake: boolean][] = [
     ['busy-waiting is twice as fast', always(0.03, 0.06), true],
     ['a gain of less than 10% is not worth the CPU time', always(0.058, 0.06), false],
     ['slower', always(0.06, 0.04), false],
     ['the round trip is longer than the spin limit', always(0.4, 0.4), false],
-    ['outliers are equally common in both modes', late(always(0.05, 0.1), { awake: 100, asleep: 100 }), true],
+    ['outliers are equally common in both modes', withOutliers(always(0.05, 0.1), { awake: 100, asleep: 100 }), true],
     [
       'more outliers while spinning, because of CPU contention',
-      late(always(0.05, 0.06), { awake: 100, asleep: 1_000 }),
+      withOutliers(always(0.05, 0.06), { awake: 100, asleep: 1_000 }),
       false,
     ],
-    ['more outliers while sleeping', late(always(0.06, 0.06), { awake: 1_000, asleep: 100 }), true],
+    ['more outliers while sleeping', withOutliers(always(0.06, 0.06), { awake: 1_000, asleep: 100 }), true],
   ]
   for (const [what, took, isAwake] of rows) {
     const { busyWait } = busyWaitOf()
@@ -138,7 +138,7 @@ test('one extremely slow call does not trigger a trial', (t) => {
 test('under CPU contention the client sleeps within three rounds, and busy-waits again when it ends', (t) => {
   const { busyWait } = busyWaitOf()
   const idle = always(0.04, 0.09)
-  const crowded = late(always(0.04, 0.06), { awake: 20, asleep: 200 })
+  const crowded = withOutliers(always(0.04, 0.06), { awake: 20, asleep: 200 })
   awakeShare(busyWait, 100, idle)
   t.ok(busyWait.isAwake)
   awakeShare(busyWait, 3, crowded)
@@ -154,5 +154,5 @@ test('the client sleeps during a trial round if busy-waiting is the preferred mo
   t.notOk(busyWait.isAwake)
   busyWait.begin(state.now)
   await settled()
-  t.equal(state.looks, 0)
+  t.equal(state.clockReads, 0)
 })

@@ -1,13 +1,13 @@
 import { test } from 'tap'
 import { Ringhold, type SetOptions } from '#sdk/index.js'
-import { overBoth, smallFleet } from './small-fleet.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 
 interface User {
   readonly name: string
 }
 
-overBoth('a value is read back with its original type, and a miss is undefined', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('a value is read back with its original type, and a miss is undefined', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   t.match(await cache.set('user:42', { name: 'Ada' }, { ttlMs: 60_000 }), { stored: true, created: true, copies: 1 })
   t.match(await cache.set('user:42', { name: 'Ada' }, { ttlMs: 60_000 }), { stored: true, created: false })
@@ -24,8 +24,8 @@ overBoth('a value is read back with its original type, and a miss is undefined',
   }
 })
 
-overBoth('lookup returns the entry, or the reason for the miss', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('lookup returns the entry, or the reason for the miss', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   t.strictSame(await cache.lookup('a'), { found: false, reason: undefined })
   const { version } = (await cache.set('a', 'v')) as { version: number }
@@ -39,20 +39,23 @@ test('lookup reports "unreachable" when it fails open', async (t) => {
   t.strictSame(await cache.lookup('a'), { found: false, reason: 'unreachable' })
 })
 
-overBoth('getEntry returns the version, TTL and content type, and getBytes the stored bytes', async (t, transport) => {
-  const fleet = await smallFleet(t)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  const { version } = (await cache.set('a', { b: 1 }, { ttlMs: 60_000 })) as { version: number }
-  const about = { version, ttlMs: 60_000, contentType: 'application/json' }
-  t.strictSame(await cache.getEntry('a'), { value: { b: 1 }, ...about })
-  t.strictSame(await cache.getBytes('a'), { value: new TextEncoder().encode('{"b":1}'), ...about })
-  await cache.set('a', '<p>', { contentType: 'text/html' })
-  t.match(await cache.getEntry('a'), { value: '<p>', ttlMs: undefined, contentType: 'text/html' })
-  t.equal(await cache.getBytes('b'), undefined)
-})
+testEachTransport(
+  'getEntry returns the version, TTL and content type, and getBytes the stored bytes',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    const { version } = (await cache.set('a', { b: 1 }, { ttlMs: 60_000 })) as { version: number }
+    const about = { version, ttlMs: 60_000, contentType: 'application/json' }
+    t.strictSame(await cache.getEntry('a'), { value: { b: 1 }, ...about })
+    t.strictSame(await cache.getBytes('a'), { value: new TextEncoder().encode('{"b":1}'), ...about })
+    await cache.set('a', '<p>', { contentType: 'text/html' })
+    t.match(await cache.getEntry('a'), { value: '<p>', ttlMs: undefined, contentType: 'text/html' })
+    t.equal(await cache.getBytes('b'), undefined)
+  },
+)
 
-overBoth('concurrent reads each get their own value, version, TTL and content type', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('concurrent reads each get their own value, version, TTL and content type', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const keys = ['a', 'b', 'c', 'd']
   const written = await Promise.all(
@@ -64,20 +67,20 @@ overBoth('concurrent reads each get their own value, version, TTL and content ty
     const { version } = written[index] as { version: number }
     return { version, ttlMs: index % 2 === 0 ? 60_000 : undefined, contentType: `text/x-${key}` }
   })
-  const texts = await Promise.all(keys.map((key) => cache.getEntry(key)))
+  const entries = await Promise.all(keys.map((key) => cache.getEntry(key)))
   t.strictSame(
-    texts,
+    entries,
     expected.map((about, index) => ({ value: `<${keys[index]}>`, ...about })),
   )
   const bytes = await Promise.all(keys.map((key) => cache.getBytes(key)))
   t.strictSame(
     bytes,
-    texts.map((entry) => ({ ...entry, value: new TextEncoder().encode(entry?.value as string) })),
+    entries.map((entry) => ({ ...entry, value: new TextEncoder().encode(entry?.value as string) })),
   )
 })
 
-overBoth('a value that does not match its content type can still be read as bytes', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('a value that does not match its content type can still be read as bytes', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await cache.set('a', '{', { contentType: 'application/json' })
   await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY' })
@@ -85,10 +88,10 @@ overBoth('a value that does not match its content type can still be read as byte
   await t.rejects(cache.getMany(['a', 'b']), { code: 'RINGHOLD_PARTIAL' })
 })
 
-overBoth(
+testEachTransport(
   'a conditional write applies only if its condition holds, and reports the current version',
   async (t, transport) => {
-    const fleet = await smallFleet(t)
+    const fleet = await fakeFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     t.match(await cache.set('a', 1, { ifPresent: true }), { stored: false, reason: 'condition' })
     const first = await cache.set('a', 1, { ifAbsent: true })
@@ -104,8 +107,8 @@ overBoth(
   },
 )
 
-overBoth('named caches share connections but not keys', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('named caches share connections but not keys', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, connectionsMax: 1 })
   const sessions = cache.cache('sessions')
   t.same([cache.name, sessions.name], ['default', 'sessions'])
@@ -117,8 +120,8 @@ overBoth('named caches share connections but not keys', async (t, transport) => 
   t.throws(() => cache.cache('No'), { code: 'RINGHOLD_BAD_CACHE' })
 })
 
-overBoth('invalid arguments are rejected before anything is sent', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('invalid arguments are rejected before anything is sent', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 10 })
   const rows: [code: string, call: () => Promise<unknown>][] = [
     ['RINGHOLD_BAD_KEY', () => cache.get('')],
@@ -170,8 +173,8 @@ overBoth('invalid arguments are rejected before anything is sent', async (t, tra
   t.equal(cache.stats().requests, 0)
 })
 
-overBoth('every valid key addresses its own entry, whatever characters it contains', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('every valid key addresses its own entry, whatever characters it contains', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const keys = [
     '.',
@@ -203,8 +206,8 @@ overBoth('every valid key addresses its own entry, whatever characters it contai
   t.equal(await cache.deleteMany(keys), keys.length - 1)
 })
 
-overBoth('detaching a buffer before it is sent does not affect other calls', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('detaching a buffer before it is sent does not affect other calls', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const bytes = new Uint8Array(4)
   const calls = [cache.set('a', 1), cache.set('b', bytes), cache.set('c', 3)]
@@ -213,8 +216,8 @@ overBoth('detaching a buffer before it is sent does not affect other calls', asy
   t.strictSame(await cache.getMany(['a', 'c']), [1, 3])
 })
 
-overBoth("a write with ack: 'none' is accepted and never rejects", async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport("a write with ack: 'none' is accepted and never rejects", async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const accepted = { stored: false, reason: 'accepted', version: undefined }
   t.strictSame(await cache.set('a', 1, { ack: 'none' }), accepted)

@@ -4,8 +4,8 @@ import type { Test } from 'tap'
 import { Ringhold, type RingholdError } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
 function codeOf(promise: Promise<unknown>): Promise<unknown> {
   return promise.then(
@@ -14,37 +14,40 @@ function codeOf(promise: Promise<unknown>): Promise<unknown> {
   )
 }
 
-overBoth('close waits for calls in flight, rejects new calls, and closes all connections', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  const node = fleet.node('node-1')
-  const cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  const events: string[] = []
-  cache.on('close', () => events.push('close'))
-  let answer: (() => void) | undefined
-  node.onCommand = (exchange) => {
-    answer = () => exchange.answer({ type: 'created', version: 1, copies: 1 })
-    return true
-  }
-  const call = cache.set('a', 1)
-  await until(() => answer !== undefined, 'the request')
-  const closing = cache.close()
-  t.equal(cache.status, 'closing')
-  for (const refused of [cache.get('a'), cache.getMany(['a']), cache.connect()]) {
-    t.equal(await codeOf(refused), 'RINGHOLD_CLOSED')
-  }
-  answer?.()
-  t.match(await call, { stored: true })
-  await closing
-  t.equal(cache.status, 'closed')
-  await until(() => node.connections === 0, 'all connections to close')
-  await cache.close()
-  await cache.destroy()
-  t.equal(await codeOf(cache.cache('other').get('a')), 'RINGHOLD_CLOSED')
-  t.strictSame(events, ['close'])
-})
+testEachTransport(
+  'close waits for calls in flight, rejects new calls, and closes all connections',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 1)
+    const node = fleet.node('node-1')
+    const cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    const events: string[] = []
+    cache.on('close', () => events.push('close'))
+    let answer: (() => void) | undefined
+    node.onCommand = (exchange) => {
+      answer = () => exchange.answer({ type: 'created', version: 1, copies: 1 })
+      return true
+    }
+    const call = cache.set('a', 1)
+    await until(() => answer !== undefined, 'the request')
+    const closing = cache.close()
+    t.equal(cache.status, 'closing')
+    for (const refused of [cache.get('a'), cache.getMany(['a']), cache.connect()]) {
+      t.equal(await codeOf(refused), 'RINGHOLD_CLOSED')
+    }
+    answer?.()
+    t.match(await call, { stored: true })
+    await closing
+    t.equal(cache.status, 'closed')
+    await until(() => node.connections === 0, 'all connections to close')
+    await cache.close()
+    await cache.destroy()
+    t.equal(await codeOf(cache.cache('other').get('a')), 'RINGHOLD_CLOSED')
+    t.strictSame(events, ['close'])
+  },
+)
 
-overBoth('close waits at most timeoutMs, and then rejects the remaining calls', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('close waits at most timeoutMs, and then rejects the remaining calls', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   const cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 60_000 })
   fleet.node('node-1').onCommand = silent
   const call = codeOf(cache.set('a', 1))
@@ -55,10 +58,10 @@ overBoth('close waits at most timeoutMs, and then rejects the remaining calls', 
   t.equal(await call, 'RINGHOLD_CLOSED')
 })
 
-overBoth(
+testEachTransport(
   'destroy rejects calls in flight, calls that are waiting to retry, and a pending connect',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 2)
+    const fleet = await fakeFleet(t, 2)
     const cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 60_000 })
     fleet.owner('a').onCommand = silent
     await fleet.members.find((node) => node !== fleet.owner('a'))?.crash()
@@ -79,8 +82,8 @@ overBoth(
   },
 )
 
-overBoth('await using closes the client', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('await using closes the client', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   let client: Ringhold
   {
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
@@ -112,10 +115,10 @@ async function exitOf(
   return { code: exitCode as number | null, output: lines.slice(0, -1).join(), tookMs: Number(lines.at(-1)) }
 }
 
-overBoth(
+testEachTransport(
   'an idle, closed or destroyed client does not keep the process alive, but a call in flight does',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
+    const fleet = await fakeFleet(t, 3)
     const node = fleet.node('node-1')
     const use = "await cache.set('a', 1); await cache.getMany(['a', 'b', 'c'])"
     for (const end of ['', 'await cache.close()', 'await cache.destroy()']) {

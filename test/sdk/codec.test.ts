@@ -5,7 +5,7 @@ import { decode, encode } from '#sdk/codecs/codec.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { holds } from '../property.ts'
 
-function there(value: unknown): unknown {
+function roundTrip(value: unknown): unknown {
   const { value: stored, contentType } = encode(value)
   return decode(Buffer.from(stored), contentType)
 }
@@ -17,11 +17,11 @@ test('JSON values, strings and bytes survive a round trip', async (t) => {
   holds(
     t,
     'values',
-    fc.property(fc.oneof(text, bytes, json), (value) => isDeepStrictEqual(there(value), value)),
+    fc.property(fc.oneof(text, bytes, json), (value) => isDeepStrictEqual(roundTrip(value), value)),
     2000,
   )
   for (const value of [null, false, 0, '', 'null', '{"a":1}', [], {}, new Uint8Array(0), '\ufeffbom', '\0']) {
-    t.strictSame(there(value), value)
+    t.strictSame(roundTrip(value), value)
   }
 })
 
@@ -41,11 +41,11 @@ test('the content type distinguishes JSON, strings and bytes', async (t) => {
 })
 
 test('a Buffer comes back as a Buffer, a Uint8Array as a Uint8Array', async (t) => {
-  const buffer = there(Buffer.from('hello')) as Buffer
+  const buffer = roundTrip(Buffer.from('hello')) as Buffer
   t.ok(Buffer.isBuffer(buffer))
   t.equal(buffer.toString('base64'), 'aGVsbG8=')
-  t.equal((there(new Uint8Array(5)) as Uint8Array).constructor, Uint8Array)
-  t.equal((there(Buffer.alloc(0)) as Buffer).constructor, Buffer)
+  t.equal((roundTrip(new Uint8Array(5)) as Uint8Array).constructor, Uint8Array)
+  t.equal((roundTrip(Buffer.alloc(0)) as Buffer).constructor, Buffer)
 })
 
 test('decoded bytes are copied into their own buffer of exactly their length', async (t) => {
@@ -62,7 +62,7 @@ test('decoded bytes are copied into their own buffer of exactly their length', a
     'modifying a value does not change the network buffer',
   )
   const floats = Float32Array.of(0.5, 1.5)
-  t.strictSame(new Float32Array((there(new Uint8Array(floats.buffer)) as Uint8Array).buffer as ArrayBuffer), floats)
+  t.strictSame(new Float32Array((roundTrip(new Uint8Array(floats.buffer)) as Uint8Array).buffer as ArrayBuffer), floats)
 })
 
 test('values stored by clients that predate the Buffer content type decode unchanged', async (t) => {

@@ -6,7 +6,7 @@ import { decode, encode } from '#sdk/codecs/codec.js'
 import { type Codec, Ringhold, type RingholdOptions, typedJson } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { holds } from '../property.ts'
-import { smallFleet } from './small-fleet.ts'
+import { fakeFleet } from './fake-fleet.ts'
 
 /**
  * Generates JSON values with nested Date, Map, Set and BigInt. Some property names look like the type tags of
@@ -77,7 +77,7 @@ async function connected(t: Test, options: RingholdOptions): Promise<Ringhold> {
 }
 
 test('clients with and without a codec read the same cache', async (t) => {
-  const { urls: nodes } = await smallFleet(t)
+  const { urls: nodes } = await fakeFleet(t)
   const plain = await connected(t, { nodes })
   const typed = await connected(t, { nodes, codec: typedJson })
   const user = { name: 'Ada', born: new Date(0), tags: new Set(['a']) }
@@ -93,7 +93,7 @@ test('clients with and without a codec read the same cache', async (t) => {
 })
 
 test('a value that the codec cannot decode is a miss, and an error is emitted', async (t) => {
-  const { urls: nodes } = await smallFleet(t)
+  const { urls: nodes } = await fakeFleet(t)
   const plain = await connected(t, { nodes })
   const typed = await connected(t, { nodes, codec: msgpack })
   const codes: string[] = []

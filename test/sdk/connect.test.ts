@@ -4,7 +4,7 @@ import { Ringhold, type RingholdError } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
-import { overBoth, smallFleet } from './small-fleet.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 
 /** Returns the URL of a local port that accepts connections but never responds. */
 async function silentUrl(t: Test): Promise<string> {
@@ -21,11 +21,11 @@ async function deadUrl(): Promise<string> {
   return `http://127.0.0.1:${port}`
 }
 
-overBoth(
+testEachTransport(
   'if no seed is reachable, connect rejects within its timeout and gives the reason for each seed',
   async (t, transport) => {
     const [dead, silent] = [await deadUrl(), await silentUrl(t)]
-    const other = await smallFleet(t, 1)
+    const other = await fakeFleet(t, 1)
     const node = other.node('node-1')
     node.hook = (_request, response) => {
       response.end('<html>')
@@ -48,15 +48,15 @@ overBoth(
   },
 )
 
-overBoth('connect rejects as soon as every seed has refused the connection', async (t, transport) => {
+testEachTransport('connect rejects as soon as every seed has refused the connection', async (t, transport) => {
   const nodes = [await deadUrl(), await deadUrl(), await deadUrl()]
   const tookMs = stopwatch(t)
   await t.rejects(Ringhold.connect({ transport, nodes, connectTimeoutMs: 5000 }), { code: 'RINGHOLD_NO_NODES' })
   t.ok(tookMs() < 1000)
 })
 
-overBoth('one responding seed is enough to connect', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
+testEachTransport('one responding seed is enough to connect', async (t, transport) => {
+  const fleet = await fakeFleet(t, 3)
   const silent = await Promise.all(Array.from({ length: 8 }, () => silentUrl(t)))
   const nodes = [...silent, await deadUrl(), fleet.node('node-2').url]
   await using cache = await Ringhold.connect({ transport, nodes, connectTimeoutMs: patienceMs })
@@ -64,8 +64,8 @@ overBoth('one responding seed is enough to connect', async (t, transport) => {
   t.equal(cache.topology?.members.length, 3)
 })
 
-overBoth('a seed that answers an unconditional request with 304 is not used', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
+testEachTransport('a seed that answers an unconditional request with 304 is not used', async (t, transport) => {
+  const fleet = await fakeFleet(t, 2)
   const [first, second] = fleet.urls as [string, string]
   fleet.node('node-1').hook = (_request, response) => {
     response.writeHead(304).end()
@@ -76,8 +76,8 @@ overBoth('a seed that answers an unconditional request with 304 is not used', as
   t.equal(cache.status, 'ready')
 })
 
-overBoth('a seed that has no ring yet is not used', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('a seed that has no ring yet is not used', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   fleet.node('node-1').status = 'joining'
   await t.rejects(Ringhold.connect({ transport, nodes: fleet.urls }), {
     code: 'RINGHOLD_NO_NODES',
@@ -85,8 +85,8 @@ overBoth('a seed that has no ring yet is not used', async (t, transport) => {
   })
 })
 
-overBoth('a topology whose ring checksum does not match its members is rejected', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('a topology whose ring checksum does not match its members is rejected', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   fleet.node('node-1').hook = (_request, response) => {
     response.end(JSON.stringify({ ...fleet.node('node-1').topology(), ring: '0123456789abcdef' }))
     return true
@@ -96,10 +96,10 @@ overBoth('a topology whose ring checksum does not match its members is rejected'
   })
 })
 
-overBoth(
+testEachTransport(
   'a client created with new connects on its first call, and concurrent first calls share one topology fetch',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
+    const fleet = await fakeFleet(t, 3)
     await using cache = new Ringhold({ transport, nodes: fleet.urls })
     const events: string[] = []
     cache.on('ready', () => events.push('ready')).on('ring', ({ joined }) => events.push(...joined))
@@ -112,10 +112,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'a call of a client that cannot connect rejects with RINGHOLD_NO_NODES, and a later one tries again',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     const node = fleet.node('node-1')
     const { port } = node
     await node.crash()
@@ -131,8 +131,8 @@ overBoth(
   },
 )
 
-overBoth('a client sends only its commands and topology requests', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
+testEachTransport('a client sends only its commands and topology requests', async (t, transport) => {
+  const fleet = await fakeFleet(t, 3)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
   await cache.set('a', 1)
   await until(() => fleet.requests('GET', '/v1/topology') > 3, 'topology polls')

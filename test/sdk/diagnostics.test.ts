@@ -1,10 +1,10 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { smallFleet } from './small-fleet.ts'
+import { fakeFleet } from './fake-fleet.ts'
 
 /** Returns an array that collects the messages of a diagnostics channel until the test ends. */
-function heard(t: Test, name: string): unknown[] {
+function collect(t: Test, name: string): unknown[] {
   const messages: unknown[] = []
   const listener = (message: unknown) => messages.push(message)
   subscribe(name, listener)
@@ -13,12 +13,12 @@ function heard(t: Test, name: string): unknown[] {
 }
 
 test('subscribers receive each call with its keys and error, but never a value', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using client = await Ringhold.connect({ nodes: fleet.urls })
   const cache = client.cache('users')
   await cache.set('before', 'unheard')
   const [starts, ends, errors] = ['start', 'asyncEnd', 'error'].map((part) =>
-    heard(t, `tracing:ringhold:command:${part}`),
+    collect(t, `tracing:ringhold:command:${part}`),
   )
   await cache.set('ada', 'secret')
   t.equal(await cache.get('ada'), 'secret')
@@ -38,8 +38,8 @@ test('subscribers receive each call with its keys and error, but never a value',
 })
 
 test('retries and ring changes are published', async (t) => {
-  const fleet = await smallFleet(t, 2)
-  const [retries, rings] = [heard(t, 'ringhold:retry'), heard(t, 'ringhold:ring')]
+  const fleet = await fakeFleet(t, 2)
+  const [retries, rings] = [collect(t, 'ringhold:retry'), collect(t, 'ringhold:ring')]
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const names = fleet.members.map(({ name }) => name)
   t.match(rings, [{ joined: names, left: [] }])

@@ -2,12 +2,12 @@ import { test } from 'tap'
 import { lateDeletesMax } from '#sdk/call/late-deletes.js'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { until } from '#support/until.js'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
 const nowhere = ['http://127.0.0.1:1', 'http://127.0.0.1:2']
 
-overBoth(
+testEachTransport(
   'an unreachable fleet is a miss: no call rejects, and suppressed errors are counted and emitted',
   async (t, transport) => {
     await using cache = await Ringhold.connect({ transport, nodes: nowhere, failOpen: true })
@@ -32,7 +32,7 @@ overBoth(
   },
 )
 
-overBoth('invalid arguments, aborts and calls on a closed client still reject', async (t, transport) => {
+testEachTransport('invalid arguments, aborts and calls on a closed client still reject', async (t, transport) => {
   const cache = new Ringhold({ transport, nodes: nowhere, failOpen: true })
   await t.rejects(cache.set('a', undefined), { code: 'RINGHOLD_BAD_VALUE' })
   await t.rejects(cache.get(''), { code: 'RINGHOLD_BAD_KEY' })
@@ -41,10 +41,10 @@ overBoth('invalid arguments, aborts and calls on a closed client still reject', 
   await t.rejects(cache.get('a'), { code: 'RINGHOLD_CLOSED' })
 })
 
-overBoth(
+testEachTransport(
   'keys of an unresponsive node miss at the deadline, while keys of other nodes are returned',
   async (t, transport) => {
-    const fleet = await smallFleet(t)
+    const fleet = await fakeFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
     const keys = Array.from({ length: 30 }, (_, index) => `key-${index}`)
     await cache.setMany(keys.map((key) => [key, key]))
@@ -59,8 +59,8 @@ overBoth(
   },
 )
 
-overBoth('a read misses immediately if all nodes report that they are not ready', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
+testEachTransport('a read misses immediately if all nodes report that they are not ready', async (t, transport) => {
+  const fleet = await fakeFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true, timeoutMs: 60_000 })
   await cache.set('a', 1)
   for (const node of fleet.members) {
@@ -74,10 +74,10 @@ overBoth('a read misses immediately if all nodes report that they are not ready'
   t.equal(await cache.get('a'), 1, 'the first node that recovers is used')
 })
 
-overBoth(
+testEachTransport(
   'a delete that failed open is retried as soon as a node accepts it, and before its key is read',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     const node = fleet.node('node-1')
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
     const changes: string[] = []
@@ -114,8 +114,8 @@ test('a full queue of late deletes drops the oldest, and destroy abandons the re
   await until(() => lost.length > lateDeletesMax, 'the others')
 })
 
-overBoth('the client connects automatically once the fleet is reachable', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('the client connects automatically once the fleet is reachable', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   const { port } = node
   await node.crash()
@@ -125,8 +125,8 @@ overBoth('the client connects automatically once the fleet is reachable', async 
   t.equal((await cache.set('a', 1)).stored, true)
 })
 
-overBoth('an error event without a listener does not throw', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('an error event without a listener does not throw', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
   await node.crash()
@@ -134,7 +134,7 @@ overBoth('an error event without a listener does not throw', async (t, transport
   t.pass('the process is still running')
 })
 
-overBoth('a cache and a call can each override failOpen', async (t, transport) => {
+testEachTransport('a cache and a call can each override failOpen', async (t, transport) => {
   await using cache = new Ringhold({ transport, nodes: nowhere, timeoutMs: 300 })
   const pages = cache.cache('pages', { failOpen: true })
   t.equal(await pages.get('a'), undefined)
@@ -148,7 +148,7 @@ overBoth('a cache and a call can each override failOpen', async (t, transport) =
 })
 
 test('calls on a whole cache or on one node fail open only if the call says so', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, failOpen: true })
   await fleet.owner('a').crash()
   const options = { failOpen: true }

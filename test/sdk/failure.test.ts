@@ -2,9 +2,9 @@ import { Ringhold, RingholdError } from '#sdk/index.js'
 import { capabilities } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { type CommandHook, type SmallNode, silent } from './small-node.ts'
-import type { Exchange } from './small-talk.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { type CommandHook, type FakeNode, silent } from './fake-node.ts'
+import type { Exchange } from './fake-session.ts'
 
 function breaks(times: number, after: 'nothing' | 'half a reply'): CommandHook {
   let left = times
@@ -26,10 +26,10 @@ async function caught(promise: Promise<unknown>): Promise<RingholdError> {
   )
 }
 
-overBoth(
+testEachTransport(
   'reads and unconditional writes are retried if the connection breaks before or during the reply',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
+    const fleet = await fakeFleet(t, 3)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const node = fleet.owner('a')
     for (const after of ['nothing', 'half a reply'] as const) {
@@ -44,10 +44,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'a conditional write is not retried after its connection breaks, because it may have been executed',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
+    const fleet = await fakeFleet(t, 3)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const node = fleet.owner('a')
     for (const write of [() => cache.set('a', 1, { ifAbsent: true }), () => cache.delete('a', { ifVersion: 1 })]) {
@@ -60,10 +60,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'a conditional write is retried if nodes deduplicate, even if the client has contacted only one node',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 3)
+    const fleet = await fakeFleet(t, 3)
     for (const node of fleet.members) node.knows = capabilities.identity
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     fleet.owner('a').onCommand = breaks(1, 'nothing')
@@ -72,8 +72,8 @@ overBoth(
   },
 )
 
-overBoth('reads and writes succeed between a crash and the new ring', async (t, transport) => {
-  const fleet = await smallFleet(t, 5)
+testEachTransport('reads and writes succeed between a crash and the new ring', async (t, transport) => {
+  const fleet = await fakeFleet(t, 5)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const node = fleet.owner('a')
   const ring = node.ring()
@@ -96,10 +96,10 @@ overBoth('reads and writes succeed between a crash and the new ring', async (t, 
   t.equal(cache.stats().failures, 0)
 })
 
-overBoth(
+testEachTransport(
   "any command fails over to the next owner immediately when the key's owner has crashed",
   async (t, transport) => {
-    const fleet = await smallFleet(t, 5)
+    const fleet = await fakeFleet(t, 5)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const node = fleet.owner('a')
     await cache.set('a', 1)
@@ -111,38 +111,44 @@ overBoth(
   },
 )
 
-overBoth('an owner that only this client cannot reach is reached through another node', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
-  const node = fleet.owner('a')
-  await using cache = await Ringhold.connect({
-    transport,
-    nodes: fleet.urls.filter((url) => url !== node.url),
-    addressMap: { [node.name]: 'http://127.0.0.1:1' },
-  })
-  t.equal((await cache.set('a', 1)).stored, true)
-  t.equal(await cache.get('a'), 1)
-  t.equal(node.store.size, 1)
-  const used = fleet.members.filter(({ seen }) => seen.some(({ url }) => url.includes('/keys/')))
-  t.equal(used.length, 1, 'one replica forwards all commands')
-})
+testEachTransport(
+  'an owner that only this client cannot reach is reached through another node',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 3)
+    const node = fleet.owner('a')
+    await using cache = await Ringhold.connect({
+      transport,
+      nodes: fleet.urls.filter((url) => url !== node.url),
+      addressMap: { [node.name]: 'http://127.0.0.1:1' },
+    })
+    t.equal((await cache.set('a', 1)).stored, true)
+    t.equal(await cache.get('a'), 1)
+    t.equal(node.store.size, 1)
+    const used = fleet.members.filter(({ seen }) => seen.some(({ url }) => url.includes('/keys/')))
+    t.equal(used.length, 1, 'one replica forwards all commands')
+  },
+)
 
-overBoth('a call to an unresponsive node rejects with RINGHOLD_TIMEOUT at its deadline', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
-  fleet.node('node-1').onCommand = silent
-  const start = performance.now()
-  const awakeMs = stopwatch(t)
-  const error = await caught(cache.get('a'))
-  const tookMs = performance.now() - start
-  t.match(error, { code: 'RINGHOLD_TIMEOUT', executed: 'unknown', message: /within 200 ms/ })
-  t.ok(tookMs >= 200 && awakeMs() < 300, `${tookMs} ms`)
-  await t.rejects(cache.get('a', { timeoutMs: 50 }), { message: /within 50 ms/ })
-  t.equal(cache.stats().timeouts, 2)
-  t.equal(cache.stats().retryTokens, 480)
-})
+testEachTransport(
+  'a call to an unresponsive node rejects with RINGHOLD_TIMEOUT at its deadline',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 1)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
+    fleet.node('node-1').onCommand = silent
+    const start = performance.now()
+    const awakeMs = stopwatch(t)
+    const error = await caught(cache.get('a'))
+    const tookMs = performance.now() - start
+    t.match(error, { code: 'RINGHOLD_TIMEOUT', executed: 'unknown', message: /within 200 ms/ })
+    t.ok(tookMs >= 200 && awakeMs() < 300, `${tookMs} ms`)
+    await t.rejects(cache.get('a', { timeoutMs: 50 }), { message: /within 50 ms/ })
+    t.equal(cache.stats().timeouts, 2)
+    t.equal(cache.stats().retryTokens, 480)
+  },
+)
 
-overBoth('silently dropped connections are replaced after one call has timed out', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('silently dropped connections are replaced after one call has timed out', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({
     transport,
     nodes: fleet.urls,
@@ -162,28 +168,31 @@ overBoth('silently dropped connections are replaced after one call has timed out
   for (const exchange of held) exchange.answer({ type: 'miss' })
   await Promise.all(calls)
   node.onCommand = undefined
-  node.forget()
+  node.blackholeConnections()
   // Make several calls, because the first ones may happen to use a new connection.
   for (let count = 0; count < 10; count++) await cache.get('a').catch(() => {})
   t.match(cache.stats(), { timeouts: 1, failures: 1 })
 })
 
-overBoth('a node that sends its reply byte by byte cannot hold a call beyond its deadline', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
-  const timers: NodeJS.Timeout[] = []
-  t.teardown(() => timers.forEach(clearInterval))
-  fleet.node('node-1').onCommand = (exchange) => {
-    const reply = exchange.bytesOf({ type: 'hit', value: new Uint8Array(99), contentType: 'text/plain', version: 1 })
-    let sent = 0
-    timers.push(setInterval(() => exchange.write(reply.subarray(sent, ++sent)), 20))
-    return true
-  }
-  await t.rejects(cache.get('a'), { code: 'RINGHOLD_TIMEOUT' })
-})
+testEachTransport(
+  'a node that sends its reply byte by byte cannot hold a call beyond its deadline',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 1)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 200 })
+    const timers: NodeJS.Timeout[] = []
+    t.teardown(() => timers.forEach(clearInterval))
+    fleet.node('node-1').onCommand = (exchange) => {
+      const reply = exchange.bytesOf({ type: 'hit', value: new Uint8Array(99), contentType: 'text/plain', version: 1 })
+      let sent = 0
+      timers.push(setInterval(() => exchange.write(reply.subarray(sent, ++sent)), 20))
+      return true
+    }
+    await t.rejects(cache.get('a'), { code: 'RINGHOLD_TIMEOUT' })
+  },
+)
 
-overBoth("a call that was never sent reports executed: 'no'", async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport("a call that was never sent reports executed: 'no'", async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   // The value is too large for the socket buffers of a node that does not read, and fills a whole request.
   const large = new Uint8Array(8_000_000)
   const limits = { connectionsMax: 1, timeoutMs: 300, valueBytesMax: large.length }
@@ -199,10 +208,10 @@ overBoth("a call that was never sent reports executed: 'no'", async (t, transpor
   t.equal(fleet.requests('PUT', ''), 0)
 })
 
-overBoth(
+testEachTransport(
   'an abort rejects a call with its reason, before or during the call, and leaks no listener',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const node = fleet.node('node-1')
     const gone = AbortSignal.abort(new Error('too late'))
@@ -246,10 +255,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'three failures open the circuit breaker for a second, and then one call probes the node',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 2)
+    const fleet = await fakeFleet(t, 2)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 60_000 })
     const node = fleet.owner('a')
     const breaker = () => cache.stats().nodes[node.name]?.breaker
@@ -280,10 +289,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'during a lasting outage of the whole fleet calls fail fast, and they succeed again afterwards',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 2)
+    const fleet = await fakeFleet(t, 2)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const ports = fleet.members.map(({ port }) => port)
     const changes: string[] = []
@@ -305,8 +314,8 @@ overBoth(
   },
 )
 
-overBoth('calls wait out a short outage in which all nodes are down or joining', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
+testEachTransport('calls wait out a short outage in which all nodes are down or joining', async (t, transport) => {
+  const fleet = await fakeFleet(t, 2)
   // Enable deduplication, because some commands are sent on connections that are just closing.
   for (const node of fleet.members) node.knows = capabilities.identity
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 10_000 })
@@ -337,10 +346,10 @@ overBoth('calls wait out a short outage in which all nodes are down or joining',
   t.equal(cache.stats().failures, 0)
 })
 
-overBoth(
+testEachTransport(
   'a burst of failures that exceeds the retry budget is still retried in full, even without other successes',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 20_000 })
     const keys = Array.from({ length: 600 }, (_, index) => `key-${index}`)
     let left = keys.length
@@ -355,10 +364,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'retries to a node that keeps breaking connections are bounded by the budget and the deadline',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 300 })
     const node = fleet.node('node-1')
     node.onCommand = breaks(Number.POSITIVE_INFINITY, 'nothing')
@@ -368,8 +377,8 @@ overBoth(
   },
 )
 
-overBoth('a reply that exceeds the value size limit is rejected without being read', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('a reply that exceeds the value size limit is rejected without being read', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 100_000 })
   const node = fleet.node('node-1')
   node.onCommand = (exchange) => {
@@ -381,35 +390,38 @@ overBoth('a reply that exceeds the value size limit is rejected without being re
   await until(() => node.connections <= 1, 'the connection to close')
 })
 
-overBoth('replies from a server that is not a Ringhold node reject with RINGHOLD_BAD_REPLY', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  const node: SmallNode = fleet.node('node-1')
-  for (const status of transport === 'post' ? [200, 204, 301, 404, 500, 502] : []) {
-    node.hook = (_request, response) => {
-      response.writeHead(status, { location: '/' }).end(status === 204 ? undefined : '<html>')
-      return true
+testEachTransport(
+  'replies from a server that is not a Ringhold node reject with RINGHOLD_BAD_REPLY',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 1)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    const node: FakeNode = fleet.node('node-1')
+    for (const status of transport === 'post' ? [200, 204, 301, 404, 500, 502] : []) {
+      node.hook = (_request, response) => {
+        response.writeHead(status, { location: '/' }).end(status === 204 ? undefined : '<html>')
+        return true
+      }
+      await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: new RegExp(String(status)) })
     }
-    await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY', message: new RegExp(String(status)) })
-  }
-  node.hook = undefined
-  for (const bytes of [
-    Buffer.from('HTTP/1.1 400 Bad Request'),
-    new Uint8Array(20),
-    Buffer.from([6, 0, 0, 0, 9, 0, 0, 0, 17, 0]),
-  ]) {
-    node.onCommand = (exchange) => {
-      exchange.write(bytes)
-      return true
+    node.hook = undefined
+    for (const bytes of [
+      Buffer.from('HTTP/1.1 400 Bad Request'),
+      new Uint8Array(20),
+      Buffer.from([6, 0, 0, 0, 9, 0, 0, 0, 17, 0]),
+    ]) {
+      node.onCommand = (exchange) => {
+        exchange.write(bytes)
+        return true
+      }
+      await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY' })
     }
-    await t.rejects(cache.get('a'), { code: 'RINGHOLD_BAD_REPLY' })
-  }
-})
+  },
+)
 
-overBoth(
+testEachTransport(
   'calls and bytes in flight stay within their limits, and capacity is released afterwards',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     const options = { transport, nodes: fleet.urls, inFlightMax: 10, inFlightBytesMax: 1000, timeoutMs: 300 }
     await using cache = await Ringhold.connect(options)
     const node = fleet.node('node-1')

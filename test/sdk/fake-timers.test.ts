@@ -1,10 +1,10 @@
 import { mock } from 'node:test'
 import { Ringhold } from '#sdk/index.js'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
-overBoth('calls complete and time out normally while a test fakes the timers', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('calls complete and time out normally while a test fakes the timers', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'setImmediate', 'Date'] })
   t.teardown(() => mock.timers.reset())

@@ -4,9 +4,9 @@ import { flushMax, flushMin, flushSizeOf } from '#sdk/tuning/flush-size.js'
 
 test('the flush size stays within its bounds and grows with the number of calls in flight', async () => {
   fc.assert(
-    fc.property(fc.nat(100_000), fc.nat(100_000), (underWay, more) => {
-      const size = flushSizeOf(underWay)
-      return size >= flushMin && size <= flushMax && flushSizeOf(underWay + more) >= size
+    fc.property(fc.nat(100_000), fc.nat(100_000), (inFlight, more) => {
+      const size = flushSizeOf(inFlight)
+      return size >= flushMin && size <= flushMax && flushSizeOf(inFlight + more) >= size
     }),
   )
 })
@@ -14,6 +14,6 @@ test('the flush size stays within its bounds and grows with the number of calls 
 test('calls in flight are split into at least two writes once there are enough for two', async (t) => {
   t.equal(flushSizeOf(2 * flushMin), flushMin)
   fc.assert(
-    fc.property(fc.integer({ min: 2 * flushMin, max: 100_000 }), (underWay) => flushSizeOf(underWay) * 2 <= underWay),
+    fc.property(fc.integer({ min: 2 * flushMin, max: 100_000 }), (inFlight) => flushSizeOf(inFlight) * 2 <= inFlight),
   )
 })

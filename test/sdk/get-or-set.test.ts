@@ -1,19 +1,19 @@
 import { test } from 'tap'
 import { Ringhold, type RingholdError } from '#sdk/index.js'
 import { until } from '#support/until.js'
-import { overBoth, type SmallFleet, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { type FakeFleet, fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
 /** Simulates the passage of `ms` milliseconds for an entry of the default cache, by shortening its TTL. */
-function age(fleet: SmallFleet, key: string, ms: number): void {
+function age(fleet: FakeFleet, key: string, ms: number): void {
   const { store } = fleet.owner(key)
   const entry = store.get(`default/${key}`)
   if (entry?.ttlMs === undefined) throw new Error(`${key} has no TTL`)
   store.set(`default/${key}`, { ...entry, ttlMs: entry.ttlMs - ms })
 }
 
-overBoth('concurrent misses of a key share one load, and its result is cached', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('concurrent misses of a key share one load, and its result is cached', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   let loads = 0
   const load = async () => ({ at: new Date(0), load: ++loads })
@@ -31,7 +31,7 @@ overBoth('concurrent misses of a key share one load, and its result is cached', 
 })
 
 test('a stale value is served immediately while one caller reloads it', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const options = { ttlMs: 1000, staleMs: 500 }
   await cache.getOrSet('a', () => 'old', options)
@@ -57,7 +57,7 @@ test('a stale value is served immediately while one caller reloads it', async (t
 })
 
 test('a failed load serves the stale value and emits an error, or rejects if there is no stale value', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const errors: RingholdError[] = []
   cache.on('error', (error) => errors.push(error))
@@ -76,7 +76,7 @@ test('a failed load serves the stale value and emits an error, or rejects if the
 })
 
 test('a loaded value does not overwrite a write or delete that happened during the load', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   await using other = await Ringhold.connect({ nodes: fleet.urls })
   const loadWhile = (key: string, change: () => Promise<unknown>) =>
@@ -96,7 +96,7 @@ test('a loaded value does not overwrite a write or delete that happened during t
 })
 
 test('a call after a write does not share a load that began before the write', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   let finish = () => {}
   const first = cache.getOrSet('a', () => new Promise((resolve) => (finish = () => resolve('before'))))
@@ -108,10 +108,10 @@ test('a call after a write does not share a load that began before the write', a
   t.equal(await cache.get('a'), 'after')
 })
 
-overBoth('getOrSet returns the loaded value even if the cache fails', async (t, transport) => {
+testEachTransport('getOrSet returns the loaded value even if the cache fails', async (t, transport) => {
   await using away = new Ringhold({ transport, nodes: ['http://127.0.0.1:1'], timeoutMs: 300 })
   t.equal(await away.getOrSet('a', () => 'loaded'), 'loaded')
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 100, valueBytesMax: 100 })
   t.equal((await cache.getOrSet('large', () => 'x'.repeat(2000))).length, 2000, 'a value that is too large to cache')
   await cache.set('broken', '{', { contentType: 'application/json' })
@@ -122,7 +122,7 @@ overBoth('getOrSet returns the loaded value even if the cache fails', async (t, 
 })
 
 test('an empty load result is cached for missingTtlMs', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   let loads = 0
   const nothing = () => {
@@ -143,7 +143,7 @@ test('an empty load result is cached for missingTtlMs', async (t) => {
 })
 
 test('a load times out, and an aborted caller stops waiting without affecting the others', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   let aborted = 0
   const hang = ({ signal }: { signal: AbortSignal }) => {
@@ -167,7 +167,7 @@ test('a load times out, and an aborted caller stops waiting without affecting th
 })
 
 test('jitter spreads out expiry times and never extends a TTL', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
   await Promise.all(keys.map((key) => cache.getOrSet(key, () => 1, { ttlMs: 1000, jitter: 0.1, staleMs: 100 })))
@@ -177,7 +177,7 @@ test('jitter spreads out expiry times and never extends a TTL', async (t) => {
 })
 
 test("wrap caches a function's results under keys derived from its arguments", async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const calls: number[] = []
   const squareOf = cache.wrap(
@@ -193,7 +193,7 @@ test("wrap caches a function's results under keys derived from its arguments", a
 })
 
 test('invalid arguments are rejected before anything is read or loaded', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const load = () => t.fail('loaded')
   const rows: [code: string, options: object | null][] = [

@@ -3,13 +3,13 @@ import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { defaultLimits, FrameWriter, RingholdError, writeError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
 const keys = Array.from({ length: 30 }, (_, index) => `key-${index}`)
 
 test('the client reconnects later to a node that sends goodbye together with its handshake', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   node.leaves = true
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 200 })
@@ -28,8 +28,8 @@ test('the client reconnects later to a node that sends goodbye together with its
   t.equal(node.streams, 1)
 })
 
-overBoth('aborted multi-key calls do not count as node failures', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
+testEachTransport('aborted multi-key calls do not count as node failures', async (t, transport) => {
+  const fleet = await fakeFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await cache.setMany(keys.map((key) => [key, key]))
   for (const node of fleet.members) node.onCommand = silent
@@ -50,25 +50,28 @@ overBoth('aborted multi-key calls do not count as node failures', async (t, tran
   )
 })
 
-overBoth("a value above the node's limit is rejected without affecting concurrent calls", async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  const { valueBytesMax } = defaultLimits
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 4 * valueBytesMax })
-  const large = new Uint8Array(valueBytesMax + 1)
-  const [refused, ...others] = await Promise.allSettled([
-    cache.set('large', large, { ifAbsent: true }),
-    ...keys.map((key) => cache.set(key, key, { ifAbsent: true })),
-  ])
-  t.match(refused, { reason: { code: 'RINGHOLD_VALUE_TOO_LARGE', executed: 'no' } })
-  t.ok(others.every(({ status }) => status === 'fulfilled'))
-  t.match(await cache.set('large', large.subarray(1)), { stored: true })
-  await t.rejects(cache.setMany([['large', large]]), { code: 'RINGHOLD_PARTIAL' })
-})
+testEachTransport(
+  "a value above the node's limit is rejected without affecting concurrent calls",
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 1)
+    const { valueBytesMax } = defaultLimits
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, valueBytesMax: 4 * valueBytesMax })
+    const large = new Uint8Array(valueBytesMax + 1)
+    const [refused, ...others] = await Promise.allSettled([
+      cache.set('large', large, { ifAbsent: true }),
+      ...keys.map((key) => cache.set(key, key, { ifAbsent: true })),
+    ])
+    t.match(refused, { reason: { code: 'RINGHOLD_VALUE_TOO_LARGE', executed: 'no' } })
+    t.ok(others.every(({ status }) => status === 'fulfilled'))
+    t.match(await cache.set('large', large.subarray(1)), { stored: true })
+    await t.rejects(cache.setMany([['large', large]]), { code: 'RINGHOLD_PARTIAL' })
+  },
+)
 
-overBoth(
+testEachTransport(
   'after a node reports a malformed frame, reads are retried and conditional writes have an unknown outcome',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     const node = fleet.node('node-1')
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     await cache.set('a', 1)
@@ -93,7 +96,7 @@ overBoth(
 )
 
 test('a partly answered POST request frees its connection once its remaining calls have timed out', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls, connectionsMax: 1 })
   node.onCommand = ({ url }) => url.endsWith('/slow')
@@ -107,7 +110,7 @@ test('a partly answered POST request frees its connection once its remaining cal
 
 test('destroy also rejects a call to a node that has left the ring', async (t) => {
   for (const transport of ['stream', 'post'] as const) {
-    const fleet = await smallFleet(t, 2)
+    const fleet = await fakeFleet(t, 2)
     const [stays, leaves] = fleet.members as [(typeof fleet.members)[0], (typeof fleet.members)[0]]
     const cache = await Ringhold.connect({ transport, nodes: stays.url, checkIntervalMs: 20 })
     const key = keys.find((each) => fleet.owner(each) === leaves) as string
@@ -124,7 +127,7 @@ test('destroy also rejects a call to a node that has left the ring', async (t) =
 })
 
 test('a buffer that is detached while in flight still releases its share of inFlightBytesMax', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, inFlightBytesMax: 10_000 })
   for (let round = 0; round < 20; round++) {
     const bytes = new Uint8Array(1_000)
@@ -136,7 +139,7 @@ test('a buffer that is detached while in flight still releases its share of inFl
 })
 
 test('commands without a value are admitted while one large value is in flight', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ nodes: fleet.urls, inFlightBytesMax: 1_000 })
   node.onCommand = ({ method }) => method === 'PUT'
@@ -148,7 +151,7 @@ test('commands without a value are admitted while one large value is in flight',
 })
 
 test('POST requests for one key are not reordered, and do not delay other keys', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls })
   await cache.set('a', 0)

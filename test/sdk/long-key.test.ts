@@ -4,7 +4,7 @@ import { longKeyBytesMax, storedKeyOf } from '#sdk/commands.js'
 import { Ringhold, RingholdError, type RingholdPartialError } from '#sdk/index.js'
 import { defaultLimits, utf8Length } from '#sdk/protocol/index.js'
 import { holds } from '../property.ts'
-import { overBoth, smallFleet } from './small-fleet.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
 
 test('a key of up to 512 bytes is stored unchanged, and a longer one as its prefix and hash', async (t) => {
   for (const key of ['a', 'x'.repeat(512), '€'.repeat(170)]) t.equal(storedKeyOf(key, defaultLimits), key)
@@ -32,8 +32,8 @@ test('a key of up to 512 bytes is stored unchanged, and a longer one as its pref
   }
 })
 
-overBoth('long URLs that differ only at the end are distinct keys', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('long URLs that differ only at the end are distinct keys', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const [one, other] = ['1', '2'].map((page) => `/search?${'q=1&'.repeat(300)}page=${page}`) as [string, string]
   await cache.setMany([

@@ -4,30 +4,33 @@ import { batchInFlightMax } from '#sdk/call/batch.js'
 import { Ringhold, RingholdPartialError } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { stopwatch } from '../stopwatch.ts'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
 const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`)
 
-overBoth('each key is sent directly to its owner, and a stable ring causes no 421 redirects', async (t, transport) => {
-  const fleet = await smallFleet(t, 5)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls.slice(0, 1) })
-  await cache.setMany(keys.map((key) => [key, key]))
-  t.strictSame(await cache.getMany(keys), keys)
-  const commands = fleet.members.flatMap((node) => node.seen.map((seen) => ({ node, ...seen })))
-  const strays = commands.filter(
-    ({ node, url, headers }) =>
-      url !== '/v1/topology' &&
-      (fleet.owner(url.split('/').at(-1) as string) !== node || headers['ringhold-route'] !== 'direct'),
-  )
-  t.strictSame(strays, [])
-  t.match(cache.stats(), { redirects: 0, retries: 0, requests: 100 })
-})
+testEachTransport(
+  'each key is sent directly to its owner, and a stable ring causes no 421 redirects',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 5)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls.slice(0, 1) })
+    await cache.setMany(keys.map((key) => [key, key]))
+    t.strictSame(await cache.getMany(keys), keys)
+    const commands = fleet.members.flatMap((node) => node.seen.map((seen) => ({ node, ...seen })))
+    const strays = commands.filter(
+      ({ node, url, headers }) =>
+        url !== '/v1/topology' &&
+        (fleet.owner(url.split('/').at(-1) as string) !== node || headers['ringhold-route'] !== 'direct'),
+    )
+    t.strictSame(strays, [])
+    t.match(cache.stats(), { redirects: 0, retries: 0, requests: 100 })
+  },
+)
 
-overBoth(
+testEachTransport(
   'values are returned in key order, with undefined for misses and repeats for duplicate keys',
   async (t, transport) => {
-    const fleet = await smallFleet(t)
+    const fleet = await fakeFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     await cache.setMany(
       new Map<string, unknown>([
@@ -43,10 +46,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   "an entry's options override the call's, and the last entry of a duplicate key is stored",
   async (t, transport) => {
-    const fleet = await smallFleet(t)
+    const fleet = await fakeFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     await cache.setMany(
       [
@@ -76,8 +79,8 @@ overBoth(
   },
 )
 
-overBoth('multi-key calls keep at most inFlightMax commands in flight', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
+testEachTransport('multi-key calls keep at most inFlightMax commands in flight', async (t, transport) => {
+  const fleet = await fakeFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, inFlightMax: 6 })
   let most = 0
   for (const node of fleet.members) {
@@ -91,8 +94,8 @@ overBoth('multi-key calls keep at most inFlightMax commands in flight', async (t
   t.equal(most, 6)
 })
 
-overBoth('a large call is sent in batches and reports its progress', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
+testEachTransport('a large call is sent in batches and reports its progress', async (t, transport) => {
+  const fleet = await fakeFleet(t, 2)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, timeoutMs: 60_000 })
   let most = 0
   for (const node of fleet.members) {
@@ -115,10 +118,10 @@ test('an uncaught partial failure prints a short summary, however many keys fail
   t.ok(printed.split('\n').length < 50, printed)
 })
 
-overBoth(
+testEachTransport(
   'one failed key does not fail the others, and RINGHOLD_PARTIAL reports the key and its error',
   async (t, transport) => {
-    const fleet = await smallFleet(t)
+    const fleet = await fakeFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     await cache.setMany(keys.map((key) => [key, key]))
     const node = fleet.owner('key-7')
@@ -143,10 +146,10 @@ overBoth(
   },
 )
 
-overBoth(
+testEachTransport(
   'the timeout covers the whole call, and the error contains the values that arrived in time',
   async (t, transport) => {
-    const fleet = await smallFleet(t)
+    const fleet = await fakeFleet(t)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     await cache.setMany(keys.map((key) => [key, key]))
     const frozen = fleet.owner('key-7')
@@ -165,8 +168,8 @@ overBoth(
   },
 )
 
-overBoth('a ring change during a multi-key call redirects only the affected keys', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('a ring change during a multi-key call redirects only the affected keys', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await fleet.add('node-4')
   const results = await cache.setMany(keys.map((key) => [key, key]))
@@ -175,8 +178,8 @@ overBoth('a ring change during a multi-key call redirects only the affected keys
   t.ok(fleet.node('node-4').store.size > 0)
 })
 
-overBoth('deleteMany accepts the options of delete', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('deleteMany accepts the options of delete', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const [first] = await cache.setMany([
     ['a', 1],
@@ -189,8 +192,8 @@ overBoth('deleteMany accepts the options of delete', async (t, transport) => {
   await t.rejects(cache.deleteMany(['b'], { ack: 'some' as 'none' }), { code: 'RINGHOLD_BAD_OPTION' })
 })
 
-overBoth('modifying the ifVersion array after the call has no effect', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('modifying the ifVersion array after the call has no effect', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const result = await cache.set('a', 1)
   const versions = result.stored ? [result.version] : []

@@ -3,14 +3,14 @@ import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { addNode, agree, settle, startFleet } from '../node/fleet/in-process-fleet.ts'
 import { stillness } from '../stopwatch.ts'
-import { overBoth } from './small-fleet.ts'
+import { testEachTransport } from './fake-fleet.ts'
 
 const urlsOf = (nodes: readonly CacheNode[]) => nodes.map(({ clientUrl }) => clientUrl)
 /** A node that stalls for longer than this may fence itself and tell its clients to retry. */
 const fencedMs = 2_000
 const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
 
-overBoth(
+testEachTransport(
   'every valid key and every kind of value round-trips through real nodes without redirects',
   async (t, transport) => {
     const nodes = await startFleet(t, 3)
@@ -71,20 +71,23 @@ overBoth(
   },
 )
 
-overBoth('conditional writes work on real nodes, and exactly one concurrent writer wins', async (t, transport) => {
-  const nodes = await startFleet(t, 1)
-  await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
-  const races = await Promise.all(Array.from({ length: 20 }, (_, index) => cache.set('a', index, { ifAbsent: true })))
-  t.equal(races.filter(({ stored }) => stored).length, 1)
-  const entry = await cache.getEntry<number>('a')
-  const updates = await Promise.all(keys.map((key) => cache.set('a', key, { ifVersion: entry?.version ?? 0 })))
-  t.equal(updates.filter(({ stored }) => stored).length, 1)
-  t.equal(await cache.delete('a', { ifVersion: entry?.version ?? 0 }), false)
-  t.match(await cache.set('b', 1, { ifPresent: true }), { stored: false, reason: 'condition', version: undefined })
-  t.equal(await cache.delete('a'), true)
-})
+testEachTransport(
+  'conditional writes work on real nodes, and exactly one concurrent writer wins',
+  async (t, transport) => {
+    const nodes = await startFleet(t, 1)
+    await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
+    const races = await Promise.all(Array.from({ length: 20 }, (_, index) => cache.set('a', index, { ifAbsent: true })))
+    t.equal(races.filter(({ stored }) => stored).length, 1)
+    const entry = await cache.getEntry<number>('a')
+    const updates = await Promise.all(keys.map((key) => cache.set('a', key, { ifVersion: entry?.version ?? 0 })))
+    t.equal(updates.filter(({ stored }) => stored).length, 1)
+    t.equal(await cache.delete('a', { ifVersion: entry?.version ?? 0 }), false)
+    t.match(await cache.set('b', 1, { ifPresent: true }), { stored: false, reason: 'condition', version: undefined })
+    t.equal(await cache.delete('a'), true)
+  },
+)
 
-overBoth('no call fails while a node joins or leaves', async (t, transport) => {
+testEachTransport('no call fails while a node joins or leaves', async (t, transport) => {
   const nodes = await startFleet(t, 3)
   // The timeout is long because the client and all nodes share one event loop. A starting node blocks that loop while
   // its code warms up, which can take seconds on a busy machine.
@@ -118,7 +121,7 @@ overBoth('no call fails while a node joins or leaves', async (t, transport) => {
   t.equal(cache.ring?.checksum, joined.ring.checksum)
 })
 
-overBoth(
+testEachTransport(
   'calls to a crashed node fail over within the time that the fleet needs to replace it',
   async (t, transport) => {
     const nodes = await startFleet(t, 4)
@@ -144,7 +147,7 @@ overBoth(
   },
 )
 
-overBoth('the client and a node reject an oversized value with the same code', async (t, transport) => {
+testEachTransport('the client and a node reject an oversized value with the same code', async (t, transport) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   await using strict = await Ringhold.connect({ transport, nodes: node.clientUrl })
   await using lenient = await Ringhold.connect({ transport, nodes: node.clientUrl, valueBytesMax: 10_000_000 })
@@ -154,7 +157,7 @@ overBoth('the client and a node reject an oversized value with the same code', a
   t.equal(await strict.get('a'), undefined)
 })
 
-overBoth('increment, touch and take work on real nodes', async (t, transport) => {
+testEachTransport('increment, touch and take work on real nodes', async (t, transport) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   await using client = await Ringhold.connect({ transport, nodes: urlsOf(nodes) })
@@ -195,7 +198,7 @@ overBoth('increment, touch and take work on real nodes', async (t, transport) =>
   )
 })
 
-overBoth(
+testEachTransport(
   'two clients load a missing value only once, and a load is not stored after a concurrent delete',
   async (t, transport) => {
     const nodes = await startFleet(t, 2)

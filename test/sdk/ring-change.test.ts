@@ -2,10 +2,10 @@ import { Ringhold } from '#sdk/index.js'
 import { RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { stopwatch } from '../stopwatch.ts'
-import { overBoth, type SmallFleet, smallFleet } from './small-fleet.ts'
+import { type FakeFleet, fakeFleet, testEachTransport } from './fake-fleet.ts'
 
 /** Returns `count` keys that the named node coordinates on the fleet's current ring. */
-function keysOf(fleet: SmallFleet, name: string, count: number): string[] {
+function keysOf(fleet: FakeFleet, name: string, count: number): string[] {
   const ring = fleet.node('node-1').ring()
   const keys: string[] = []
   for (let index = 0; keys.length < count; index++) {
@@ -15,23 +15,26 @@ function keysOf(fleet: SmallFleet, name: string, count: number): string[] {
   return keys
 }
 
-overBoth('a hundred calls that get 421 at once share one topology fetch, and all succeed', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
-  fleet.copies = 1
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  await fleet.add('node-4')
-  const keys = keysOf(fleet, 'node-4', 100)
-  const before = cache.stats().refreshes
-  const results = await Promise.all(keys.map((key) => cache.set(key, key)))
-  t.ok(results.every(({ stored }) => stored))
-  t.equal(cache.stats().refreshes - before, 1)
-  t.equal(fleet.node('node-4').store.size, 100)
-  t.equal(cache.stats().retries, 0, 'a redirect does not count as a retry')
-  t.equal(cache.stats().retryTokens, 500)
-})
+testEachTransport(
+  'a hundred calls that get 421 at once share one topology fetch, and all succeed',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 3)
+    fleet.copies = 1
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    await fleet.add('node-4')
+    const keys = keysOf(fleet, 'node-4', 100)
+    const before = cache.stats().refreshes
+    const results = await Promise.all(keys.map((key) => cache.set(key, key)))
+    t.ok(results.every(({ stored }) => stored))
+    t.equal(cache.stats().refreshes - before, 1)
+    t.equal(fleet.node('node-4').store.size, 100)
+    t.equal(cache.stats().retries, 0, 'a redirect does not count as a retry')
+    t.equal(cache.stats().retryTokens, 500)
+  },
+)
 
-overBoth('later commands for a key are not reordered ahead of a redirected write', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
+testEachTransport('later commands for a key are not reordered ahead of a redirected write', async (t, transport) => {
+  const fleet = await fakeFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await fleet.add('node-4')
@@ -43,8 +46,8 @@ overBoth('later commands for a key are not reordered ahead of a redirected write
   }
 })
 
-overBoth('the topology is fetched from the node that answered 421', async (t, transport) => {
-  const fleet = await smallFleet(t, 5)
+testEachTransport('the topology is fetched from the node that answered 421', async (t, transport) => {
+  const fleet = await fakeFleet(t, 5)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   await fleet.add('node-6')
@@ -56,42 +59,52 @@ overBoth('the topology is fetched from the node that answered 421', async (t, tr
   t.equal(cache.ownerOf(key), 'node-6')
 })
 
-overBoth('a conditional write that gets 421 is redirected, because it was not executed', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
-  fleet.copies = 1
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  await fleet.add('node-4')
-  const [key = ''] = keysOf(fleet, 'node-4', 1)
-  t.match(await cache.set(key, 1, { ifAbsent: true }), { stored: true, created: true })
-})
+testEachTransport(
+  'a conditional write that gets 421 is redirected, because it was not executed',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 3)
+    fleet.copies = 1
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    await fleet.add('node-4')
+    const [key = ''] = keysOf(fleet, 'node-4', 1)
+    t.match(await cache.set(key, 1, { ifAbsent: true }), { stored: true, created: true })
+  },
+)
 
-overBoth('a reply with a different ring checksum triggers a topology fetch without a 421', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
-  fleet.copies = 1
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  await fleet.add('node-4')
-  const [key = ''] = keysOf(fleet, 'node-1', 1)
-  const rings: (readonly string[])[] = []
-  cache.on('ring', ({ joined }) => rings.push(joined))
-  await cache.set(key, 1)
-  await until(() => rings.length > 0, 'the new ring')
-  t.strictSame(rings, [['node-4']])
-  t.equal(cache.stats().redirects, 0)
-})
+testEachTransport(
+  'a reply with a different ring checksum triggers a topology fetch without a 421',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 3)
+    fleet.copies = 1
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    await fleet.add('node-4')
+    const [key = ''] = keysOf(fleet, 'node-1', 1)
+    const rings: (readonly string[])[] = []
+    cache.on('ring', ({ joined }) => rings.push(joined))
+    await cache.set(key, 1)
+    await until(() => rings.length > 0, 'the new ring')
+    t.strictSame(rings, [['node-4']])
+    t.equal(cache.stats().redirects, 0)
+  },
+)
 
-overBoth('an idle client detects changes by polling, and gets 304 while there are none', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
-  const etags = () => fleet.members.flatMap(({ seen }) => seen).filter(({ headers }) => headers['if-none-match']).length
-  await until(() => etags() >= 3, 'polls with an ETag')
-  const gone = fleet.node('node-2')
-  gone.status = 'left'
-  await until(() => cache.topology?.members.find(({ name }) => name === 'node-2')?.status === 'left', 'the leave')
-  t.equal(cache.nodeUrl('node-2'), undefined)
-})
+testEachTransport(
+  'an idle client detects changes by polling, and gets 304 while there are none',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 3)
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
+    const etags = () =>
+      fleet.members.flatMap(({ seen }) => seen).filter(({ headers }) => headers['if-none-match']).length
+    await until(() => etags() >= 3, 'polls with an ETag')
+    const gone = fleet.node('node-2')
+    gone.status = 'left'
+    await until(() => cache.topology?.members.find(({ name }) => name === 'node-2')?.status === 'left', 'the leave')
+    t.equal(cache.nodeUrl('node-2'), undefined)
+  },
+)
 
-overBoth('the client follows a node that restarts at another address', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
+testEachTransport('the client follows a node that restarts at another address', async (t, transport) => {
+  const fleet = await fakeFleet(t, 3)
   await using cache = await Ringhold.connect({ transport, nodes: fleet.node('node-1').url, checkIntervalMs: 50 })
   const node = fleet.node('node-2')
   const [key = ''] = keysOf(fleet, 'node-2', 1)
@@ -105,8 +118,8 @@ overBoth('the client follows a node that restarts at another address', async (t,
   t.equal(await cache.get(key), 'new')
 })
 
-overBoth('connections to a node that has left are closed', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
+testEachTransport('connections to a node that has left are closed', async (t, transport) => {
+  const fleet = await fakeFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.node('node-1').url, checkIntervalMs: 20 })
   await cache.setMany(Array.from({ length: 60 }, (_, index) => [`key-${index}`, index]))
@@ -116,31 +129,37 @@ overBoth('connections to a node that has left are closed', async (t, transport) 
   await until(() => departed.connections === 0, 'the connections to close')
 })
 
-overBoth('when all other nodes have moved, the client finds them again through the seed', async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
-  const seed = fleet.node('node-1')
-  await using cache = await Ringhold.connect({ transport, nodes: seed.url })
-  for (const name of ['node-2', 'node-3']) await fleet.node(name).crash()
-  for (const name of ['node-2', 'node-3']) await fleet.node(name).listen()
-  for (const name of ['node-2', 'node-3']) {
-    for (const key of keysOf(fleet, name, 3)) t.equal((await cache.set(key, 1)).stored, true)
-  }
-})
+testEachTransport(
+  'when all other nodes have moved, the client finds them again through the seed',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 3)
+    const seed = fleet.node('node-1')
+    await using cache = await Ringhold.connect({ transport, nodes: seed.url })
+    for (const name of ['node-2', 'node-3']) await fleet.node(name).crash()
+    for (const name of ['node-2', 'node-3']) await fleet.node(name).listen()
+    for (const name of ['node-2', 'node-3']) {
+      for (const key of keysOf(fleet, name, 3)) t.equal((await cache.set(key, 1)).stored, true)
+    }
+  },
+)
 
-overBoth('if two nodes redirect to each other, the call times out after few requests', async (t, transport) => {
-  const fleet = await smallFleet(t, 2)
-  fleet.node('node-1').believes = ['node-2']
-  fleet.node('node-2').believes = ['node-1']
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
-  const tookMs = stopwatch(t)
-  await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /before that/ })
-  t.ok(tookMs() < 1200)
-  const requests = fleet.requests('GET', '/v1/caches') + fleet.requests('GET', '/v1/topology')
-  t.ok(requests < 60, `${requests} requests`)
-})
+testEachTransport(
+  'if two nodes redirect to each other, the call times out after few requests',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 2)
+    fleet.node('node-1').aliveNames = ['node-2']
+    fleet.node('node-2').aliveNames = ['node-1']
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
+    const tookMs = stopwatch(t)
+    await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /before that/ })
+    t.ok(tookMs() < 1200)
+    const requests = fleet.requests('GET', '/v1/caches') + fleet.requests('GET', '/v1/topology')
+    t.ok(requests < 60, `${requests} requests`)
+  },
+)
 
-overBoth("a 421 that names the client's own ring is retried after a backoff", async (t, transport) => {
-  const fleet = await smallFleet(t, 3)
+testEachTransport("a 421 that names the client's own ring is retried after a backoff", async (t, transport) => {
+  const fleet = await fakeFleet(t, 3)
   fleet.copies = 1
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
   const node = fleet.owner('a')
@@ -154,8 +173,8 @@ overBoth("a 421 that names the client's own ring is retried after a backoff", as
   t.equal(cache.stats().redirects, 3)
 })
 
-overBoth('a topology from another fleet is rejected', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
+testEachTransport('a topology from another fleet is rejected', async (t, transport) => {
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 20 })
   const errors: RingholdError[] = []

@@ -9,12 +9,12 @@ import { pendingMax } from '#sdk/transport/pending-requests.js'
 import { checkMs, silentChecksMax } from '#sdk/transport/stream.js'
 import { flushMax, flushMin, flushSizeOf } from '#sdk/tuning/flush-size.js'
 import { patienceMs, until } from '#support/until.js'
-import { answerOf, attemptOf, quietStream } from './quiet-stream.ts'
-import { smallFleet } from './small-fleet.ts'
-import type { SmallNode } from './small-node.ts'
+import { fakeFleet } from './fake-fleet.ts'
+import type { FakeNode } from './fake-node.ts'
+import { answerOf, attemptOf, fakeStream } from './fake-stream.ts'
 
 test('a single call is written immediately, and a few calls in one event-loop iteration share one write per node', async (t) => {
-  const fleet = await smallFleet(t, 2)
+  const fleet = await fakeFleet(t, 2)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const keys = Array.from({ length: flushMin }, (_, index) => `key-${index}`)
   await cache.getMany(keys)
@@ -34,7 +34,7 @@ test('a single call is written immediately, and a few calls in one event-loop it
 })
 
 test('many calls in one event-loop iteration are pipelined in several writes', async (t) => {
-  const { stream, writes } = quietStream({ underWay: () => 270 })
+  const { stream, writes } = fakeStream({ callsInFlight: () => 270 })
   for (let submitted = 0; submitted < 256; submitted++) stream.submit(attemptOf('k'))
   t.strictSame(writes(), [64, 64, 64, 64])
   for (let submitted = 0; submitted < flushMin; submitted++) stream.submit(attemptOf('k'))
@@ -49,7 +49,7 @@ test('the flush size is a quarter of the calls in flight, in steps of 32 from 32
 })
 
 test('a burst on an idle client is sent in writes of growing size', async (t) => {
-  const { stream, writes } = quietStream({})
+  const { stream, writes } = fakeStream({})
   for (let submitted = 0; submitted < 2_000; submitted++) stream.submit(attemptOf('k'))
   const [first, second, ...others] = writes()
   t.strictSame([first, second], [1, flushMin])
@@ -63,9 +63,9 @@ test('a burst on an idle client is sent in writes of growing size', async (t) =>
 
 test('commands in a failed socket write count as not sent, even if earlier writes succeeded', async (t) => {
   let isBroken = false
-  const { stream, writes } = quietStream({
-    underWay: () => 100,
-    whenTaken: (done) => done(isBroken ? new Error('write ECONNRESET') : undefined),
+  const { stream, writes } = fakeStream({
+    callsInFlight: () => 100,
+    onWrite: (done) => done(isBroken ? new Error('write ECONNRESET') : undefined),
   })
   const ends: string[] = []
   const submit = (name: string) => {
@@ -86,13 +86,13 @@ test('commands in a failed socket write count as not sent, even if earlier write
 })
 
 test('a single call whose socket write fails counts as not sent', async (t) => {
-  const { stream } = quietStream({ whenTaken: (done) => done(new Error('write ECONNRESET')) })
+  const { stream } = fakeStream({ onWrite: (done) => done(new Error('write ECONNRESET')) })
   const failure = new Promise<Unanswered>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
   t.match(await failure, { type: 'refused', error: { code: 'RINGHOLD_CONNECTION_LOST', executed: 'no' } })
 })
 
 test('commands submitted after the node has ended the stream count as not sent', async (t) => {
-  const { stream, socket, writes } = quietStream({ underWay: () => 1 })
+  const { stream, socket, writes } = fakeStream({ callsInFlight: () => 1 })
   const ends: string[] = []
   socket.on('end', () => {
     for (let submitted = 0; submitted < 3; submitted++) {
@@ -107,7 +107,7 @@ test('commands submitted after the node has ended the stream count as not sent',
 })
 
 test('commands beyond the pending limit are queued, and sent when replies arrive', async (t) => {
-  const { stream, receive, writes } = quietStream({ underWay: () => 100_000 })
+  const { stream, receive, writes } = fakeStream({ callsInFlight: () => 100_000 })
   let answered = 0
   const count = pendingMax + 1_000
   const sent = () => writes().reduce((sum, frames) => sum + frames, 0)
@@ -130,7 +130,7 @@ test('commands beyond the pending limit are queued, and sent when replies arrive
 })
 
 test('a full stream is closed only if all of its pending commands are cancelled', async (t) => {
-  const { stream, gone } = quietStream({ underWay: () => 100_000 })
+  const { stream, gone } = fakeStream({ callsInFlight: () => 100_000 })
   const attempts = Array.from({ length: pendingMax }, () => attemptOf('k'))
   for (const attempt of attempts) stream.submit(attempt)
   const flushed = () => new Promise((resolve) => setImmediate(resolve))
@@ -147,7 +147,7 @@ test('a full stream is closed only if all of its pending commands are cancelled'
 
 test('under socket backpressure, further commands are combined into one write', async (t) => {
   let taken = () => {}
-  const { stream, writes } = quietStream({ underWay: () => 1_000, whenTaken: (done) => (taken = done) })
+  const { stream, writes } = fakeStream({ callsInFlight: () => 1_000, onWrite: (done) => (taken = done) })
   for (let submitted = 0; submitted < 1_000; submitted++) stream.submit(attemptOf('k'))
   await new Promise((resolve) => setImmediate(resolve))
   taken()
@@ -156,7 +156,7 @@ test('under socket backpressure, further commands are combined into one write', 
 })
 
 test('returned bytes are not overwritten by later replies on the stream', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const values = Array.from({ length: 60 }, (_, index) => new Uint8Array(1 + index ** 3).fill(index + 1))
   await cache.setMany(values.map((value, index) => [`key-${index}`, value]))
@@ -178,7 +178,7 @@ test('returned bytes are not overwritten by later replies on the stream', async 
 })
 
 test('commands are spread over the configured number of streams', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, streams: 3 })
   const node = fleet.node('node-1')
   for (let round = 0; round < 20; round++)
@@ -187,7 +187,7 @@ test('commands are spread over the configured number of streams', async (t) => {
 })
 
 test('if a stream breaks at any byte of a reply, reads are retried and conditional writes have an unknown outcome', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 5_000 })
   const node = fleet.node('node-1')
   await cache.set('a', 'value')
@@ -216,7 +216,7 @@ test('if a stream breaks at any byte of a reply, reads are retried and condition
 })
 
 test('hundreds of concurrent calls all succeed while streams keep breaking', async (t) => {
-  const fleet = await smallFleet(t, 3)
+  const fleet = await fakeFleet(t, 3)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 10_000 })
   const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`)
   await cache.setMany(keys.map((key) => [key, key]))
@@ -236,7 +236,7 @@ test('hundreds of concurrent calls all succeed while streams keep breaking', asy
 })
 
 test('after a goodbye, calls in flight finish on the old stream and new calls use a new one', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const node = fleet.node('node-1')
   let answer: (() => void) | undefined
@@ -258,11 +258,11 @@ test('after a goodbye, calls in flight finish on the old stream and new calls us
 })
 
 test('a ring notification triggers a topology fetch without any command', async (t) => {
-  const fleet = await smallFleet(t, 2)
+  const fleet = await fakeFleet(t, 2)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, checkIntervalMs: 60_000 })
   for (const key of ['a', 'b', 'c', 'd', 'e']) await cache.get(key)
   await fleet.add('node-3')
-  for (const node of fleet.members) node.tellRing()
+  for (const node of fleet.members) node.pushRing()
   await until(() => cache.nodeUrl('node-3') !== undefined, 'the new ring')
 })
 
@@ -270,7 +270,7 @@ test('a ring notification triggers a topology fetch without any command', async 
  * Starts a proxy in front of a node and returns its URL. It passes upgrade requests to `onUpgrade` and forwards all
  * other requests.
  */
-async function proxyOf(t: Test, node: SmallNode, onUpgrade: (socket: Socket) => void): Promise<string> {
+async function proxyOf(t: Test, node: FakeNode, onUpgrade: (socket: Socket) => void): Promise<string> {
   const server: Server = createServer((request, response) => {
     const { method = 'GET', url = '', headers } = request
     const chunks: Buffer[] = []
@@ -312,7 +312,7 @@ test('commands fall back to HTTP requests, however an upgrade is declined', asyn
     ['nonsense', (socket) => socket.end('what?\r\n\r\n')],
   ]
   for (const [name, way] of ways) {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     const node = fleet.node('node-1')
     const url = await proxyOf(t, node, way)
     await using cache = await Ringhold.connect({ nodes: url, addressMap: { 'node-1': url } })
@@ -324,7 +324,7 @@ test('commands fall back to HTTP requests, however an upgrade is declined', asyn
 })
 
 test('a declined upgrade is retried later, and the stream is used once it succeeds', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.node('node-1')
   node.upgrades = false
   const limits = { streams: 1, connectionsMax: 2, connectTimeoutMs: 1_000, declinedMs: 20, limits: defaultLimits }
@@ -344,7 +344,7 @@ test('a declined upgrade is retried later, and the stream is used once it succee
 })
 
 test('a closed connection refuses commands immediately, with either transport', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const { url } = fleet.node('node-1')
   for (const transport of ['stream', 'post'] as const) {
     const limits = { streams: 1, connectionsMax: 2, connectTimeoutMs: 1_000, limits: defaultLimits }
@@ -357,7 +357,7 @@ test('a closed connection refuses commands immediately, with either transport', 
 })
 
 test('a silent stream with a pending command is pinged, and closed after about 1,000 ms', async (t) => {
-  const { stream, written, gone } = quietStream({})
+  const { stream, written, gone } = fakeStream({})
   const alive = setTimeout(() => {}, patienceMs)
   const begunMs = performance.now()
   const failure = new Promise<Unanswered>((resolve) => stream.submit({ ...attemptOf('k'), fail: resolve }))
@@ -371,7 +371,7 @@ test('a silent stream with a pending command is pinged, and closed after about 1
 })
 
 test('a stream that sends pongs stays open, however long a reply takes', async (t) => {
-  const { stream, receive, gone } = quietStream({})
+  const { stream, receive, gone } = fakeStream({})
   stream.submit(attemptOf('k'))
   const pong = new FrameWriter()
   writeSignal(pong, 'pong')

@@ -1,12 +1,12 @@
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { overBoth, smallFleet } from './small-fleet.ts'
-import { silent } from './small-node.ts'
+import { fakeFleet, testEachTransport } from './fake-fleet.ts'
+import { silent } from './fake-node.ts'
 
 const plusOne = (count = 0) => count + 1
 
-overBoth('concurrent updates of one key lose no change', async (t, transport) => {
-  const fleet = await smallFleet(t)
+testEachTransport('concurrent updates of one key lose no change', async (t, transport) => {
+  const fleet = await fakeFleet(t)
   await using one = await Ringhold.connect({ transport, nodes: fleet.urls })
   await using other = await Ringhold.connect({ transport, nodes: fleet.urls })
   await Promise.all(
@@ -16,7 +16,7 @@ overBoth('concurrent updates of one key lose no change', async (t, transport) =>
 })
 
 test('update passes the current value to the function and returns its result', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   t.strictSame(await cache.update<string[]>('cart', async (cart = []) => [...cart, 'book']), ['book'])
   t.strictSame(await cache.update<string[]>('cart', (cart = []) => [...cart, 'pen']), ['book', 'pen'])
@@ -29,7 +29,7 @@ test('update passes the current value to the function and returns its result', a
 })
 
 test('update keeps the remaining TTL unless it is given a new one', async (t) => {
-  const fleet = await smallFleet(t)
+  const fleet = await fakeFleet(t)
   await using client = await Ringhold.connect({ nodes: fleet.urls })
   const cache = client.cache<number>('short', { ttlMs: 5000 })
   const ttlMs = async () => (await cache.getEntry('a'))?.ttlMs
@@ -45,7 +45,7 @@ test('update keeps the remaining TTL unless it is given a new one', async (t) =>
 })
 
 test('update treats a stale value as a miss and replaces it', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   await cache.getOrSet('a', () => 5, { ttlMs: 10, staleMs: 50_000 })
   const { store } = fleet.owner('a')
@@ -57,7 +57,7 @@ test('update treats a stale value as a miss and replaces it', async (t) => {
 })
 
 test('an update times out, and so do the updates queued behind it', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls })
   const hang = () => new Promise<number>(() => {})
   const calls = [hang, plusOne, plusOne].map((compute) => cache.update('a', compute, { timeoutMs: 50 }))
@@ -72,17 +72,17 @@ test('an update times out, and so do the updates queued behind it', async (t) =>
 })
 
 test('with failOpen, update computes from undefined if the fleet does not respond', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, failOpen: true, timeoutMs: 200 })
   fleet.node('node-1').onCommand = silent
   t.strictSame(await Promise.all([1, 2].map(() => cache.update('a', plusOne))), [1, 1])
   t.equal(cache.stats().failedOpen, 2)
 })
 
-overBoth(
+testEachTransport(
   'a write that reaches fewer than minCopies nodes rejects, and reports its version and copies',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
     t.match(await cache.set('a', 1, { minCopies: 1 }), { stored: true, copies: 1 })
     const tooFew = { code: 'RINGHOLD_TOO_FEW_COPIES', executed: 'unknown', facts: { copies: 1, version: Number } }

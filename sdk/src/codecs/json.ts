@@ -152,10 +152,10 @@ const utf8 = new TextDecoder('utf-8', { fatal: true })
 function toTyped(value: unknown): unknown {
   const { toJSON } = Object(value) as { readonly toJSON?: unknown }
   const hasForm = typeof value === 'object' && typeof toJSON === 'function' && !types.isDate(value)
-  return formOf(hasForm ? toJSON.call(value, '') : value)
+  return typedFormOf(hasForm ? toJSON.call(value, '') : value)
 }
 
-function formOf(value: unknown): unknown {
+function typedFormOf(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) }
   if (typeof value !== 'object' || value === null) return value
   // An invalid date becomes null, as in plain JSON.

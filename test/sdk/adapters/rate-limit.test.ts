@@ -1,10 +1,10 @@
 import { test } from 'tap'
 import { expressRateLimitStore } from '#sdk/adapters/rate-limit.js'
 import { Ringhold } from '#sdk/index.js'
-import { smallFleet } from '../small-fleet.ts'
+import { fakeFleet } from '../fake-fleet.ts'
 
 test('with failOpen, no request is rate-limited while the fleet is unreachable', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 200 })
   const store = expressRateLimitStore(client.cache('limits', { failOpen: true }))
   store.init({ windowMs: 60_000 })

@@ -2,11 +2,11 @@ import type { ServerResponse } from 'node:http'
 import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
-import { smallFleet } from '../small-fleet.ts'
+import { fakeFleet } from '../fake-fleet.ts'
 
 /** Starts two fake nodes that let the test answer cache-wide requests, and a client with no periodic topology check. */
 async function silentFleet(t: Test) {
-  const fleet = await smallFleet(t, 2)
+  const fleet = await fakeFleet(t, 2)
   const asked: { node: string; response: ServerResponse }[] = []
   for (const node of fleet.members) {
     node.hook = ({ url = '' }, response) =>

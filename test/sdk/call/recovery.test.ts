@@ -2,15 +2,15 @@ import { test } from 'tap'
 import { Ringhold, RingholdError } from '#sdk/index.js'
 import { allCapabilities } from '#sdk/protocol/index.js'
 import { patienceMs, until } from '#support/until.js'
-import { overBoth, smallFleet } from '../small-fleet.ts'
-import type { SmallNode } from '../small-node.ts'
-import type { Exchange } from '../small-talk.ts'
+import { fakeFleet, testEachTransport } from '../fake-fleet.ts'
+import type { FakeNode } from '../fake-node.ts'
+import type { Exchange } from '../fake-session.ts'
 
 const patient = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
 const stored = { type: 'replaced', version: 1, copies: 1 } as const
 
 /** Makes the node hold all commands unanswered. The returned function waits for `count` commands and returns them. */
-function holdCommands(node: SmallNode): (count: number) => Promise<Exchange[]> {
+function holdCommands(node: FakeNode): (count: number) => Promise<Exchange[]> {
   const open: Exchange[] = []
   node.onCommand = (exchange) => open.push(exchange) > 0
   return async (count) => {
@@ -19,10 +19,10 @@ function holdCommands(node: SmallNode): (count: number) => Promise<Exchange[]> {
   }
 }
 
-overBoth(
+testEachTransport(
   'rejected writes to one key are retried as a pipeline after the first retry succeeds',
   async (t, transport) => {
-    const fleet = await smallFleet(t, 1)
+    const fleet = await fakeFleet(t, 1)
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
     const values = Array.from({ length: 200 }, (_, at) => `${at}`)
     const taken = holdCommands(fleet.owner('a'))
@@ -40,23 +40,26 @@ overBoth(
   },
 )
 
-overBoth('the first write carries an idempotency key even when streams are unavailable', async (t, transport) => {
-  const fleet = await smallFleet(t, 1)
-  const node = fleet.owner('a')
-  node.knows = allCapabilities
-  node.upgrades = false
-  await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
-  const identified: boolean[] = []
-  node.onCommand = ({ hasIdentity }) => {
-    identified.push(hasIdentity)
-    return false
-  }
-  await cache.set('a', 1)
-  t.strictSame(identified, [true])
-})
+testEachTransport(
+  'the first write carries an idempotency key even when streams are unavailable',
+  async (t, transport) => {
+    const fleet = await fakeFleet(t, 1)
+    const node = fleet.owner('a')
+    node.knows = allCapabilities
+    node.upgrades = false
+    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
+    const identified: boolean[] = []
+    node.onCommand = ({ hasIdentity }) => {
+      identified.push(hasIdentity)
+      return false
+    }
+    await cache.set('a', 1)
+    t.strictSame(identified, [true])
+  },
+)
 
 test('the POST transport does not send an unsupported command until the node is upgraded', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
   await using cache = await Ringhold.connect({ transport: 'post', nodes: fleet.urls, ...patient })
   await t.rejects(cache.take('a'), { code: 'RINGHOLD_UNSUPPORTED' })
@@ -67,7 +70,7 @@ test('the POST transport does not send an unsupported command until the node is 
 })
 
 test('a write that probes a half-open circuit is not reordered with a later write sent to the replica', async (t) => {
-  const fleet = await smallFleet(t, 2)
+  const fleet = await fakeFleet(t, 2)
   const node = fleet.owner('a')
   // Drop topology requests, because a successful response would close the node's circuit breaker.
   node.hook = (request) => request.socket.destroy().destroyed
@@ -82,7 +85,7 @@ test('a write that probes a half-open circuit is not reordered with a later writ
 })
 
 test('a non-retryable error releases the queued writes just as a success does', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   const node = fleet.owner('a')
   node.knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
@@ -95,7 +98,7 @@ test('a non-retryable error releases the queued writes just as a success does', 
 })
 
 test('an error after an attempt that may have been executed reports executed as unknown', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   fleet.owner('a').knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   const taken = holdCommands(fleet.owner('a'))
@@ -107,7 +110,7 @@ test('an error after an attempt that may have been executed reports executed as 
 })
 
 test('a late retry gets a new sequence number only if no attempt can have been executed', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   fleet.owner('a').knows = allCapabilities
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   const taken = holdCommands(fleet.owner('a'))
@@ -125,7 +128,7 @@ test('a late retry gets a new sequence number only if no attempt can have been e
 })
 
 test('an entry of setMany has its own timeout, signal and failOpen', async (t) => {
-  const fleet = await smallFleet(t, 1)
+  const fleet = await fakeFleet(t, 1)
   await using cache = await Ringhold.connect({ nodes: fleet.urls, ...patient })
   holdCommands(fleet.owner('a'))
   await t.rejects(cache.setMany([['a', 1, { timeoutMs: 20 }]]), { code: 'RINGHOLD_PARTIAL' })

@@ -26,7 +26,7 @@ const methods = {
 } as const
 
 /** The part of a fake node that a session uses. */
-export interface TalkedTo {
+export interface SessionHost {
   readonly name: string
   readonly limits: Limits
   /** The capability bits that the node announces in its handshake. */
@@ -36,7 +36,7 @@ export interface TalkedTo {
 }
 
 /** The connection to which a session writes its frames. */
-export interface Line {
+export interface FrameSink {
   readonly write: (bytes: Uint8Array) => void
   readonly breakOff: () => void
 }
@@ -48,14 +48,14 @@ export class Exchange {
   readonly hasIdentity: boolean
   readonly sequence: number
   readonly #id: number
-  readonly #talk: SmallTalk
+  readonly #session: FakeSession
 
   constructor(
-    talk: SmallTalk,
+    session: FakeSession,
     id: number,
     { command, flags, sequence }: { command: Command; flags: number; sequence: number },
   ) {
-    this.#talk = talk
+    this.#session = session
     this.#id = id
     this.command = command
     this.sequence = sequence
@@ -72,8 +72,8 @@ export class Exchange {
   }
 
   answer(answer: Outcome | RingholdError): void {
-    this.#talk.write(this.bytesOf(answer))
-    this.#talk.answered()
+    this.#session.write(this.bytesOf(answer))
+    this.#session.answered()
   }
 
   /** Returns the encoded reply without sending it. */
@@ -86,31 +86,31 @@ export class Exchange {
 
   /** Sends raw bytes to the client. */
   write(bytes: Uint8Array): void {
-    this.#talk.write(bytes)
+    this.#session.write(bytes)
   }
 
   /** Resets the connection. */
   breakOff(): void {
-    this.#talk.breakOff()
+    this.#session.breakOff()
   }
 }
 
 /** One binary protocol session between a fake node and a client. */
-export class SmallTalk {
+export class FakeSession {
   waiting = 0
   onAnswer: () => void = () => {}
-  readonly #node: TalkedTo
-  readonly #line: Line
+  readonly #node: SessionHost
+  readonly #sink: FrameSink
   readonly #reader = new FrameReader({ frameBytesMax: 1e8, fault: 'RINGHOLD_BAD_REQUEST' })
   #ring: string
 
-  constructor(node: TalkedTo, line: Line) {
+  constructor(node: SessionHost, sink: FrameSink) {
     this.#node = node
-    this.#line = line
+    this.#sink = sink
     this.#ring = node.topology().ring
     const writer = new FrameWriter()
     writeHello(writer, { limits: node.limits, name: node.name, ring: this.#ring, knows: node.knows })
-    line.write(writer.take())
+    sink.write(writer.take())
   }
 
   receive(chunk: Uint8Array): void {
@@ -134,7 +134,7 @@ export class SmallTalk {
   #pong(): void {
     const writer = new FrameWriter()
     writeSignal(writer, 'pong')
-    this.#line.write(writer.take())
+    this.#sink.write(writer.take())
   }
 
   write(bytes: Uint8Array): void {
@@ -143,9 +143,9 @@ export class SmallTalk {
       this.#ring = ring
       const writer = new FrameWriter()
       writeRing(writer, ring)
-      this.#line.write(writer.take())
+      this.#sink.write(writer.take())
     }
-    this.#line.write(bytes)
+    this.#sink.write(bytes)
   }
 
   answered(): void {
@@ -154,6 +154,6 @@ export class SmallTalk {
   }
 
   breakOff(): void {
-    this.#line.breakOff()
+    this.#sink.breakOff()
   }
 }

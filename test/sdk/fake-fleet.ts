@@ -5,11 +5,11 @@
 
 import { type Test, test } from 'tap'
 import type { TransportName } from '#sdk/transport/connection.js'
-import { SmallNode } from './small-node.ts'
+import { FakeNode } from './fake-node.ts'
 
-export class SmallFleet {
+export class FakeFleet {
   readonly name: string
-  readonly members: SmallNode[] = []
+  readonly members: FakeNode[] = []
   /** The replication factor in the topology. With 1, every node except the coordinator answers 421. */
   copies = 2
   #version = 1
@@ -18,22 +18,22 @@ export class SmallFleet {
     this.name = name
   }
 
-  async add(name: string): Promise<SmallNode> {
-    const node = new SmallNode(this, name)
+  async add(name: string): Promise<FakeNode> {
+    const node = new FakeNode(this, name)
     await node.listen()
     this.members.push(node)
     return node
   }
 
-  node(name: string): SmallNode {
+  node(name: string): FakeNode {
     const node = this.members.find((member) => member.name === name)
     if (!node) throw new Error(`there is no ${name}`)
     return node
   }
 
   /** Returns the coordinator of a key, according to the first node's ring. */
-  owner(key: string): SmallNode {
-    const ring = (this.members[0] as SmallNode).ring()
+  owner(key: string): FakeNode {
+    const ring = (this.members[0] as FakeNode).ring()
     return this.node(ring.coordinator(ring.token(key)) as string)
   }
 
@@ -52,14 +52,14 @@ export class SmallFleet {
 }
 
 /** Starts fake nodes named node-1, node-2, …, and stops them after the test. */
-export async function smallFleet(t: Test, size = 3): Promise<SmallFleet> {
-  const fleet = new SmallFleet()
+export async function fakeFleet(t: Test, size = 3): Promise<FakeFleet> {
+  const fleet = new FakeFleet()
   t.teardown(() => Promise.all(fleet.members.map((node) => node.crash())))
   for (let number = 1; number <= size; number++) await fleet.add(`node-${number}`)
   return fleet
 }
 
 /** Defines a test that runs once for each transport: 'stream' and 'post'. */
-export function overBoth(name: string, run: (t: Test, transport: TransportName) => Promise<unknown>): void {
+export function testEachTransport(name: string, run: (t: Test, transport: TransportName) => Promise<unknown>): void {
   for (const transport of ['stream', 'post'] as const) test(`${name} (${transport})`, (t) => run(t, transport))
 }

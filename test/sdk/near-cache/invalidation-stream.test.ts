@@ -2,24 +2,24 @@ import { test } from 'tap'
 import { NearCaches } from '#sdk/near-cache/near-caches.js'
 import { InvalidationStream, staleMsMax } from '#sdk/transport/invalidation-stream.js'
 
-function newFeed() {
+function newStream() {
   const near = new NearCaches(Number, () => undefined)
   near.open('default', {})
   const asked: number[] = []
-  return { near, asked, feed: new InvalidationStream(near, (id) => asked.push(id)) }
+  return { near, asked, stream: new InvalidationStream(near, (id) => asked.push(id)) }
 }
 
 test('a stream is trusted for a limited time after its last confirmation, and requests a new one in time', async (t) => {
-  const { feed, asked } = newFeed()
-  feed.confirm(1_000)
-  t.ok(feed.isTrusted(1_100))
+  const { stream, asked } = newStream()
+  stream.confirm(1_000)
+  t.ok(stream.isTrusted(1_100))
   t.strictSame(asked, [])
-  t.ok(feed.isTrusted(1_500))
-  t.ok(feed.isTrusted(1_900))
+  t.ok(stream.isTrusted(1_500))
+  t.ok(stream.isTrusted(1_900))
   t.strictSame(asked, [1], 'only one request is in flight at a time')
-  feed.take({ number: 0, id: 1 })
-  t.ok(feed.isTrusted(1_500 + staleMsMax), 'the trust period starts when the request was sent')
-  t.notOk(feed.isTrusted(1_501 + staleMsMax))
+  stream.take({ number: 0, id: 1 })
+  t.ok(stream.isTrusted(1_500 + staleMsMax), 'the trust period starts when the request was sent')
+  t.notOk(stream.isTrusted(1_501 + staleMsMax))
   t.ok(asked.length > 1, 'the request is repeated if no reply came')
 })
 
@@ -46,17 +46,17 @@ test('a gap in the sequence numbers invalidates all earlier entries', async (t) 
     ['a confirmation that reveals a missed change', [{ number: 1, id: 1 }], true],
     ['a sequence number without a change', [{ number: 1, hash: 7 }, { number: 2 }], true],
   ]
-  for (const [what, news, isDoubted] of rows) {
-    const { feed } = newFeed()
-    for (const each of news) feed.take(each)
-    t.equal(feed.doubtedAt > 0, isDoubted, what)
+  for (const [what, messages, isDoubted] of rows) {
+    const { stream } = newStream()
+    for (const each of messages) stream.take(each)
+    t.equal(stream.doubtedAt > 0, isDoubted, what)
   }
 })
 
 test('an invalidation affects only its own key, and only values requested before it', async (t) => {
-  const { near, feed } = newFeed()
+  const { near, stream } = newStream()
   const before = near.order
-  feed.take({ number: 1, hash: 7 })
+  stream.take({ number: 1, hash: 7 })
   t.ok(near.changedAt(near.slotOf('7')) > before)
   t.equal(near.changedAt(near.slotOf('8')), 0)
   t.ok(near.changedAt(near.slotOf('7')) <= near.order)

@@ -22,8 +22,8 @@ import {
   writeSignal,
 } from '#sdk/protocol/index.js'
 import { type Ring, seedOfFleet } from '#sdk/ring/index.js'
-import type { SmallFleet } from './small-fleet.ts'
-import { type Exchange, SmallTalk } from './small-talk.ts'
+import type { FakeFleet } from './fake-fleet.ts'
+import { type Exchange, FakeSession } from './fake-session.ts'
 
 interface Stored {
   readonly value: Uint8Array
@@ -48,9 +48,9 @@ export type CommandHook = (exchange: Exchange) => boolean
 /** A command hook that never replies. */
 export const silent: CommandHook = () => true
 
-export class SmallNode {
+export class FakeNode {
   readonly name: string
-  readonly fleet: SmallFleet
+  readonly fleet: FakeFleet
   readonly store = new Map<string, Stored>()
   readonly deleted = new Set<string>()
   readonly seen: Seen[] = []
@@ -70,7 +70,7 @@ export class SmallNode {
   leaves = false
   /** The number of chunks received on upgraded connections. */
   reads = 0
-  readonly #talks = new Set<SmallTalk>()
+  readonly #sessions = new Set<FakeSession>()
   /** Set to true to stop reading from all sockets, so that the clients' send buffers fill up. */
   set deaf(isDeaf: boolean) {
     this.#isDeaf = isDeaf
@@ -78,20 +78,20 @@ export class SmallNode {
   }
   #isDeaf = false
   /** Silently stops serving all existing connections, as if a firewall had dropped them. New connections still work. */
-  forget(): void {
+  blackholeConnections(): void {
     for (const socket of this.#sockets) {
       socket.pause()
-      this.#forgotten.add(socket)
+      this.#blackholed.add(socket)
     }
   }
-  readonly #forgotten = new Set<Socket>()
+  readonly #blackholed = new Set<Socket>()
   /** The names of the nodes that this node considers alive. If undefined, it uses each member's actual status. */
-  believes: readonly string[] | undefined
+  aliveNames: readonly string[] | undefined
   #server: Server | undefined
   #ring: { readonly text: string; readonly ring: Ring } | undefined
   readonly #sockets = new Set<Socket>()
 
-  constructor(fleet: SmallFleet, name: string) {
+  constructor(fleet: FakeFleet, name: string) {
     this.fleet = fleet
     this.name = name
   }
@@ -111,17 +111,17 @@ export class SmallNode {
 
   /** The number of upgraded connections. */
   get streams(): number {
-    return this.#talks.size
+    return this.#sessions.size
   }
 
   /** Sends a goodbye frame on every stream, which asks the clients to disconnect. */
   sayGoodbye(): void {
-    for (const talk of this.#talks) talk.write(goodbye())
+    for (const session of this.#sessions) session.write(goodbye())
   }
 
   /** Pushes the current ring checksum to every stream that has not received it yet. */
-  tellRing(): void {
-    for (const talk of this.#talks) talk.write(new Uint8Array(0))
+  pushRing(): void {
+    for (const session of this.#sessions) session.write(new Uint8Array(0))
   }
 
   get port(): number {
@@ -152,7 +152,7 @@ export class SmallNode {
       .map((member) => ({
         name: member.name,
         url: member.url,
-        status: this.believes ? (this.believes.includes(member.name) ? 'alive' : 'dead') : member.status,
+        status: this.aliveNames ? (this.aliveNames.includes(member.name) ? 'alive' : 'dead') : member.status,
         incarnation: 1,
         zone: '',
         weight: 1,
@@ -172,7 +172,7 @@ export class SmallNode {
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url = '', headers } = request
     // The Node.js HTTP server keeps reading from paused sockets, so ignore requests on dropped connections here.
-    if (this.#forgotten.has(request.socket)) return
+    if (this.#blackholed.has(request.socket)) return
     if (url !== '/v1/commands') this.seen.push({ method, url, headers })
     if (this.hook?.(request, response)) return
     const topology = this.topology()
@@ -217,17 +217,17 @@ export class SmallNode {
     socket.cork()
     process.nextTick(() => socket.uncork())
     socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\nupgrade: ringhold/1\r\n\r\n')
-    const talk = new SmallTalk(this, {
+    const session = new FakeSession(this, {
       write: (bytes) => socket.write(bytes),
       breakOff: () => socket.resetAndDestroy(),
     })
-    if (this.leaves) talk.write(goodbye())
-    this.#talks.add(talk)
-    socket.on('close', () => this.#talks.delete(talk))
-    talk.receive(head)
+    if (this.leaves) session.write(goodbye())
+    this.#sessions.add(session)
+    socket.on('close', () => this.#sessions.delete(session))
+    session.receive(head)
     socket.on('data', (chunk: Buffer) => {
       this.reads++
-      talk.receive(chunk)
+      session.receive(chunk)
     })
     socket.on('end', () => socket.end())
   }
@@ -236,12 +236,12 @@ export class SmallNode {
     const chunks: Buffer[] = []
     for await (const chunk of request) chunks.push(chunk as Buffer)
     response.writeHead(200, { 'content-type': framesContentType })
-    const talk = new SmallTalk(this, {
+    const session = new FakeSession(this, {
       write: (bytes) => response.write(bytes),
       breakOff: () => request.socket.resetAndDestroy(),
     })
-    talk.onAnswer = () => talk.waiting === 0 && response.end()
-    talk.receive(Buffer.concat(chunks))
+    session.onAnswer = () => session.waiting === 0 && response.end()
+    session.receive(Buffer.concat(chunks))
     // A request without commands only asks for the handshake, so end the response now.
     if (chunks.length === 0) response.end()
   }

@@ -5,25 +5,25 @@ import type { Attempt } from '#sdk/transport/attempt.js'
 import type { Connection } from '#sdk/transport/connection.js'
 import { Stream } from '#sdk/transport/stream.js'
 
-export interface QuietOptions {
-  readonly underWay?: () => number
+export interface FakeStreamOptions {
+  readonly callsInFlight?: () => number
   /**
    * Receives the callback of each socket write, so that a test can delay or fail it. Default: writes complete
    * immediately.
    */
-  readonly whenTaken?: (done: (error?: Error) => void) => void
+  readonly onWrite?: (done: (error?: Error) => void) => void
 }
 
 /** Returns a stream over a fake socket, with functions that inject replies and inspect what was written. */
-export function quietStream({ underWay, whenTaken = (done) => done() }: QuietOptions) {
+export function fakeStream({ callsInFlight, onWrite: whenTaken = (done) => done() }: FakeStreamOptions) {
   const chunks: Buffer[] = []
   const socket = new Duplex({
     read() {},
     write(chunk: Buffer, _encoding, done) {
       // The handshake write always completes immediately, because tests only examine the writes after it.
-      const isGreeting = chunks.length === 0
+      const isHandshake = chunks.length === 0
       chunks.push(Buffer.from(chunk))
-      if (isGreeting) done()
+      if (isHandshake) done()
       else whenTaken(done)
     },
   })
@@ -31,7 +31,7 @@ export function quietStream({ underWay, whenTaken = (done) => done() }: QuietOpt
   let listener: (chunk: Uint8Array) => void = () => {}
   const opened = {
     socket,
-    head: greeting(),
+    head: handshake(),
     listen: (listen: typeof listener) => {
       listener = listen
     },
@@ -39,9 +39,9 @@ export function quietStream({ underWay, whenTaken = (done) => done() }: QuietOpt
   const stream = new Stream(opened, {
     url: 'http://n',
     limits: defaultLimits,
-    underWay: underWay && {
+    underWay: callsInFlight && {
       get calls() {
-        return underWay()
+        return callsInFlight()
       },
     },
     onRing: () => {},
@@ -63,7 +63,7 @@ export function quietStream({ underWay, whenTaken = (done) => done() }: QuietOpt
   }
 }
 
-function greeting(): Uint8Array {
+function handshake(): Uint8Array {
   const writer = new FrameWriter()
   writeHello(writer, { limits: defaultLimits, name: 'n', ring: '' })
   return writer.take()
