@@ -5,6 +5,57 @@ import type { Plan } from './plan.ts'
 export const overflowingPartition = 'the budgets for deletion records overflow during a partition'
 
 export const keptPlans: Readonly<Record<string, Plan>> = {
+  'a new coordinator gets a floor instead of tombstones, and then pulls from a source that missed the delete': {
+    seed: 20005344,
+    nodes: 2,
+    seedsKnown: 2,
+    copies: 1,
+    keys: 200,
+    clients: 1,
+    gapMs: 10,
+    latencyMs: [0.2, 1],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0.4,
+    tombstoneGraceMs: 24000,
+    limits: {
+      bytesMax: 524288,
+      budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 176 },
+      settings: { waitingBytesMax: 200, fetchedBytesMax: 300 },
+    },
+    chaosMs: 7825,
+    faults: [
+      { type: 'leave', at: 2351, node: 1, ms: 11902 },
+      { type: 'crash', at: 4598, node: 1, ms: 768 },
+      { type: 'leave', at: 6785, node: 1, ms: 267 },
+      { type: 'join', at: 6825, nodes: [3, 4] },
+    ],
+  },
+  'the source of a sync crashes, and a former replica still holds an entry whose tombstone has been dropped': {
+    seed: 20005296,
+    nodes: 3,
+    seedsKnown: 3,
+    copies: 2,
+    keys: 80,
+    clients: 1,
+    gapMs: 10,
+    latencyMs: [5, 60],
+    ordered: false,
+    duplicates: 0,
+    expiring: 0.4,
+    tombstoneGraceMs: 180000,
+    limits: {
+      bytesMax: 393216,
+      budgets: { tombstoneBytesMax: 200, tagRecordsMax: 128, expiredVersionBytesMax: 176 },
+      settings: { waitingMax: 8, extraDeletesMax: 1, waitingBytesMax: 2000000, fetchedBytesMax: 300 },
+    },
+    chaosMs: 14059,
+    faults: [
+      { type: 'crash', at: 1880, node: 2, ms: 158 },
+      { type: 'crash', at: 3807, node: 1, ms: 6754 },
+      { type: 'crash', at: 13059, node: 3, ms: 2013 },
+    ],
+  },
   'a coordinator pulls an entry from its replica and then a tombstone for it from a former owner': {
     seed: 20004363,
     nodes: 3,

@@ -164,7 +164,10 @@ export class FloorExchange {
     const dropped = store.floors.dropped(token)
     if (dropped === 0) return undefined
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))
-    return { token, version: store.floors.floor(token), dropped: Math.max(dropped, atLeast), ttlMs }
+    // The peer does not get the tombstones up to `atLeast`, so the floor must cover them. After a partition, that would
+    // hide entries that only the other side holds.
+    const version = store.floors.floorCovering(token, this.#context.absences.isMerging ? 0 : atLeast)
+    return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }
 

@@ -67,6 +67,11 @@ export class VersionFloors {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
+  /** Returns the floor that a token would have if its deletion records up to `version` had been dropped too. */
+  floorCovering(token: number, version: Version): Version {
+    return Math.min(Math.max(this.dropped(token), version), this.#ceilings[token] as number)
+  }
+
   /**
    * Returns the version below which this store may lack deletion records of a token. Unlike `floor`, this also applies
    * if the token's copy is incomplete.

@@ -238,6 +238,10 @@ export class TokenSync implements PullListener {
   /** Adds all remaining peers as sources of a token after one of its sources was lost. */
   #addFallbacks(token: number, syncing: Syncing): void {
     syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.spares.splice(0))
+    // These peers may have missed deletes whose tombstones this node has dropped. The floor now has to keep their copies
+    // out, although that also hides older entries that have not been pulled yet.
+    const { floors } = this.#core.store
+    floors.raiseCeiling(token, floors.dropped(token))
   }
 
   tick(): void {
