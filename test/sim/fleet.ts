@@ -7,7 +7,7 @@
  *       └── tick every 100 ms     └ host down, cut or lost: nothing, aborted at 4 × the deadline ◄┘
  */
 
-import type { Effect, PeerMessage, Settlement } from '#node/membership/membership.js'
+import type { ExchangeResult, MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { Membership, type MembershipOptions, messageBytesMax, parsePeerMessage } from '#node/membership/membership.js'
 import { NodeClock } from '#node/runtime/node-clock.js'
 import { seededRandom } from './random.ts'
@@ -38,7 +38,7 @@ export type Witness = 'uptime' | 'wall clock' | 'nothing'
 
 export interface Happening {
   readonly at: number
-  readonly effect: Effect
+  readonly effect: MembershipEffect
 }
 
 const tickIntervalMs = 100
@@ -218,7 +218,7 @@ export class SimProcess {
   messagesSent = 0
   bytesMax = 0
   readonly #fleet: SimFleet
-  readonly #logged: Extract<Effect, { type: 'log' }>[] = []
+  readonly #logged: Extract<MembershipEffect, { type: 'log' }>[] = []
   readonly #waiting: (() => void)[] = []
   #lateTick: (() => void) | undefined
   readonly #answers = new Map<number, (message: PeerMessage) => void>()
@@ -246,7 +246,7 @@ export class SimProcess {
   }
 
   /** happened returns the times at which an effect of that type came. */
-  happened(type: Effect['type']): number[] {
+  happened(type: MembershipEffect['type']): number[] {
     return this.happenings.filter(({ effect }) => effect.type === type).map(({ at }) => at)
   }
 
@@ -324,12 +324,12 @@ export class SimProcess {
   #now(): number {
     const now = this.clock.now()
     const doubtMs = this.clock.takeSuspectedPause()
-    if (doubtMs > 0) this.perform(this.membership.doubt(doubtMs, now))
+    if (doubtMs > 0) this.perform(this.membership.possibleSuspend(doubtMs, now))
     return now
   }
 
   /** perform is the shell. */
-  perform(effects: readonly Effect[]): void {
+  perform(effects: readonly MembershipEffect[]): void {
     for (const effect of effects) {
       if (effect.type === 'exchange') this.#exchange(effect)
       else if (effect.type === 'look-up') this.#lookUp(effect.host)
@@ -352,13 +352,13 @@ export class SimProcess {
     })
   }
 
-  #exchange({ id, to, message, deadlineMs }: Extract<Effect, { type: 'exchange' }>): void {
+  #exchange({ id, to, message, deadlineMs }: Extract<MembershipEffect, { type: 'exchange' }>): void {
     const fleet = this.#fleet
     let open = true
-    const settle = (settlement: Settlement): void => {
+    const settle = (settlement: ExchangeResult): void => {
       if (!open) return
       open = false
-      this.#whenRunning(() => this.perform(this.membership.settled(id, settlement, this.#now())))
+      this.#whenRunning(() => this.perform(this.membership.completeExchange(id, settlement, this.#now())))
     }
     fleet.schedule.after(4 * deadlineMs, () => settle({ type: 'failed' }))
     const copy = this.#send(message)

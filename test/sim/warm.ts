@@ -3,7 +3,7 @@
  * and is not what is to be measured: here each one reads the finished view from its seed, page by page, before the
  * network opens.
  */
-import type { Effect } from '#node/membership/membership.js'
+import type { MembershipEffect } from '#node/membership/membership.js'
 import { type FleetOptions, SimFleet, type SimProcess, urlOf } from './fleet.ts'
 
 type Member = SimProcess['membership']['self']
@@ -24,10 +24,10 @@ export function warmFleet(count: number, options: FleetOptions): SimFleet {
 }
 
 /** Lets a process join by what a seed would say, and returns the effects that are left for the network. */
-function join(process: SimProcess, records: readonly Member[]): Effect[] {
+function join(process: SimProcess, records: readonly Member[]): MembershipEffect[] {
   const { membership } = process
   const from = records.find(({ name }) => name !== process.name) as Member
-  const rest: Effect[] = []
+  const rest: MembershipEffect[] = []
   const todo = [...membership.start(0)]
   for (let effect = todo.shift(); effect; effect = todo.shift()) {
     if (effect.type === 'look-up') {
@@ -46,7 +46,7 @@ function join(process: SimProcess, records: readonly Member[]): Effect[] {
     const last = rumours.at(-1)?.member.name
     const page = last === undefined || last === records.at(-1)?.name ? {} : { after: last }
     const message = { ...effect.message, from, rumours, heartbeats: [], page }
-    todo.push(...membership.settled(effect.id, { type: 'reply', message }, 0))
+    todo.push(...membership.completeExchange(effect.id, { type: 'reply', message }, 0))
   }
   return rest
 }

@@ -21,7 +21,7 @@ import { WatchedFiles } from './config/watched-files.ts'
 import type { Durations } from './http/admin/metrics-route.ts'
 import { TopologyFeed } from './http/admin/topology-route.ts'
 import { type ClientListener, clientListener, type Listener, listenOn, peerListener } from './listeners.ts'
-import { Membership, type PeerMessage, type Sightings } from './membership/membership.ts'
+import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { BufferPools, tickEveryMs as roomsEveryMs } from './net/buffer-pools.ts'
@@ -226,9 +226,9 @@ export class CacheNode {
   }
 
   /** Gossip and failure detection statistics. */
-  get gossip(): GossipCounters & Readonly<Sightings> & { readonly stretch: number } {
-    const sightings = this.#membership?.sightings ?? { suspicions: 0, deaths: 0, refutations: 0 }
-    return { ...this.#gossip, ...sightings, stretch: this.#membership?.stretch ?? 1 }
+  get gossip(): GossipCounters & Readonly<DetectorCounts> & { readonly stretch: number } {
+    const sightings = this.#membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
+    return { ...this.#gossip, ...sightings, stretch: this.#membership?.healthMultiplier ?? 1 }
   }
 
   /** Replication status and statistics. */

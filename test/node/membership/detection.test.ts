@@ -1,9 +1,15 @@
 import { AwakeClock } from '@ringhold/sdk/membership'
 import { test } from 'tap'
-import { Health, Suspicion, suspicionMs } from '#node/membership/detector.js'
+import { LocalHealth, Suspicion, suspicionMs } from '#node/membership/detector.js'
 import { Fence } from '#node/membership/fence.js'
-import { Investigation, type Missed, type Step } from '#node/membership/investigation.js'
-import { defaultSettings, rumourBudget, settingsOf, spreadMs, syncPauseMs } from '#node/membership/settings.js'
+import { type ProbeFailure, ProbeRound, type ProbeStep } from '#node/membership/probe.js'
+import {
+  defaultSettings,
+  pushPullIntervalMs,
+  retransmitLimit,
+  settingsOf,
+  spreadMs,
+} from '#node/membership/settings.js'
 
 test('a suspicion lasts the shorter the more confirm it, and the longer the larger the fleet', async (t) => {
   const rows: [accusers: number, members: number, ms: number][] = [
@@ -36,8 +42,11 @@ test('an accuser counts once, and at most four do', async (t) => {
 })
 
 test('an investigation probes directly, then through others, and judges by at least three misses', async (t) => {
-  type Move = ['begin', Missed | undefined, relays?: number] | ['missed', Missed] | ['relayed', Missed | undefined]
-  const rows: [name: string, moves: Move[], steps: Step[]][] = [
+  type Move =
+    | ['begin', ProbeFailure | undefined, relays?: number]
+    | ['missed', ProbeFailure]
+    | ['relayed', ProbeFailure | undefined]
+  const rows: [name: string, moves: Move[], steps: ProbeStep[]][] = [
     [
       'a crash: refused to us and to one relay',
       [
@@ -106,15 +115,15 @@ test('an investigation probes directly, then through others, and judges by at le
     ],
   ]
   for (const [name, moves, expected] of rows) {
-    const investigation = new Investigation({ name: 'node-2', incarnation: 1 }, 3)
+    const investigation = new ProbeRound({ name: 'node-2', incarnation: 1 }, 3)
     let relays = 2
     const steps = moves.map((move) => {
       if (move[0] === 'begin') {
         relays = move[2] ?? relays
         return investigation.begin(move[1])
       }
-      const step = move[0] === 'missed' ? investigation.missed(move[1]) : investigation.relayed(move[1])
-      if (step === 'probe-and-ask-relays') investigation.asked(relays)
+      const step = move[0] === 'missed' ? investigation.missed(move[1]) : investigation.indirectResult(move[1])
+      if (step === 'probe-and-ask-relays') investigation.expectIndirect(relays)
       return step
     })
     t.same(steps, expected, name)
@@ -141,30 +150,30 @@ test('waking time stands still while the loop does', async (t) => {
 test('the fence comes down by time alone, and lifts with the reply to an exchange that was sent after waking', async (t) => {
   const fence = new Fence(0, 2_500)
   fence.tick(100)
-  t.notOk(fence.isDown(2_600))
-  t.ok(fence.isDown(2_601), 'asked before anything else ran')
-  t.notOk(fence.notice(2_600))
-  t.ok(fence.notice(9_000), 'noticed once')
-  t.notOk(fence.notice(9_000))
+  t.notOk(fence.isClosed(2_600))
+  t.ok(fence.isClosed(2_601), 'asked before anything else ran')
+  t.notOk(fence.detectPause(2_600))
+  t.ok(fence.detectPause(9_000), 'noticed once')
+  t.notOk(fence.detectPause(9_000))
   fence.tick(9_000)
-  t.ok(fence.isDown(9_050), 'a tick does not lift it')
+  t.ok(fence.isClosed(9_050), 'a tick does not lift it')
   fence.replied(90)
-  t.ok(fence.isDown(9_050), 'nor does a reply that had been asked for before')
+  t.ok(fence.isClosed(9_050), 'nor does a reply that had been asked for before')
   fence.replied(9_000)
-  t.notOk(fence.isDown(9_050))
+  t.notOk(fence.isClosed(9_050))
 })
 
 test('health gets worse with every trouble and better with every round without', async (t) => {
-  const health = new Health(3)
-  t.equal(health.stretch, 1)
-  for (let trouble = 0; trouble < 9; trouble++) health.trouble()
-  t.equal(health.stretch, 4, 'bounded')
+  const health = new LocalHealth(3)
+  t.equal(health.multiplier, 1)
+  for (let trouble = 0; trouble < 9; trouble++) health.degrade()
+  t.equal(health.multiplier, 4, 'bounded')
   health.round()
-  t.equal(health.stretch, 4, 'a round with trouble')
+  t.equal(health.multiplier, 4, 'a round with trouble')
   health.round()
-  t.equal(health.stretch, 3)
+  t.equal(health.multiplier, 3)
   for (let round = 0; round < 9; round++) health.round()
-  t.equal(health.stretch, 1)
+  t.equal(health.multiplier, 1)
 })
 
 test('what grows with the fleet grows with its logarithm', async (t) => {
@@ -177,9 +186,9 @@ test('what grows with the fleet grows with its logarithm', async (t) => {
     [1_000, 30, 5_000, 180_000],
   ]
   for (const [members, budget, spread, pause] of rows) {
-    t.equal(rumourBudget(defaultSettings, members), budget, `transmissions of a rumour among ${members}`)
+    t.equal(retransmitLimit(defaultSettings, members), budget, `transmissions of a rumour among ${members}`)
     t.equal(spreadMs(defaultSettings, members), spread, `time for news to spread among ${members}`)
-    t.equal(syncPauseMs(defaultSettings, members), pause, `pause between full exchanges among ${members}`)
+    t.equal(pushPullIntervalMs(defaultSettings, members), pause, `pause between full exchanges among ${members}`)
   }
 })
 

@@ -1,17 +1,17 @@
 import fc from 'fast-check'
 import { test } from 'tap'
+import { PeerOrder, sample, shuffle } from '#node/membership/dissemination.js'
 import { Heartbeats } from '#node/membership/heartbeats.js'
-import { judge } from '#node/membership/own-record.js'
-import { Roster } from '#node/membership/roster.js'
-import { PeersOrder, sample, shuffle } from '#node/membership/spread.js'
+import { MemberList } from '#node/membership/member-list.js'
+import { reactionTo } from '#node/membership/own-record.js'
 import type { Member } from '#sdk/membership/member.js'
 import { mergeViews, type View } from '#sdk/membership/member.js'
 import { holds } from '../../property.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { anyMember, memberOf } from './members.ts'
 
-function rosterOf(options: { membersMax?: number; rememberMs?: number } = {}): Roster {
-  return new Roster({ self: memberOf('self'), membersMax: 100, rememberMs: 1_000, ...options })
+function rosterOf(options: { membersMax?: number; rememberMs?: number } = {}): MemberList {
+  return new MemberList({ self: memberOf('self'), membersMax: 100, rememberMs: 1_000, ...options })
 }
 
 test('a roster merges as views do, and its digest depends on nothing but its live records', async (t) => {
@@ -93,15 +93,15 @@ test('a full roster forgets the longest gone for a newcomer, and never a live on
 
 test('a heartbeat counts only when it is higher, of a known member, and of its present incarnation', async (t) => {
   const heartbeats = new Heartbeats(500)
-  t.notOk(heartbeats.learn(['a', 1, 5], 0), 'not known')
+  t.notOk(heartbeats.merge(['a', 1, 5], 0), 'not known')
   heartbeats.begin('a', 1, 0)
   heartbeats.begin('b', 1, 0)
-  t.ok(heartbeats.learn(['a', 1, 5], 100))
-  t.notOk(heartbeats.learn(['a', 1, 5], 200), 'the same')
-  t.notOk(heartbeats.learn(['a', 1, 4], 200), 'a lower one')
-  t.notOk(heartbeats.learn(['a', 2, 9], 200), 'another incarnation')
+  t.ok(heartbeats.merge(['a', 1, 5], 100))
+  t.notOk(heartbeats.merge(['a', 1, 5], 200), 'the same')
+  t.notOk(heartbeats.merge(['a', 1, 4], 200), 'a lower one')
+  t.notOk(heartbeats.merge(['a', 2, 9], 200), 'another incarnation')
   t.equal(heartbeats.progressedAt('a'), 100)
-  t.ok(heartbeats.learn(['b', 1, 1], 300))
+  t.ok(heartbeats.merge(['b', 1, 1], 300))
   t.same(
     [...heartbeats.newest()],
     [
@@ -110,7 +110,7 @@ test('a heartbeat counts only when it is higher, of a known member, and of its p
     ],
     'the newest first',
   )
-  t.ok(heartbeats.learn(['a', 1, 6], 400))
+  t.ok(heartbeats.merge(['a', 1, 6], 400))
   t.same(
     [...heartbeats.newest()],
     [
@@ -120,7 +120,7 @@ test('a heartbeat counts only when it is higher, of a known member, and of its p
   )
   heartbeats.begin('a', 2, 500)
   t.same([...heartbeats.newest()], [['b', 1, 1]], 'those of an earlier incarnation are history')
-  for (let beat = 2; beat < 5_000; beat++) heartbeats.learn(['b', 1, beat], beat * 500)
+  for (let beat = 2; beat < 5_000; beat++) heartbeats.merge(['b', 1, beat], beat * 500)
   t.ok(Math.abs(heartbeats.refreshMs - 500) < 5, `measured: ${heartbeats.refreshMs} ms`)
   heartbeats.forget('b')
   t.same([...heartbeats.newest()], [])
@@ -129,7 +129,7 @@ test('a heartbeat counts only when it is higher, of a known member, and of its p
 test('every peer is met once in a round, newcomers included', async (t) => {
   const random = seededRandom(7)
   const peers = Array.from({ length: 10 }, (_, index) => `node-${index}`)
-  const order = new PeersOrder(random)
+  const order = new PeerOrder(random)
   const meetings = new Map<string, number>()
   for (let round = 0; round < 50; round++) {
     for (const name of order.next(2, peers, () => true)) meetings.set(name, (meetings.get(name) ?? 0) + 1)
@@ -194,13 +194,13 @@ test('a node judges a record of its own name by whose it is and whether it beats
     ['anything, when it has left', { status: 'left' }, { status: 'suspect', incarnation: 9 }, 'ignore'],
   ]
   for (const [name, own, heard, type, incarnation] of rows) {
-    const judgement = judge({ ...self, ...own }, { ...self, ...heard })
+    const judgement = reactionTo({ ...self, ...own }, { ...self, ...heard })
     t.match(judgement, { type, ...(incarnation && { incarnation }) }, name)
   }
-  t.match(judge(self, { ...self, status: 'dead' }), { declaredDead: true })
-  t.match(judge(self, { ...self, status: 'suspect' }), { declaredDead: false })
+  t.match(reactionTo(self, { ...self, status: 'dead' }), { declaredDead: true })
+  t.match(reactionTo(self, { ...self, status: 'suspect' }), { declaredDead: false })
   t.match(
-    judge({ ...self, ...joining }, { ...self, ...past, status: 'dead' }),
+    reactionTo({ ...self, ...joining }, { ...self, ...past, status: 'dead' }),
     { declaredDead: false },
     'it holds no entries yet',
   )

@@ -1,6 +1,11 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { type Effect, Membership, type MembershipOptions, type PeerMessage } from '#node/membership/membership.js'
+import {
+  Membership,
+  type MembershipEffect,
+  type MembershipOptions,
+  type PeerMessage,
+} from '#node/membership/membership.js'
 import type { Gossip } from '#node/membership/messages/message.js'
 import { SeedName } from '#node/membership/seeds.js'
 import { defaultSettings } from '#node/membership/settings.js'
@@ -30,11 +35,14 @@ function runningWith(...members: Member[]): Membership {
   return membership
 }
 
-function only<T extends Effect['type']>(effects: readonly Effect[], type: T): Extract<Effect, { type: T }>[] {
-  return effects.filter((effect): effect is Extract<Effect, { type: T }> => effect.type === type)
+function only<T extends MembershipEffect['type']>(
+  effects: readonly MembershipEffect[],
+  type: T,
+): Extract<MembershipEffect, { type: T }>[] {
+  return effects.filter((effect): effect is Extract<MembershipEffect, { type: T }> => effect.type === type)
 }
 
-function answerOf(effects: readonly Effect[]): Gossip {
+function answerOf(effects: readonly MembershipEffect[]): Gossip {
   return only(effects, 'answer')[0]?.message as Gossip
 }
 
@@ -141,7 +149,7 @@ test('a relay probes only members it knows at the address it knows, and answers 
   for (let now = 100; now < 800; now += 100) t.same(only(membership.tick(now), 'answer'), [])
   const late = [...membership.tick(800), ...membership.tick(900)]
   t.match(only(late, 'answer'), [{ requestId: 3, message: { type: 'probed', outcome: 'silent' } }])
-  const reply = membership.settled(exchange?.id ?? 0, { type: 'reply', message: gossipFrom(target) }, 950)
+  const reply = membership.completeExchange(exchange?.id ?? 0, { type: 'reply', message: gossipFrom(target) }, 950)
   t.same(only(reply, 'answer'), [])
 })
 
@@ -162,15 +170,15 @@ test('a node whose ticks are late stretches its timeouts until it is in time aga
   const membership = runningWith(memberOf('a'))
   const { tickIntervalMs } = defaultSettings
   membership.tick(tickIntervalMs)
-  t.equal(membership.stretch, 1)
+  t.equal(membership.healthMultiplier, 1)
   let now = 10 * tickIntervalMs
   membership.tick(now)
-  t.equal(membership.stretch, 2)
+  t.equal(membership.healthMultiplier, 2)
   for (let tick = 0; tick < 20; tick++) {
     now += tickIntervalMs
     membership.tick(now)
   }
-  t.equal(membership.stretch, 1)
+  t.equal(membership.healthMultiplier, 1)
 })
 
 test('a stopped node does nothing more, but still answers', async (t) => {
@@ -179,7 +187,7 @@ test('a stopped node does nothing more, but still answers', async (t) => {
   const [exchange] = only(membership.lookedUp('seed', ['10.0.0.1'], 10), 'exchange')
   t.equal(exchange?.to, 'http://10.0.0.1:1')
   const message = { type: 'refusal', code: 'RINGHOLD_WRONG_FLEET', detail: 'This is fleet other' } as const
-  const refused = membership.settled(exchange?.id ?? 0, { type: 'reply', message }, 20)
+  const refused = membership.completeExchange(exchange?.id ?? 0, { type: 'reply', message }, 20)
   t.match(only(refused, 'stop'), [{ error: { code: 'RINGHOLD_WRONG_FLEET', message: /fleet other/ } }])
   t.match(membership.receive(9, gossipFrom(memberOf('a')), 2_000), [
     { type: 'answer', requestId: 9, message: { type: 'refusal' } },
@@ -224,7 +232,7 @@ test('whatever peers send, each request has exactly one answer, no message is to
     const open: number[] = []
     let now = 0
     let stopped = false
-    const take = (effects: readonly Effect[]): void => {
+    const take = (effects: readonly MembershipEffect[]): void => {
       for (const effect of effects) {
         if (effect.type === 'answer') answers.push(effect.requestId)
         if (effect.type === 'exchange') open.push(effect.id)
@@ -243,7 +251,11 @@ test('whatever peers send, each request has exactly one answer, no message is to
         const id = open.shift()
         if (id !== undefined)
           take(
-            membership.settled(id, step.message ? { type: 'reply', message: step.message } : { type: 'failed' }, now),
+            membership.completeExchange(
+              id,
+              step.message ? { type: 'reply', message: step.message } : { type: 'failed' },
+              now,
+            ),
           )
       }
       if (membership.view.size > settings.membersMax || open.length > inputs.length * 20) return false

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { Core } from '#node/membership/core.js'
+import { MembershipCore } from '#node/membership/core.js'
 import { MessageBuilder } from '#node/membership/message-builder.js'
-import { jsonBytes, messageBytesMax, rumourBytes, utf8Bytes } from '#node/membership/messages/message.js'
+import { jsonBytes, messageBytesMax, updateBytes, utf8Bytes } from '#node/membership/messages/message.js'
 import { parsePeerMessage } from '#node/membership/messages/parse-message.js'
 import { settingsOf } from '#node/membership/settings.js'
 import { holds } from '../../property.ts'
@@ -100,7 +100,7 @@ test('the bytes of JSON are measured exactly', async (t) => {
   holds(
     t,
     'rumours',
-    fc.property(rumour, (one) => rumourBytes(one) === Buffer.byteLength(JSON.stringify(one))),
+    fc.property(rumour, (one) => updateBytes(one) === Buffer.byteLength(JSON.stringify(one))),
   )
 })
 
@@ -108,7 +108,7 @@ test('no message is longer than 16 KiB, however much there is to say and in what
   const fit = anyMember.filter((member) => parsePeerMessage(gossipFrom(member)) !== undefined)
   const roster = fc.tuple(fit, fc.array(fit, { minLength: 60, maxLength: 150 }))
   const property = fc.property(roster, fc.nat({ max: 200 }), ([self, members], leads) => {
-    const core = new Core({
+    const core = new MembershipCore({
       self,
       fleet: { name: 'ü'.repeat(60), copies: 2 },
       settings: settingsOf(),
@@ -116,10 +116,10 @@ test('no message is longer than 16 KiB, however much there is to say and in what
     })
     for (const member of members) {
       if (member.name === self.name) continue
-      core.roster.merge(member, { now: 0, adoptGone: true })
+      core.memberList.merge(member, { now: 0, adoptGone: true })
       core.heartbeats.begin(member.name, member.incarnation, 0)
-      core.heartbeats.learn([member.name, member.incarnation, 2 ** 50], 0)
-      core.rumours.add(member.name)
+      core.heartbeats.merge([member.name, member.incarnation, 2 ** 50], 0)
+      core.broadcasts.add(member.name)
     }
     const builder = new MessageBuilder(core)
     const names = members.map(({ name }) => name)
@@ -136,13 +136,13 @@ test('no message is longer than 16 KiB, however much there is to say and in what
 })
 
 test('the pages of a view hold every record, in order and once', async (t) => {
-  const core = new Core({
+  const core = new MembershipCore({
     self: memberOf('node-500'),
     fleet: { name: 'test', copies: 2 },
     settings: settingsOf(),
     random: () => 0.5,
   })
-  for (let index = 100; index < 400; index++) core.roster.merge(memberOf(`node-${index}`), { now: 0 })
+  for (let index = 100; index < 400; index++) core.memberList.merge(memberOf(`node-${index}`), { now: 0 })
   const builder = new MessageBuilder(core)
   const read: string[] = []
   let pages = 0
@@ -151,28 +151,28 @@ test('the pages of a view hold every record, in order and once', async (t) => {
     read.push(...message.rumours.map(({ member }) => member.name))
     after = next
   }
-  t.same(read, core.roster.names)
+  t.same(read, core.memberList.names)
   t.ok(pages > 1 && pages < 10, `${pages} pages for ${read.length} records`)
 })
 
 test('news come before heartbeats, those sent least before others, and each only as often as its budget says', async (t) => {
-  const core = new Core({
+  const core = new MembershipCore({
     self: memberOf('node-0'),
     fleet: { name: 'test', copies: 2 },
     settings: settingsOf(),
     random: () => 0.5,
   })
-  for (const name of ['node-1', 'node-2', 'node-3']) core.roster.merge(memberOf(name), { now: 0 })
+  for (const name of ['node-1', 'node-2', 'node-3']) core.memberList.merge(memberOf(name), { now: 0 })
   const builder = new MessageBuilder(core)
   const names = (): string[] => builder.gossip('').rumours.map(({ member }) => member.name)
-  core.rumours.add('node-1')
+  core.broadcasts.add('node-1')
   t.same(names(), ['node-1'])
-  core.rumours.add('node-2')
+  core.broadcasts.add('node-2')
   t.same(names(), ['node-2', 'node-1'], 'the newer one has been sent less often')
   let sent = 2
   while (names().includes('node-1')) sent++
   t.equal(sent, 9, '3 × ceil(log2(4 + 1)) times')
-  t.equal(core.rumours.size, 0, 'the message without node-1 was the ninth with node-2')
+  t.equal(core.broadcasts.size, 0, 'the message without node-1 was the ninth with node-2')
 })
 
 function sortKeys(_key: string, value: unknown): unknown {

@@ -2,7 +2,7 @@
 import { createServer, type Server } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { Test } from 'tap'
-import type { Settlement } from '#node/membership/effect.js'
+import type { ExchangeResult } from '#node/membership/effect.js'
 import type { PeerMessage } from '#node/membership/membership.js'
 import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
 import { GossipLinks, type GossipLinksOptions } from '#node/peers/gossip-links.js'
@@ -79,7 +79,7 @@ export interface Asker {
 export function asker(t: Test, options: Partial<GossipLinksOptions> = {}): Asker {
   const lost: string[] = []
   const traffic = { bytesSent: 0, bytesReceived: 0 }
-  const waiting = new Map<number, (settlement: Settlement) => void>()
+  const waiting = new Map<number, (settlement: ExchangeResult) => void>()
   let asks = 0
   const links = new GossipLinks({
     protocol: gossipProtocol(traffic),
@@ -92,7 +92,8 @@ export function asker(t: Test, options: Partial<GossipLinksOptions> = {}): Asker
     ...options,
   })
   t.teardown(() => links.destroy())
-  const ended = (settlement: Settlement) => (settlement.type === 'reply' ? heard(settlement.message) : settlement.type)
+  const ended = (settlement: ExchangeResult) =>
+    settlement.type === 'reply' ? heard(settlement.message) : settlement.type
   return {
     links,
     lost,

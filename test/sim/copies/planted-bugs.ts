@@ -155,7 +155,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'the dead are never called on again',
     seed: 64,
-    file: '/membership/revisits.js',
+    file: '/membership/reconnector.js',
     find: 'if (awake - visitedAt >= settings.revisitMs)',
     replace: 'if (false)',
   },

@@ -41,7 +41,7 @@ export function run(plan: Plan, options: { keepsLines?: boolean } = {}): Result 
     world.oracle.breach(`thrown: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`)
   }
   const { oracle, hash, network, now, counts, traffic, lines } = world
-  for (const node of world.running) world.count('refutations', node.membership.sightings.refutations)
+  for (const node of world.running) world.count('refutations', node.membership.detectorCounts.refutations)
   if (world.running.some(({ store }) => store.floors.isActive)) world.count('version floors')
   world.count('provisional coordination', world.coordination.provisional)
   return {

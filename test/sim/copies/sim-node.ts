@@ -8,7 +8,7 @@
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
-import type { Effect as MembershipEffect, PeerMessage } from '#node/membership/membership.js'
+import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
 import { Membership } from '#node/membership/membership.js'
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { defaultSettings } from '#node/membership/settings.js'
@@ -396,11 +396,11 @@ export class SimNode implements Server {
     const world = this.#world
     let isOpen = true
     const sentAt = world.now
-    const settle = (sent: Parameters<Membership['settled']>[1]) => {
+    const settle = (sent: Parameters<Membership['completeExchange']>[1]) => {
       if (!isOpen) return
       isOpen = false
       if (sent.type === 'reply' && sentAt >= this.#wokeAt) this.#isZombie = false
-      this.#input(() => this.#gossip(this.membership.settled(id, sent, this.localNow)))
+      this.#input(() => this.#gossip(this.membership.completeExchange(id, sent, this.localNow)))
     }
     world.schedule.after(4 * deadlineMs, () => settle({ type: 'failed' }))
     const target = world.at(to)

@@ -5,19 +5,19 @@
  */
 import type { AwakeClock, Member } from '@ringhold/sdk/membership'
 import type { Suspicion } from './detector.ts'
-import { Health } from './detector.ts'
-import type { Effect } from './effect.ts'
-import { Exchanges, type Outcome } from './exchanges.ts'
-import { FalseDeaths } from './false-deaths.ts'
+import { LocalHealth } from './detector.ts'
+import { BroadcastQueue, PeerOrder } from './dissemination.ts'
+import type { MembershipEffect } from './effect.ts'
+import { type ExchangeOutcome, Exchanges } from './exchanges.ts'
+import { FalseDeathNotices } from './false-deaths.ts'
 import { Heartbeats } from './heartbeats.ts'
+import { MemberList } from './member-list.ts'
 import type { PeerMessage } from './messages/message.ts'
-import { Roster } from './roster.ts'
-import { Separation } from './separation.ts'
+import { PartitionTracker } from './partition.ts'
 import type { MembershipSettings } from './settings.ts'
-import { PeersOrder, Rumours } from './spread.ts'
 
 /** Counters of failure detector events. They only increase, and they stay constant in a healthy fleet. */
-export interface Sightings {
+export interface DetectorCounts {
   /** How many times a member became a suspect, regardless of which node suspected it. */
   suspicions: number
   /** How many times a live member was declared dead, regardless of which node declared it. */
@@ -26,63 +26,63 @@ export interface Sightings {
   refutations: number
 }
 
-export interface CoreOptions {
+export interface MembershipCoreOptions {
   readonly self: Member
   readonly fleet: { readonly name: string; readonly copies: number }
   readonly settings: MembershipSettings
   readonly random: () => number
 }
 
-export class Core {
+export class MembershipCore {
   readonly settings: MembershipSettings
   readonly fleet: { readonly name: string; readonly copies: number }
   readonly random: () => number
-  readonly roster: Roster
+  readonly memberList: MemberList
   readonly heartbeats: Heartbeats
-  readonly rumours = new Rumours()
+  readonly broadcasts = new BroadcastQueue()
   readonly suspicions = new Map<string, Suspicion>()
-  readonly falseDeaths: FalseDeaths
-  readonly separation: Separation
-  readonly order: PeersOrder
-  readonly health: Health
+  readonly falseDeaths: FalseDeathNotices
+  readonly partition: PartitionTracker
+  readonly peerOrder: PeerOrder
+  readonly health: LocalHealth
   readonly exchanges: Exchanges
-  readonly effects: Effect[] = []
+  readonly effects: MembershipEffect[] = []
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
-  readonly sightings: Sightings = { suspicions: 0, deaths: 0, refutations: 0 }
+  readonly detectorCounts: DetectorCounts = { suspicions: 0, deaths: 0, refutations: 0 }
   /** This node's own heartbeat counter. */
   heartbeat = 1
   /** The name of the node that sent the message being processed, or an empty string if there is no such message. */
-  speaker = ''
+  sender = ''
   /** The real time of the input being processed, in milliseconds. */
   now = 0
   /** The time of the input being processed on the awake clock, which excludes pauses of this process. */
   awake = 0
 
-  constructor({ self, fleet, settings, random }: CoreOptions) {
+  constructor({ self, fleet, settings, random }: MembershipCoreOptions) {
     this.settings = settings
     this.fleet = fleet
     this.random = random
-    this.roster = new Roster({ self, membersMax: settings.membersMax, rememberMs: settings.rememberMs })
+    this.memberList = new MemberList({ self, membersMax: settings.membersMax, rememberMs: settings.rememberMs })
     this.heartbeats = new Heartbeats(settings.gossipIntervalMs)
-    this.falseDeaths = new FalseDeaths(this)
-    this.separation = new Separation(this)
-    this.order = new PeersOrder(random)
-    this.health = new Health(settings.healthMax)
+    this.falseDeaths = new FalseDeathNotices(this)
+    this.partition = new PartitionTracker(this)
+    this.peerOrder = new PeerOrder(random)
+    this.health = new LocalHealth(settings.healthMax)
     this.exchanges = new Exchanges(settings.exchangesMax, this.effects)
   }
 
   get self(): Member {
-    return this.roster.self
+    return this.memberList.self
   }
 
   /** The number of members that have neither died nor left, including this node. This is N in all formulas. */
   get liveCount(): number {
-    return this.roster.live.size
+    return this.memberList.live.size
   }
 
   /** The current timeout for a peer's reply: the probe timeout scaled by the local health multiplier. */
   get deadlineMs(): number {
-    return this.settings.probeTimeoutMs * this.health.stretch
+    return this.settings.probeTimeoutMs * this.health.multiplier
   }
 
   at(now: number, clock: AwakeClock): void {
@@ -91,7 +91,12 @@ export class Core {
   }
 
   /** Sends a request to a peer. Returns false, without sending, if too many requests are in flight. */
-  send(to: string, message: PeerMessage, done: (outcome: Outcome) => void, deadlineMs = this.deadlineMs): boolean {
+  send(
+    to: string,
+    message: PeerMessage,
+    done: (outcome: ExchangeOutcome) => void,
+    deadlineMs = this.deadlineMs,
+  ): boolean {
     return this.exchanges.send({ to, message, deadlineMs, done }, this.now, this.awake)
   }
 

@@ -9,13 +9,13 @@
  * A joining or leaving member is not on the ring, so it skips the suspect state and is immediately marked dead or left.
  */
 import { isGone, type Member, type Status } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
-import { missedOf, type Outcome } from './exchanges.ts'
-import { Investigation, type Missed, type Step } from './investigation.ts'
+import type { MembershipCore } from './core.ts'
+import { sample } from './dissemination.ts'
+import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import { accusersMax } from './messages/message.ts'
+import { type ProbeFailure, ProbeRound, type ProbeStep } from './probe.ts'
 import type { MembershipSettings } from './settings.ts'
-import { sample } from './spread.ts'
 
 /** How many heartbeats are checked for staleness per tick. Larger fleets are checked round-robin over several ticks. */
 const heartbeatsPerTick = 32
@@ -24,34 +24,34 @@ const heartbeatsPerTick = 32
  * About how many nodes in the fleet react to a gossiped suspicion or death by contacting the member. In larger fleets,
  * each node reacts with a probability of this number divided by the fleet size.
  */
-const followersOfHearsay = 10
+const gossipReactorsMean = 10
 
 export interface DetectorEvents {
   /** Applies a status change that this detector decided on to the member list. */
-  readonly pronounce: (verdict: Member) => void
+  readonly applyVerdict: (verdict: Member) => void
   /** Contacts a member immediately, so that it learns that it is suspected or declared dead. */
-  readonly tell: (name: string) => void
+  readonly notify: (name: string) => void
   /** Called when another node confirms an existing suspicion. */
   readonly confirmed: (name: string) => void
 }
 
 export class Detector {
-  readonly #core: Core
+  readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #events: DetectorEvents
-  readonly #investigations = new Map<string, Investigation>()
+  readonly #probeRounds = new Map<string, ProbeRound>()
   readonly #hintedAt = new Map<string, number>()
   #rotation: Iterator<string> | undefined
 
-  constructor(core: Core, builder: MessageBuilder, events: DetectorEvents) {
+  constructor(core: MembershipCore, builder: MessageBuilder, events: DetectorEvents) {
     this.#core = core
     this.#builder = builder
     this.#events = events
   }
 
   /** Starts a probe round for a member after a request to it has failed. */
-  missed(name: string, how: Missed): void {
-    this.#investigate(name, how)
+  missed(name: string, how: ProbeFailure): void {
+    this.#startProbeRound(name, how)
   }
 
   /** Starts a probe round for a member that may have failed, at most once per `hintGapMs`. */
@@ -59,27 +59,27 @@ export class Detector {
     const { awake, settings } = this.#core
     const hintedAt = this.#hintedAt.get(name)
     if (hintedAt !== undefined && awake - hintedAt < settings.hintGapMs) return
-    if (!this.#core.roster.livePeer(name)) return
+    if (!this.#core.memberList.livePeer(name)) return
     this.#hintedAt.set(name, awake)
-    this.#investigate(name)
+    this.#startProbeRound(name)
   }
 
   /** Cancels the member's probe round after a sign of life from the probed incarnation or a later one. */
   alive(name: string, incarnation: number): void {
-    const investigation = this.#investigations.get(name)
-    if (investigation && incarnation >= investigation.incarnation) this.#investigations.delete(name)
+    const round = this.#probeRounds.get(name)
+    if (round && incarnation >= round.incarnation) this.#probeRounds.delete(name)
   }
 
   /**
    * Handles a direct reply from a member. A suspect that replies without refuting has not yet learned of the suspicion,
    * so it is notified and its timeout restarts.
    */
-  spoke(name: string, incarnation: number): void {
+  replied(name: string, incarnation: number): void {
     this.alive(name, incarnation)
     const suspicion = this.#core.suspicions.get(name)
     if (!suspicion || incarnation < suspicion.incarnation) return
     suspicion.since = this.#core.awake
-    this.#tellNowAndThen(name)
+    this.#notifyThrottled(name)
   }
 
   /**
@@ -89,22 +89,22 @@ export class Detector {
   changed(member: Member, heard: boolean): void {
     const { name, incarnation, status } = member
     const { suspicions, awake } = this.#core
-    const investigation = this.#investigations.get(name)
-    if (investigation && (isGone(status) || incarnation > investigation.incarnation)) this.#investigations.delete(name)
+    const round = this.#probeRounds.get(name)
+    if (round && (isGone(status) || incarnation > round.incarnation)) this.#probeRounds.delete(name)
     if (isGone(status)) this.#hintedAt.delete(name)
     if (status !== 'suspect') suspicions.delete(name)
     else if (suspicions.get(name)?.incarnation !== incarnation) suspicions.set(name, new Suspicion(incarnation, awake))
-    if (!heard || !this.#isFollower()) return
-    if (status === 'suspect') this.#investigate(name)
-    else if (status === 'dead') this.#events.tell(name)
+    if (!heard || !this.#shouldReactToGossip()) return
+    if (status === 'suspect') this.#startProbeRound(name)
+    else if (status === 'dead') this.#events.notify(name)
   }
 
   /**
    * Notifies a member that it was falsely declared dead, so that it gives up the ring tokens that other nodes have
    * taken over.
    */
-  mourned(name: string): void {
-    if (this.#isFollower()) this.#events.tell(name)
+  falselyDeclaredDead(name: string): void {
+    if (this.#shouldReactToGossip()) this.#events.notify(name)
   }
 
   /** Records which nodes suspect the given incarnation of a member. Each new accuser shortens the suspicion timeout. */
@@ -119,34 +119,34 @@ export class Detector {
     if (confirmed) this.#events.confirmed(name)
   }
 
-  #isFollower(): boolean {
-    return this.#core.random() * this.#core.liveCount < followersOfHearsay
+  #shouldReactToGossip(): boolean {
+    return this.#core.random() * this.#core.liveCount < gossipReactorsMean
   }
 
   tick(): void {
-    this.#judgeSuspects()
-    this.#lookAtHeartbeats()
+    this.#expireSuspicions()
+    this.#checkHeartbeats()
   }
 
-  #judgeSuspects(): void {
-    const { suspicions, roster, settings, health, heartbeats, awake, liveCount } = this.#core
+  #expireSuspicions(): void {
+    const { suspicions, memberList: roster, settings, health, heartbeats, awake, liveCount } = this.#core
     for (const [name, suspicion] of suspicions) {
-      const timeoutMs = suspicionMs(settings, suspicion.accusers.length, liveCount) * health.stretch
+      const timeoutMs = suspicionMs(settings, suspicion.accusers.length, liveCount) * health.multiplier
       if (awake - suspicion.since < timeoutMs) continue
       const member = roster.get(name)
       if (!member) suspicions.delete(name)
       else if ((heartbeats.progressedAt(name) ?? 0) > suspicion.since) {
         // The suspect's heartbeat is still advancing, so it is running but has not yet learned that it is suspected.
         suspicion.since = awake
-        this.#tellNowAndThen(name)
-      } else this.#bury(member, 'it did not refute the suspicion in time')
+        this.#notifyThrottled(name)
+      } else this.#declareDead(member, 'it did not refute the suspicion in time')
     }
   }
 
-  #lookAtHeartbeats(): void {
-    const { roster, heartbeats, settings, awake, liveCount } = this.#core
+  #checkHeartbeats(): void {
+    const { memberList: roster, heartbeats, settings, awake, liveCount } = this.#core
     const staleMs = Math.max(settings.staleAfterMs * Math.max(1, Math.log2(liveCount) / 3), 8 * heartbeats.refreshMs)
-    for (let looked = 0; looked < Math.min(heartbeatsPerTick, liveCount); looked++) {
+    for (let checked = 0; checked < Math.min(heartbeatsPerTick, liveCount); checked++) {
       this.#rotation ??= roster.live.values()
       const { value: name, done } = this.#rotation.next()
       if (done) this.#rotation = undefined
@@ -154,68 +154,68 @@ export class Detector {
     }
   }
 
-  #tellNowAndThen(name: string): void {
+  #notifyThrottled(name: string): void {
     const { awake, settings } = this.#core
     if (awake - (this.#hintedAt.get(name) ?? Number.NEGATIVE_INFINITY) < settings.hintGapMs) return
     this.#hintedAt.set(name, awake)
-    this.#events.tell(name)
+    this.#events.notify(name)
   }
 
-  #investigate(name: string, cause?: Missed): void {
-    const { roster, self, settings, suspicions } = this.#core
+  #startProbeRound(name: string, cause?: ProbeFailure): void {
+    const { memberList: roster, self, settings, suspicions } = this.#core
     const member = roster.livePeer(name)
-    if (!member || this.#investigations.has(name) || this.#investigations.size >= settings.investigationsMax) return
+    if (!member || this.#probeRounds.has(name) || this.#probeRounds.size >= settings.investigationsMax) return
     if (suspicions.get(name)?.accusers.includes(self.name)) return
-    const investigation = new Investigation(member, settings.missesMin)
-    this.#investigations.set(name, investigation)
-    this.#take(investigation, investigation.begin(cause))
+    const round = new ProbeRound(member, settings.missesMin)
+    this.#probeRounds.set(name, round)
+    this.#runStep(round, round.begin(cause))
   }
 
-  #take(investigation: Investigation, step: Step): void {
-    if (this.#investigations.get(investigation.name) !== investigation) return
-    const member = this.#core.roster.livePeer(investigation.name)
+  #runStep(round: ProbeRound, step: ProbeStep): void {
+    if (this.#probeRounds.get(round.name) !== round) return
+    const member = this.#core.memberList.livePeer(round.name)
     if (!member) {
-      this.#investigations.delete(investigation.name)
+      this.#probeRounds.delete(round.name)
       return
     }
     switch (step) {
       case 'wait':
         break
       case 'probe':
-        this.#probe(investigation, member)
+        this.#probe(round, member)
         break
       case 'probe-and-ask-relays':
-        this.#askRelays(investigation, member)
-        this.#probe(investigation, member)
+        this.#probeIndirectly(round, member)
+        this.#probe(round, member)
         break
       case 'suspect':
-        this.#end(investigation)
-        this.#accuse(member)
+        this.#end(round)
+        this.#suspect(member)
         break
       case 'dead':
-        this.#end(investigation)
-        this.#bury(member, 'its address refuses connections')
+        this.#end(round)
+        this.#declareDead(member, 'its address refuses connections')
     }
   }
 
-  #probe(investigation: Investigation, member: Member): void {
+  #probe(round: ProbeRound, member: Member): void {
     const { name, status } = member
     const message = this.#builder.gossip(name, status === 'alive' ? [] : [name])
-    let judged = false
+    let isCounted = false
     const sent = this.#core.send(member.urls.peer, message, (outcome) => {
-      if (isReplyOf(outcome, name)) return this.#end(investigation)
-      if (judged) return
-      judged = true
-      this.#take(investigation, investigation.missed(missedOf(outcome)))
+      if (isReplyOf(outcome, name)) return this.#end(round)
+      if (isCounted) return
+      isCounted = true
+      this.#runStep(round, round.missed(probeFailureOf(outcome)))
     })
-    if (!sent) this.#giveUp(investigation)
+    if (!sent) this.#abandon(round)
   }
 
-  #askRelays(investigation: Investigation, member: Member): void {
-    const { roster, settings, random, deadlineMs } = this.#core
+  #probeIndirectly(round: ProbeRound, member: Member): void {
+    const { memberList: roster, settings, random, deadlineMs } = this.#core
     const { name } = member
     const accept = (relay: string): boolean =>
-      relay !== name && roster.livePeer(relay)?.status === 'alive' && !this.#investigations.has(relay)
+      relay !== name && roster.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
     for (const relay of sample([...roster.live], settings.relayCount, { random, accept })) {
       const target = { name, peer: member.urls.peer }
       const message = {
@@ -225,22 +225,22 @@ export class Detector {
         deadlineMs: Math.round(deadlineMs),
       } as const
       const to = roster.livePeer(relay)?.urls.peer
-      let judged = false
+      let isCounted = false
       const sent =
         to !== undefined &&
         this.#core.send(to, message, (outcome) => {
-          if (judged) return
-          judged = true
-          this.#take(investigation, investigation.relayed(this.#heardFromRelay(outcome, name)))
+          if (isCounted) return
+          isCounted = true
+          this.#runStep(round, round.indirectResult(this.#indirectProbeFailure(outcome, name)))
         })
-      if (sent) investigation.asked(1)
+      if (sent) round.expectIndirect(1)
     }
   }
 
-  #heardFromRelay(outcome: Outcome, name: string): Missed | undefined {
+  #indirectProbeFailure(outcome: ExchangeOutcome, name: string): ProbeFailure | undefined {
     if (outcome.type !== 'reply' || outcome.message.type !== 'probed') {
       // The node that was asked for an indirect probe did not reply either, so the fault may be local.
-      this.#core.health.trouble()
+      this.#core.health.degrade()
       return undefined
     }
     const { outcome: found } = outcome.message
@@ -255,42 +255,42 @@ export class Detector {
     return found === 'refused' || found === 'silent' ? found : undefined
   }
 
-  #end(investigation: Investigation): void {
-    const { name } = investigation
-    if (this.#investigations.get(name) === investigation) this.#investigations.delete(name)
+  #end(round: ProbeRound): void {
+    const { name } = round
+    if (this.#probeRounds.get(name) === round) this.#probeRounds.delete(name)
   }
 
   /**
    * Abandons a probe round because a probe could not be sent. The failures counted so far are discarded, and the
    * member's status stays unchanged.
    */
-  #giveUp(investigation: Investigation): void {
-    this.#core.health.trouble()
-    this.#end(investigation)
+  #abandon(round: ProbeRound): void {
+    this.#core.health.degrade()
+    this.#end(round)
   }
 
-  #accuse(member: Member): void {
+  #suspect(member: Member): void {
     const why = 'it did not reply to any probe'
-    if (member.status !== 'alive' && member.status !== 'suspect') this.#bury(member, why)
+    if (member.status !== 'alive' && member.status !== 'suspect') this.#declareDead(member, why)
     else {
-      if (member.status === 'alive') this.#pronounce(member, 'suspect', why)
+      if (member.status === 'alive') this.#setStatus(member, 'suspect', why)
       this.accused(member.name, member.incarnation, [this.#core.self.name])
     }
   }
 
   /** Declares a member dead. A member that had announced a graceful leave is marked as left instead. */
-  #bury(member: Member, why: string): void {
-    this.#pronounce(member, member.status === 'leaving' ? 'left' : 'dead', why)
+  #declareDead(member: Member, why: string): void {
+    this.#setStatus(member, member.status === 'leaving' ? 'left' : 'dead', why)
   }
 
-  #pronounce(member: Member, status: Status, why: string): void {
+  #setStatus(member: Member, status: Status, why: string): void {
     const level = status === 'left' ? 'info' : 'warn'
     this.#core.log(level, `${member.name} is ${status}: ${why}`, { member: member.name, status, why })
-    this.#events.pronounce({ ...member, status })
+    this.#events.applyVerdict({ ...member, status })
   }
 }
 
-function isReplyOf(outcome: Outcome, name: string): boolean {
+function isReplyOf(outcome: ExchangeOutcome, name: string): boolean {
   return outcome.type === 'reply' && outcome.message.from.name === name
 }
 
@@ -351,28 +351,28 @@ export class Suspicion {
  * Signs of a local problem raise the score: late ticks, unanswered requests for indirect probes, and being falsely
  * suspected. Each gossip round without such a sign lowers it. Probe and suspicion timeouts are multiplied by 1 + score.
  */
-export class Health {
+export class LocalHealth {
   readonly #scoreMax: number
   #score = 0
-  #troubled = false
+  #wasDegraded = false
 
   constructor(scoreMax: number) {
     this.#scoreMax = scoreMax
   }
 
   /** The multiplier for probe and suspicion timeouts. It is 1 while this node is healthy. */
-  get stretch(): number {
+  get multiplier(): number {
     return 1 + this.#score
   }
 
-  trouble(): void {
+  degrade(): void {
     this.#score = Math.min(this.#scoreMax, this.#score + 1)
-    this.#troubled = true
+    this.#wasDegraded = true
   }
 
   /** Lowers the score unless a local problem occurred since the last call. Called once per gossip round. */
   round(): void {
-    if (!this.#troubled) this.#score = Math.max(0, this.#score - 1)
-    this.#troubled = false
+    if (!this.#wasDegraded) this.#score = Math.max(0, this.#score - 1)
+    this.#wasDegraded = false
   }
 }

@@ -5,7 +5,7 @@
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { PeerMessage } from './messages/message.ts'
 
-export type Effect =
+export type MembershipEffect =
   /**
    * Send the message to the peer at `to`, and report the result with `completeExchange()`. The state machine enforces
    * `deadlineMs` itself; the caller aborts the request after four times that long.
@@ -53,7 +53,7 @@ export type Effect =
  * The result of a request to a peer, as the transport saw it. 'refused' means that the connection was refused, and
  * 'failed' covers all other errors, including aborts.
  */
-export type Settlement =
+export type ExchangeResult =
   | { readonly type: 'reply'; readonly message: PeerMessage }
   | { readonly type: 'refused' }
   | { readonly type: 'failed' }

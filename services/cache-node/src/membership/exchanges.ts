@@ -3,28 +3,28 @@
  * checked on each tick. At the deadline, the sender's callback receives 'late'. A reply after the deadline still counts
  * as a sign of life, so the entry is kept until the transport reports a result.
  */
-import type { Effect, Settlement } from './effect.ts'
-import type { Missed } from './investigation.ts'
+import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import type { Gossip, PeerMessage, Probed, Refusal } from './messages/message.ts'
+import type { ProbeFailure } from './probe.ts'
 
 /**
  * The result that the sender of a request receives. 'foreign' means that the reply did not come from a node of this
  * fleet.
  */
-export type Outcome =
+export type ExchangeOutcome =
   | { readonly type: 'reply'; readonly message: Gossip | Probed }
   | { readonly type: 'foreign'; readonly refusal: Refusal | undefined }
   | { readonly type: 'refused' | 'failed' | 'late' }
 
-export interface Letter {
+export interface OutgoingRequest {
   readonly to: string
   readonly message: PeerMessage
   readonly deadlineMs: number
   /** Called once with the outcome of the request. After 'late', it is called a second time if a reply still arrives. */
-  readonly done: (outcome: Outcome) => void
+  readonly done: (outcome: ExchangeOutcome) => void
 }
 
-export interface Sent extends Letter {
+export interface SentRequest extends OutgoingRequest {
   /** When the request was sent, in real time. */
   readonly sentAt: number
   /** When the request times out, in awake time. */
@@ -37,11 +37,11 @@ const abandonedAfter = 8
 
 export class Exchanges {
   readonly #max: number
-  readonly #effects: Effect[]
-  readonly #sent = new Map<number, Sent>()
+  readonly #effects: MembershipEffect[]
+  readonly #sent = new Map<number, SentRequest>()
   #lastId = 0
 
-  constructor(max: number, effects: Effect[]) {
+  constructor(max: number, effects: MembershipEffect[]) {
     this.#max = max
     this.#effects = effects
   }
@@ -53,12 +53,12 @@ export class Exchanges {
   /**
    * Emits an 'exchange' effect for the request. Returns false, and does nothing, if too many requests are in flight.
    */
-  send(letter: Letter, now: number, awake: number): boolean {
+  send(request: OutgoingRequest, now: number, awake: number): boolean {
     if (this.#sent.size >= this.#max) return false
-    const deadlineMs = Math.round(letter.deadlineMs)
+    const deadlineMs = Math.round(request.deadlineMs)
     const id = ++this.#lastId
-    this.#sent.set(id, { ...letter, sentAt: now, dueAt: awake + deadlineMs, late: false })
-    this.#effects.push({ type: 'exchange', id, to: letter.to, message: letter.message, deadlineMs })
+    this.#sent.set(id, { ...request, sentAt: now, dueAt: awake + deadlineMs, late: false })
+    this.#effects.push({ type: 'exchange', id, to: request.to, message: request.message, deadlineMs })
     return true
   }
 
@@ -66,13 +66,13 @@ export class Exchanges {
    * Removes and returns a request in flight, or returns undefined for an unknown id. The caller then passes its outcome
    * to `complete()`.
    */
-  take(id: number): Sent | undefined {
+  take(id: number): SentRequest | undefined {
     const sent = this.#sent.get(id)
     this.#sent.delete(id)
     return sent
   }
 
-  settle(sent: Sent, outcome: Outcome): void {
+  complete(sent: SentRequest, outcome: ExchangeOutcome): void {
     if (!sent.late || outcome.type === 'reply') sent.done(outcome)
   }
 
@@ -88,9 +88,9 @@ export class Exchanges {
 }
 
 /** Converts the transport's result for a request into the outcome that the sender receives. */
-export function outcomeOf(settlement: Settlement): Outcome {
-  if (settlement.type !== 'reply') return { type: settlement.type }
-  const { message } = settlement
+export function outcomeOf(result: ExchangeResult): ExchangeOutcome {
+  if (result.type !== 'reply') return { type: result.type }
+  const { message } = result
   if (message.type === 'gossip' || message.type === 'probed') return { type: 'reply', message }
   return { type: 'foreign', refusal: message.type === 'refusal' ? message : undefined }
 }
@@ -99,6 +99,6 @@ export function outcomeOf(settlement: Settlement): Outcome {
  * Classifies a failed request as 'silent' or 'refused'. A reply from some other process counts as refused, since the
  * member no longer listens at that address.
  */
-export function missedOf(outcome: Outcome): Missed {
+export function probeFailureOf(outcome: ExchangeOutcome): ProbeFailure {
   return outcome.type === 'failed' || outcome.type === 'late' ? 'silent' : 'refused'
 }

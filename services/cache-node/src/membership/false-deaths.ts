@@ -5,14 +5,14 @@
  * message to the member. The member then reacts as if it had received the record in time.
  */
 import type { Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
-import type { Rumour } from './messages/message.ts'
+import type { MembershipCore } from './core.ts'
+import type { MemberUpdate } from './messages/message.ts'
 
-export class FalseDeaths {
-  readonly #core: Core
-  readonly #records = new Map<string, { rumour: Rumour; until: number }>()
+export class FalseDeathNotices {
+  readonly #core: MembershipCore
+  readonly #records = new Map<string, { update: MemberUpdate; until: number }>()
 
-  constructor(core: Core) {
+  constructor(core: MembershipCore) {
     this.#core = core
   }
 
@@ -22,15 +22,15 @@ export class FalseDeaths {
    */
   note(before: Member | undefined, after: Member): boolean {
     if (before?.status !== 'dead' || before.instance !== after.instance) return false
-    const { awake, settings, separation } = this.#core
-    const rumour = { member: before, ageMs: separation.heldDeadMs(after.name) }
-    this.#records.set(after.name, { rumour, until: awake + settings.revisitMs })
+    const { awake, settings, partition: separation } = this.#core
+    const update = { member: before, ageMs: separation.markedDeadMs(after.name) }
+    this.#records.set(after.name, { update, until: awake + settings.revisitMs })
     return true
   }
 
   /** Returns the death record to include in messages to the given member, if there is one. */
-  of(name: string): Rumour | undefined {
-    return this.#records.get(name)?.rumour
+  noticeFor(name: string): MemberUpdate | undefined {
+    return this.#records.get(name)?.update
   }
 
   tick(): void {

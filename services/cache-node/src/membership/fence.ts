@@ -17,7 +17,7 @@ export class Fence {
   }
 
   /** Returns true if the node is fenced, which means that it must not serve commands right now. */
-  isDown(now: number): boolean {
+  isClosed(now: number): boolean {
     return this.#wokeAt !== undefined || now - this.#tickedAt > this.#afterMs
   }
 
@@ -25,16 +25,16 @@ export class Fence {
    * Closes the fence and returns the length of the pause if the last tick was too long ago. Otherwise returns
    * undefined. Must be called first for every input.
    */
-  notice(now: number): number | undefined {
-    const stoodStillMs = now - this.#tickedAt
-    if (stoodStillMs <= this.#afterMs) return undefined
+  detectPause(now: number): number | undefined {
+    const pausedMs = now - this.#tickedAt
+    if (pausedMs <= this.#afterMs) return undefined
     this.#tickedAt = now
     this.#wokeAt = now
-    return stoodStillMs
+    return pausedMs
   }
 
   /** Closes the fence even though the clock shows no pause. */
-  fall(now: number): void {
+  close(now: number): void {
     this.#wokeAt = now
   }
 
@@ -53,7 +53,7 @@ export class Fence {
   }
 
   /** Opens the fence unconditionally. Used when the node has no peers that could have declared it dead. */
-  lift(): void {
+  open(): void {
     this.#wokeAt = undefined
   }
 }

@@ -26,26 +26,26 @@
  */
 import { AwakeClock, type Member, type View } from '@ringhold/sdk/membership'
 import { type ErrorCode, RingholdError } from '@ringhold/sdk/protocol'
-import { Contest } from './contest.ts'
-import { Core, type Sightings } from './core.ts'
+import { type DetectorCounts, MembershipCore } from './core.ts'
 import { Detector } from './detector.ts'
-import type { Effect, Settlement } from './effect.ts'
+import { Disseminator } from './dissemination.ts'
+import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import { outcomeOf } from './exchanges.ts'
 import { Fence } from './fence.ts'
-import { Relays } from './investigation.ts'
 import { MessageBuilder } from './message-builder.ts'
 import { MessageHandler } from './message-handler.ts'
 import type { Gossip, PeerMessage } from './messages/message.ts'
 import { parsePeerMessage } from './messages/parse-message.ts'
+import { NameConflict } from './name-conflict.ts'
 import { OwnRecord } from './own-record.ts'
-import { Revisits } from './revisits.ts'
-import { Alone, Seeds } from './seeds.ts'
+import { IndirectProber } from './probe.ts'
+import { PushPull } from './push-pull.ts'
+import { Reconnector } from './reconnector.ts'
+import { AloneWarning, Seeds } from './seeds.ts'
 import { type MembershipSettings, settingsOf } from './settings.ts'
-import { Spread } from './spread.ts'
-import { Sync } from './sync.ts'
 
-export type { Sightings } from './core.ts'
-export type { Effect, Settlement } from './effect.ts'
+export type { DetectorCounts } from './core.ts'
+export type { ExchangeResult, MembershipEffect } from './effect.ts'
 export { messageBytesMax, type PeerMessage } from './messages/message.ts'
 export { parsePeerMessage } from './messages/parse-message.ts'
 
@@ -53,7 +53,7 @@ export { parsePeerMessage } from './messages/parse-message.ts'
  * At most this many tick intervals between two ticks count as awake time, so a tick that is less than one interval late
  * is on time.
  */
-const ticksUnheard = 2
+const awakeTickIntervals = 2
 
 export interface MembershipOptions {
   readonly self: Pick<Member, 'name' | 'urls' | 'zone' | 'weight' | 'instance'>
@@ -69,32 +69,32 @@ export interface MembershipOptions {
 }
 
 export class Membership {
-  readonly #core: Core
+  readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   readonly #seedUrls: readonly string[]
   readonly #joinTimeoutMs: number
   readonly #messages: MessageHandler
   readonly #ownRecord: OwnRecord
-  readonly #spread: Spread
-  readonly #sync: Sync
+  readonly #disseminator: Disseminator
+  readonly #pushPull: PushPull
   readonly #detector: Detector
-  readonly #relays: Relays
-  readonly #revisits: Revisits
+  readonly #indirectProber: IndirectProber
+  readonly #reconnector: Reconnector
   readonly #seeds: Seeds
-  readonly #alone: Alone
-  readonly #contest: Contest
+  readonly #aloneWarning: AloneWarning
+  readonly #nameConflict: NameConflict
   #clock: AwakeClock
   #fence: Fence
   #startedAt = 0
   /** True once a push/pull with a seed has completed. Only an unresolved name conflict can still delay the join. */
-  #met = false
+  #hasSyncedWithSeed = false
   #stopped = false
   #viewChanged = false
   /**
    * The serving state as of the last input. 'fleet' means that the node has live peers, so the fence decides whether it
    * serves.
    */
-  #standing: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
+  #servingState: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
 
   /**
    * Throws a TypeError if the settings contradict each other, or if peers would reject the node's name, URLs or fleet
@@ -103,7 +103,7 @@ export class Membership {
   constructor({ self, fleet, seeds, joinTimeoutMs = 15_000, settings, random }: MembershipOptions) {
     const { name, urls, zone, weight, instance } = self
     const record: Member = { name, urls, incarnation: 1, status: 'joining', zone, weight, instance }
-    const core = new Core({ self: record, fleet, settings: settingsOf(settings), random })
+    const core = new MembershipCore({ self: record, fleet, settings: settingsOf(settings), random })
     const builder = new MessageBuilder(core)
     if (!parsePeerMessage(builder.gossip(name))) {
       throw new TypeError(
@@ -114,47 +114,47 @@ export class Membership {
     this.#builder = builder
     this.#seedUrls = seeds
     this.#joinTimeoutMs = joinTimeoutMs
-    this.#clock = new AwakeClock(0, ticksUnheard * core.settings.tickIntervalMs)
+    this.#clock = new AwakeClock(0, awakeTickIntervals * core.settings.tickIntervalMs)
     this.#fence = new Fence(0, core.settings.fenceAfterMs)
-    this.#sync = new Sync(core, builder)
+    this.#pushPull = new PushPull(core, builder)
     this.#detector = new Detector(core, builder, {
-      pronounce: (verdict) => this.#messages.pronounce(verdict),
-      tell: (member) => this.#spread.contact(member),
-      confirmed: (member) => core.rumours.add(member),
+      applyVerdict: (verdict) => this.#messages.applyVerdict(verdict),
+      notify: (member) => this.#disseminator.contact(member),
+      confirmed: (member) => core.broadcasts.add(member),
     })
-    this.#spread = new Spread(core, builder, {
+    this.#disseminator = new Disseminator(core, builder, {
       missed: (member, how) => this.#detector.missed(member, how),
-      replied: (peer, digest) => this.#sync.compare(peer, digest),
+      replied: (peer, digest) => this.#pushPull.compare(peer, digest),
     })
     this.#messages = new MessageHandler(core, this.#detector, {
-      ownName: (heard, goneMs) => this.#ownRecord.hear(heard, goneMs),
+      ownName: (heard, goneMs) => this.#ownRecord.receive(heard, goneMs),
       viewChanged: () => this.#noteView(),
       returned: (name) => {
-        core.separation.returned(name)
-        this.#ownRecord.judgeAgain()
+        core.partition.returned(name)
+        this.#ownRecord.dropIfOutdated()
       },
-      news: () => this.#spread.news(),
+      urgent: () => this.#disseminator.markUrgent(),
     })
     this.#ownRecord = new OwnRecord(core, {
       changed: () => {
         this.#noteView()
-        this.#spread.news()
+        this.#disseminator.markUrgent()
       },
-      rival: (heard) => this.#contest.begin(heard),
+      rival: (heard) => this.#nameConflict.begin(heard),
     })
-    this.#relays = new Relays(core, builder)
-    this.#revisits = new Revisits(core, builder, (peerUrl) => this.#sync.hint(peerUrl))
-    this.#seeds = new Seeds(core, this.#sync, {
-      met: () => this.#metSeed(),
+    this.#indirectProber = new IndirectProber(core, builder)
+    this.#reconnector = new Reconnector(core, builder, (peerUrl) => this.#pushPull.hint(peerUrl))
+    this.#seeds = new Seeds(core, this.#pushPull, {
+      met: () => this.#onSyncedWithSeed(),
       refused: (url, { code, detail }) => this.#refusedBySeed(url, code, detail),
     })
-    this.#alone = new Alone(core)
-    this.#contest = new Contest(core, builder, {
+    this.#aloneWarning = new AloneWarning(core)
+    this.#nameConflict = new NameConflict(core, builder, {
       lost: (rival) =>
         this.#stop('RINGHOLD_NAME_TAKEN', `a node named ${name} is already running at ${rival.urls.peer}`),
       won: (rival) => {
-        this.#ownRecord.become({ incarnation: Math.max(core.self.incarnation, rival.incarnation + 1) })
-        if (this.#met) this.#joined()
+        this.#ownRecord.update({ incarnation: Math.max(core.self.incarnation, rival.incarnation + 1) })
+        if (this.#hasSyncedWithSeed) this.#joined()
       },
     })
   }
@@ -164,56 +164,56 @@ export class Membership {
   }
 
   /** Counts of suspicions, deaths and refutations that this node has observed since it started. */
-  get sightings(): Readonly<Sightings> {
-    return this.#core.sightings
+  get detectorCounts(): Readonly<DetectorCounts> {
+    return this.#core.detectorCounts
   }
 
   /** The local health multiplier for probe and suspicion timeouts. It is 1 unless this node itself is slow. */
-  get stretch(): number {
-    return this.#core.health.stretch
+  get healthMultiplier(): number {
+    return this.#core.health.multiplier
   }
 
   get view(): View {
-    return this.#core.roster.view
+    return this.#core.memberList.view
   }
 
   /** Returns whether this node may serve commands right now. It is cheap enough to call for every request. */
   answers(now: number): 'yes' | 'joining' | 'fenced' {
-    if (this.#standing !== 'fleet') return this.#standing
-    return this.#fence.isDown(now) ? 'fenced' : 'yes'
+    if (this.#servingState !== 'fleet') return this.#servingState
+    return this.#fence.isClosed(now) ? 'fenced' : 'yes'
   }
 
   /** Starts joining the fleet through the seeds. Without seeds, the node immediately forms a fleet by itself. */
-  start(now: number): Effect[] {
-    this.#clock = new AwakeClock(now, ticksUnheard * this.#core.settings.tickIntervalMs)
+  start(now: number): MembershipEffect[] {
+    this.#clock = new AwakeClock(now, awakeTickIntervals * this.#core.settings.tickIntervalMs)
     this.#fence = new Fence(now, this.#core.settings.fenceAfterMs)
     return this.#handle(now, () => {
       this.#startedAt = this.#core.awake
       this.#seeds.begin(this.#seedUrls)
-      if (this.#seeds.none) this.#joined()
+      if (this.#seeds.isEmpty) this.#joined()
       else this.#seeds.tick()
     })
   }
 
   /** Checks all deadlines and runs the periodic work. Must be called every `tickIntervalMs`. */
-  tick(now: number): Effect[] {
+  tick(now: number): MembershipEffect[] {
     return this.#handle(now, () => {
       const core = this.#core
-      if (this.#clock.tick(now) > 0) core.health.trouble()
+      if (this.#clock.tick(now) > 0) core.health.degrade()
       this.#fence.tick(now)
       core.exchanges.tick(core.awake)
       if (core.self.status === 'left') return
       this.#seeds.tick()
       if (core.self.status === 'joining') return this.#awaitSeeds()
-      this.#spread.tick()
+      this.#disseminator.tick()
       this.#detector.tick()
-      this.#sync.tick()
-      this.#revisits.tick()
+      this.#pushPull.tick()
+      this.#reconnector.tick()
       core.falseDeaths.tick()
-      core.separation.tick()
-      this.#alone.tick(this.#seeds.urls)
-      if (core.roster.forget(now).length > 0) this.#noteView()
-      if (core.liveCount === 1) this.#fence.lift()
+      core.partition.tick()
+      this.#aloneWarning.tick(this.#seeds.urls)
+      if (core.memberList.forget(now).length > 0) this.#noteView()
+      if (core.liveCount === 1) this.#fence.open()
     })
   }
 
@@ -221,18 +221,18 @@ export class Membership {
    * Handles a request from a peer. Each request produces exactly one 'answer' effect with its id, either now or from a
    * later input.
    */
-  receive(requestId: number, message: PeerMessage, now: number): Effect[] {
+  receive(requestId: number, message: PeerMessage, now: number): MembershipEffect[] {
     if (this.#stopped) return [refusal(requestId, 'RINGHOLD_NOT_READY', 'This node is stopping')]
     if (message.type !== 'gossip' && message.type !== 'probe') {
       return [refusal(requestId, 'RINGHOLD_BAD_REQUEST', 'A membership request must be of type gossip or probe')]
     }
-    const strange = this.#strangeness(message)
-    if (strange) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', strange)]
+    const mismatch = this.#fleetMismatch(message)
+    if (mismatch) return [refusal(requestId, 'RINGHOLD_WRONG_FLEET', mismatch)]
     return this.#handle(now, () => {
-      const outdated = this.#messages.absorb(message)
+      const outdated = this.#messages.merge(message)
       const { self, effects } = this.#core
-      if (self.status === 'joining' && message.from.name !== self.name) this.#seeds.stranger(message.from.urls.peer)
-      if (message.type === 'probe') return this.#relays.handle(requestId, message)
+      if (self.status === 'joining' && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from.urls.peer)
+      if (message.type === 'probe') return this.#indirectProber.handle(requestId, message)
       const answer = message.page
         ? this.#builder.answerPage(message.from.name, message.page.after)
         : this.#builder.gossip(message.from.name, outdated)
@@ -241,21 +241,21 @@ export class Membership {
   }
 
   /** Reports the result of an exchange (a request to a peer). An id that is not in flight is ignored. */
-  settled(exchangeId: number, settlement: Settlement, now: number): Effect[] {
+  completeExchange(exchangeId: number, result: ExchangeResult, now: number): MembershipEffect[] {
     return this.#handle(now, () => {
       const sent = this.#core.exchanges.take(exchangeId)
       if (!sent) return
-      const outcome = outcomeOf(settlement)
-      if (outcome.type !== 'reply') return this.#core.exchanges.settle(sent, outcome)
-      if (this.#strangeness(outcome.message)) {
-        return this.#core.exchanges.settle(sent, { type: 'foreign', refusal: undefined })
+      const outcome = outcomeOf(result)
+      if (outcome.type !== 'reply') return this.#core.exchanges.complete(sent, outcome)
+      if (this.#fleetMismatch(outcome.message)) {
+        return this.#core.exchanges.complete(sent, { type: 'foreign', refusal: undefined })
       }
-      this.#messages.absorb(outcome.message)
+      this.#messages.merge(outcome.message)
       const { from, type } = outcome.message
-      const tells = type === 'gossip' && from.instance !== this.self.instance
-      if (tells && this.#fence.replied(sent.sentAt)) this.#endDoubt()
-      this.#detector.spoke(from.name, from.incarnation)
-      this.#core.exchanges.settle(sent, outcome)
+      const isFromPeer = type === 'gossip' && from.instance !== this.self.instance
+      if (isFromPeer && this.#fence.replied(sent.sentAt)) this.#resolveSuspend()
+      this.#detector.replied(from.name, from.incarnation)
+      this.#core.exchanges.complete(sent, outcome)
     })
   }
 
@@ -263,7 +263,7 @@ export class Membership {
    * Reports the result of a DNS lookup: all addresses of the host, an empty list if the name does not exist, or
    * undefined if the lookup failed.
    */
-  lookedUp(host: string, addresses: readonly string[] | undefined, now: number): Effect[] {
+  lookedUp(host: string, addresses: readonly string[] | undefined, now: number): MembershipEffect[] {
     return this.#handle(now, () => this.#seeds.lookedUp(host, addresses))
   }
 
@@ -271,11 +271,11 @@ export class Membership {
    * Reports that the machine may have been suspended for `pausedMs`, although the clock behind `now` did not advance.
    * The node serves no commands until a peer has replied, which shows whether the fleet saw an outage.
    */
-  doubt(stoodStillMs: number, now: number): Effect[] {
+  possibleSuspend(pausedMs: number, now: number): MembershipEffect[] {
     return this.#handle(now, () => {
-      this.#fence.fall(now)
-      this.#core.separation.doubt(stoodStillMs)
-      this.#wake(stoodStillMs)
+      this.#fence.close(now)
+      this.#core.partition.possibleSuspend(pausedMs)
+      this.#wake(pausedMs)
     })
   }
 
@@ -283,9 +283,9 @@ export class Membership {
    * Reports that an established connection to a peer broke. The peer is probed immediately, at most once per
    * `hintGapMs`.
    */
-  disconnected(peerUrl: string, now: number): Effect[] {
+  disconnected(peerUrl: string, now: number): MembershipEffect[] {
     return this.#handle(now, () => {
-      const { roster } = this.#core
+      const { memberList: roster } = this.#core
       for (const name of roster.live) if (roster.livePeer(name)?.urls.peer === peerUrl) this.#detector.hint(name)
     })
   }
@@ -294,51 +294,51 @@ export class Membership {
    * Reports that a peer computed a different ring. Starts a push/pull with that peer immediately, unless one was just
    * started.
    */
-  suspectRing(peerUrl: string, now: number): Effect[] {
-    return this.#handle(now, () => this.#sync.hint(peerUrl))
+  suspectRing(peerUrl: string, now: number): MembershipEffect[] {
+    return this.#handle(now, () => this.#pushPull.hint(peerUrl))
   }
 
   /**
    * Announces a graceful leave: the node is removed from the ring but still serves requests. Call `departed()` before
    * the process exits.
    */
-  leave(now: number): Effect[] {
-    return this.#go(now, 'leaving')
+  leave(now: number): MembershipEffect[] {
+    return this.#announceStatus(now, 'leaving')
   }
 
   /** Announces that the node has left the fleet. From then on it only responds to requests from peers. */
-  departed(now: number): Effect[] {
-    return this.#go(now, 'left')
+  departed(now: number): MembershipEffect[] {
+    return this.#announceStatus(now, 'left')
   }
 
-  #go(now: number, status: 'leaving' | 'left'): Effect[] {
+  #announceStatus(now: number, status: 'leaving' | 'left'): MembershipEffect[] {
     return this.#handle(now, () => {
-      this.#ownRecord.become({ status })
-      this.#spread.forwardNow()
+      this.#ownRecord.update({ status })
+      this.#disseminator.broadcastNow()
     })
   }
 
   /**
    * Wraps every input: records the time, runs the handler, sends urgent broadcasts and returns the collected effects.
    */
-  #handle(now: number, input: () => void): Effect[] {
+  #handle(now: number, input: () => void): MembershipEffect[] {
     if (this.#stopped) return []
     const core = this.#core
     core.at(now, this.#clock)
-    core.speaker = ''
-    const stoodStillMs = this.#fence.notice(now)
+    core.sender = ''
+    const stoodStillMs = this.#fence.detectPause(now)
     if (stoodStillMs !== undefined) {
-      core.separation.woke(stoodStillMs)
+      core.partition.woke(stoodStillMs)
       this.#wake(stoodStillMs)
     }
     input()
-    if (!this.#stopped) this.#spread.forward()
+    if (!this.#stopped) this.#disseminator.broadcastIfDue()
     this.#viewChanged = false
-    this.#standing = this.#standingNow()
+    this.#servingState = this.#currentServingState()
     return core.effects.splice(0)
   }
 
-  #standingNow(): 'yes' | 'joining' | 'fenced' | 'fleet' {
+  #currentServingState(): 'yes' | 'joining' | 'fenced' | 'fleet' {
     const { self, liveCount } = this.#core
     if (this.#stopped || self.status === 'left') return 'fenced'
     if (self.status === 'joining') return 'joining'
@@ -350,46 +350,46 @@ export class Membership {
     this.#core.effects.push({ type: 'woke', stoodStillMs })
     const text = 'this node was paused or its clock was changed; it serves no commands until a peer replies'
     this.#core.log('warn', text, { stoodStillMs: Math.round(stoodStillMs) })
-    this.#spread.wake()
+    this.#disseminator.wake()
   }
 
   /**
    * Resolves a possible suspend after a peer has replied. If peers saw an outage, advances this node's clock by its
    * duration and checks whether the local entries are outdated.
    */
-  #endDoubt(): void {
-    const { separation, effects, now } = this.#core
-    const ms = separation.missed()
+  #resolveSuspend(): void {
+    const { partition: separation, effects, now } = this.#core
+    const ms = separation.resolveSuspend()
     if (ms === 0) return
     effects.push({ type: 'missed', ms })
     this.#fence.tick(now + ms)
-    this.#ownRecord.judgeAgain()
+    this.#ownRecord.dropIfOutdated()
   }
 
   #noteView(): void {
-    this.#sync.changed()
+    this.#pushPull.changed()
     if (this.#viewChanged) return
     this.#viewChanged = true
     this.#core.effects.push({ type: 'view' })
   }
 
-  #metSeed(): void {
-    this.#met = true
-    if (!this.#contest.running) this.#joined()
+  #onSyncedWithSeed(): void {
+    this.#hasSyncedWithSeed = true
+    if (!this.#nameConflict.running) this.#joined()
   }
 
   #joined(): void {
     if (this.self.status !== 'joining') return
-    this.#ownRecord.become({ status: 'alive' })
+    this.#ownRecord.update({ status: 'alive' })
     this.#core.effects.push({ type: 'joined' })
-    this.#sync.begin()
+    this.#pushPull.begin()
   }
 
   #awaitSeeds(): void {
-    if (this.#seeds.none) this.#joined()
-    if (this.#met || this.self.status !== 'joining') return
+    if (this.#seeds.isEmpty) this.#joined()
+    if (this.#hasSyncedWithSeed || this.self.status !== 'joining') return
     const { awake, settings } = this.#core
-    const waitMs = this.#seeds.isOursAlone ? settings.aloneAfterMs : this.#joinTimeoutMs
+    const waitMs = this.#seeds.leadOnlyToSelf ? settings.aloneAfterMs : this.#joinTimeoutMs
     if (awake - this.#startedAt >= Math.min(waitMs, this.#joinTimeoutMs)) this.#joined()
   }
 
@@ -407,7 +407,7 @@ export class Membership {
    * Returns an explanation if a message comes from a different fleet (by name or replication factor), and undefined
    * otherwise.
    */
-  #strangeness({ fleet, copies }: Pick<Gossip, 'fleet' | 'copies'>): string | undefined {
+  #fleetMismatch({ fleet, copies }: Pick<Gossip, 'fleet' | 'copies'>): string | undefined {
     const ours = this.#core.fleet
     if (fleet !== ours.name) return `The receiving node belongs to fleet ${ours.name}, not ${fleet}`
     if (copies !== ours.copies) return `Fleet ${ours.name} has a replication factor of ${ours.copies}, not ${copies}`
@@ -415,6 +415,6 @@ export class Membership {
   }
 }
 
-function refusal(requestId: number, code: ErrorCode, detail: string): Effect {
+function refusal(requestId: number, code: ErrorCode, detail: string): MembershipEffect {
   return { type: 'answer', requestId, message: { type: 'refusal', code, detail } }
 }

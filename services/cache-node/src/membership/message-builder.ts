@@ -5,19 +5,19 @@
  *    page     own record │ as many records as fit, sorted by name                                          │
  */
 import { isGone } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
+import type { MembershipCore } from './core.ts'
 import {
-  type Envelope,
   type Gossip,
+  type GossipEnvelope,
+  type Heartbeat,
+  heartbeatBytes,
   jsonBytes,
+  type MemberUpdate,
   memberBytes,
   messageBytesMax,
-  type Pulse,
-  pulseBytes,
-  type Rumour,
-  rumourBytes,
+  updateBytes,
 } from './messages/message.ts'
-import { rumourBudget } from './settings.ts'
+import { retransmitLimit } from './settings.ts'
 
 /** The bytes of each gossip message that are reserved for heartbeats, however many broadcasts are queued. */
 const heartbeatBytesMin = 2_048
@@ -29,13 +29,13 @@ export interface Page {
 }
 
 export class MessageBuilder {
-  readonly #core: Core
+  readonly #core: MembershipCore
 
-  constructor(core: Core) {
+  constructor(core: MembershipCore) {
     this.#core = core
   }
 
-  envelope(): Envelope {
+  envelope(): GossipEnvelope {
     const { fleet, self, heartbeat } = this.#core
     return { fleet: fleet.name, copies: fleet.copies, from: self, heartbeat }
   }
@@ -45,24 +45,24 @@ export class MessageBuilder {
    * broadcasts.
    */
   gossip(to: string, lead: Iterable<string> = []): Gossip {
-    const { rumours, settings, liveCount, self } = this.#core
-    const sheet = new Sheet(this.#emptyBytes())
-    this.#addObituary(sheet, to)
-    const told = new Set([self.name])
+    const { broadcasts: rumours, settings, liveCount, self } = this.#core
+    const draft = new MessageDraft(this.#emptyBytes())
+    this.#addFalseDeathNotice(draft, to)
+    const added = new Set([self.name])
     for (const name of lead) {
-      if (told.has(name)) continue
-      told.add(name)
-      if (!this.#tell(sheet, name, heartbeatBytesMin)) break
+      if (added.has(name)) continue
+      added.add(name)
+      if (!this.#addRecord(draft, name, heartbeatBytesMin)) break
     }
-    const budget = rumourBudget(settings, liveCount)
+    const limit = retransmitLimit(settings, liveCount)
     if (rumours.size > 0) {
       for (const name of rumours.next()) {
-        if (!told.has(name) && !this.#tell(sheet, name, heartbeatBytesMin)) break
-        rumours.sent(name, budget)
+        if (!added.has(name) && !this.#addRecord(draft, name, heartbeatBytesMin)) break
+        rumours.sent(name, limit)
       }
     }
-    this.#addHeartbeats(sheet)
-    return this.#message(sheet)
+    this.#addHeartbeats(draft)
+    return this.#message(draft)
   }
 
   /**
@@ -70,48 +70,48 @@ export class MessageBuilder {
    * peer's records after the name `ask`.
    */
   page(send: string | undefined, ask: string | undefined): Page {
-    const sheet = new Sheet(this.#emptyBytes() + pageBytes(ask))
-    const next = this.#fill(sheet, send)
-    return { message: { ...this.#message(sheet), page: pageAfter(ask) }, next }
+    const draft = new MessageDraft(this.#emptyBytes() + pageBytes(ask))
+    const next = this.#fill(draft, send)
+    return { message: { ...this.#message(draft), page: pageAfter(ask) }, next }
   }
 
   /** Builds the push/pull response for the member `to`, with the records after the name `wanted`. */
   answerPage(to: string, wanted: string | undefined): Gossip {
-    const sheet = new Sheet(this.#emptyBytes() + pageBytes(undefined))
-    this.#addObituary(sheet, to)
-    const next = this.#fill(sheet, wanted)
-    return { ...this.#message(sheet), page: pageAfter(next) }
+    const draft = new MessageDraft(this.#emptyBytes() + pageBytes(undefined))
+    this.#addFalseDeathNotice(draft, to)
+    const next = this.#fill(draft, wanted)
+    return { ...this.#message(draft), page: pageAfter(next) }
   }
 
   /**
    * Fills a page with the records after the given name. Returns the last name added if more records remain, and
    * undefined otherwise.
    */
-  #fill(sheet: Sheet, after: string | undefined): string | undefined {
-    const { names } = this.#core.roster
+  #fill(draft: MessageDraft, after: string | undefined): string | undefined {
+    const { names } = this.#core.memberList
     if (after === undefined) return undefined
     let last = after
     for (let index = firstAfter(names, after); index < names.length; index++) {
       const name = names[index] as string
       // A response uses the last name in the page as its cursor, so space must be reserved for that name too.
-      if (!this.#tell(sheet, name, pageBytes(name))) return last
+      if (!this.#addRecord(draft, name, pageBytes(name))) return last
       last = name
     }
     return undefined
   }
 
-  #addObituary(sheet: Sheet, to: string): void {
-    const obituary = this.#core.falseDeaths.of(to)
-    if (obituary) sheet.addRumour(obituary, 0)
+  #addFalseDeathNotice(draft: MessageDraft, to: string): void {
+    const notice = this.#core.falseDeaths.noticeFor(to)
+    if (notice) draft.addUpdate(notice, 0)
   }
 
-  #message(sheet: Sheet): Gossip {
+  #message(draft: MessageDraft): Gossip {
     return {
       type: 'gossip',
       ...this.envelope(),
-      digest: this.#core.roster.digest,
-      rumours: sheet.rumours,
-      heartbeats: sheet.heartbeats,
+      digest: this.#core.memberList.digest,
+      rumours: draft.rumours,
+      heartbeats: draft.heartbeats,
     }
   }
 
@@ -120,50 +120,50 @@ export class MessageBuilder {
     return emptyBytes + jsonBytes(fleet.name) + memberBytes(self)
   }
 
-  #tell(sheet: Sheet, name: string, reserve: number): boolean {
-    const { roster, suspicions, now } = this.#core
+  #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {
+    const { memberList: roster, suspicions, now } = this.#core
     const member = roster.get(name)
     if (!member) return true
     if (member.status === 'suspect') {
       const accusers = suspicions.get(name)?.accusers
-      return sheet.addRumour(accusers?.length ? { member, accusers: [...accusers] } : { member }, reserve)
+      return draft.addUpdate(accusers?.length ? { member, accusers: [...accusers] } : { member }, reserve)
     }
-    if (isGone(member.status)) return sheet.addRumour({ member, ageMs: roster.goneMs(name, now) ?? 0 }, reserve)
-    return sheet.addRumour({ member }, reserve)
+    if (isGone(member.status)) return draft.addUpdate({ member, ageMs: roster.goneMs(name, now) ?? 0 }, reserve)
+    return draft.addUpdate({ member }, reserve)
   }
 
-  #addHeartbeats(sheet: Sheet): void {
-    let room = this.#core.settings.heartbeatsPerMessage
-    if (room <= 0) return
-    for (const pulse of this.#core.heartbeats.newest()) {
-      if (!sheet.addPulse(pulse) || --room === 0) return
+  #addHeartbeats(draft: MessageDraft): void {
+    let remaining = this.#core.settings.heartbeatsPerMessage
+    if (remaining <= 0) return
+    for (const heartbeat of this.#core.heartbeats.newest()) {
+      if (!draft.addHeartbeat(heartbeat) || --remaining === 0) return
     }
   }
 }
 
 /** Collects the updates and heartbeats of one outgoing message, and keeps its size within the limit. */
-class Sheet {
-  readonly rumours: Rumour[] = []
-  readonly heartbeats: Pulse[] = []
+class MessageDraft {
+  readonly rumours: MemberUpdate[] = []
+  readonly heartbeats: Heartbeat[] = []
   #bytes: number
 
   constructor(bytes: number) {
     this.#bytes = bytes
   }
 
-  addRumour(rumour: Rumour, reserve: number): boolean {
-    const bytes = rumourBytes(rumour) + 1
+  addUpdate(update: MemberUpdate, reserve: number): boolean {
+    const bytes = updateBytes(update) + 1
     if (this.#bytes + bytes + reserve > messageBytesMax) return false
     this.#bytes += bytes
-    this.rumours.push(rumour)
+    this.rumours.push(update)
     return true
   }
 
-  addPulse(pulse: Pulse): boolean {
-    const bytes = pulseBytes(pulse) + 1
+  addHeartbeat(heartbeat: Heartbeat): boolean {
+    const bytes = heartbeatBytes(heartbeat) + 1
     if (this.#bytes + bytes > messageBytesMax) return false
     this.#bytes += bytes
-    this.heartbeats.push(pulse)
+    this.heartbeats.push(heartbeat)
     return true
   }
 }

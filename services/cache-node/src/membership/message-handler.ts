@@ -3,9 +3,9 @@
  * failure detector.
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
+import type { MembershipCore } from './core.ts'
 import type { Detector } from './detector.ts'
-import type { Gossip, Probe, Probed, Pulse, Rumour } from './messages/message.ts'
+import type { Gossip, Heartbeat, MemberUpdate, Probe, Probed } from './messages/message.ts'
 
 export interface MessageEvents {
   /**
@@ -17,7 +17,7 @@ export interface MessageEvents {
   /** Called when a member that this node had marked dead turns out to be alive. */
   readonly returned: (name: string) => void
   /** Called when an update must be broadcast without waiting for the next gossip round. */
-  readonly news: () => void
+  readonly urgent: () => void
 }
 
 interface Source {
@@ -30,11 +30,11 @@ interface Source {
 }
 
 export class MessageHandler {
-  readonly #core: Core
+  readonly #core: MembershipCore
   readonly #detector: Detector
   readonly #events: MessageEvents
 
-  constructor(core: Core, detector: Detector, events: MessageEvents) {
+  constructor(core: MembershipCore, detector: Detector, events: MessageEvents) {
     this.#core = core
     this.#detector = detector
     this.#events = events
@@ -44,35 +44,35 @@ export class MessageHandler {
    * Merges all records and heartbeats in a message. Returns the names of the members for which the sender has outdated
    * records.
    */
-  absorb(message: Gossip | Probe | Probed): Set<string> {
+  merge(message: Gossip | Probe | Probed): Set<string> {
     const outdated = new Set<string>()
-    this.#core.speaker = message.from.name
+    this.#core.sender = message.from.name
     const full = message.type === 'gossip' && message.page !== undefined
-    this.#hear({ member: message.from }, { full, outdated })
-    this.#beat([message.from.name, message.from.incarnation, message.heartbeat])
+    this.#mergeUpdate({ member: message.from }, { full, outdated })
+    this.#mergeHeartbeat([message.from.name, message.from.incarnation, message.heartbeat])
     if (message.type === 'probed' && message.target) {
       const { member, heartbeat } = message.target
-      this.#hear({ member }, { outdated })
-      this.#beat([member.name, member.incarnation, heartbeat])
+      this.#mergeUpdate({ member }, { outdated })
+      this.#mergeHeartbeat([member.name, member.incarnation, heartbeat])
     }
     if (message.type === 'gossip') {
-      for (const rumour of message.rumours) this.#hear(rumour, { full, outdated })
-      for (const pulse of message.heartbeats) this.#beat(pulse)
+      for (const update of message.rumours) this.#mergeUpdate(update, { full, outdated })
+      for (const heartbeat of message.heartbeats) this.#mergeHeartbeat(heartbeat)
     }
     return outdated
   }
 
   /** Applies a status change that this node's own failure detector decided on. */
-  pronounce(verdict: Member): void {
-    this.#hear({ member: verdict }, { heard: false })
+  applyVerdict(verdict: Member): void {
+    this.#mergeUpdate({ member: verdict }, { heard: false })
   }
 
-  #beat(pulse: Pulse): void {
-    if (this.#core.heartbeats.learn(pulse, this.#core.awake)) this.#detector.alive(pulse[0], pulse[1])
+  #mergeHeartbeat(heartbeat: Heartbeat): void {
+    if (this.#core.heartbeats.merge(heartbeat, this.#core.awake)) this.#detector.alive(heartbeat[0], heartbeat[1])
   }
 
-  #hear({ member, accusers, ageMs }: Rumour, { heard = true, full = false, outdated }: Source): void {
-    const { roster, self, now } = this.#core
+  #mergeUpdate({ member, accusers, ageMs }: MemberUpdate, { heard = true, full = false, outdated }: Source): void {
+    const { memberList: roster, self, now } = this.#core
     if (member.name === self.name) {
       this.#events.ownName(member, ageMs ?? 0)
       return
@@ -80,18 +80,25 @@ export class MessageHandler {
     const merged = roster.merge(member, { now, adoptGone: full, ...(ageMs !== undefined && { ageMs }) })
     if (merged.type === 'older') outdated?.add(member.name)
     if (merged.type === 'news') {
-      this.#note(member, merged.before)
+      this.#onChanged(member, merged.before)
       if (heard && merged.before?.status !== member.status) this.#log(member)
       // A joining node does not broadcast the records that it pulls from a seed, because the rest of the fleet already
       // has them.
-      if (!(full && self.status === 'joining')) this.#passOn(member)
+      if (!(full && self.status === 'joining')) this.#broadcast(member)
       this.#detector.changed(member, heard)
     }
     if (accusers && member.status === 'suspect') this.#detector.accused(member.name, member.incarnation, accusers)
   }
 
-  #note(member: Member, before: Member | undefined): void {
-    const { heartbeats, order, falseDeaths, separation, sightings, awake } = this.#core
+  #onChanged(member: Member, before: Member | undefined): void {
+    const {
+      heartbeats,
+      peerOrder: order,
+      falseDeaths,
+      partition: separation,
+      detectorCounts: sightings,
+      awake,
+    } = this.#core
     const { name, incarnation, status } = member
     if (status === 'suspect') sightings.suspicions++
     if (status === 'dead' && before && !isGone(before.status)) {
@@ -105,13 +112,13 @@ export class MessageHandler {
     }
     this.#events.viewChanged()
     if (!falseDeaths.note(before, member)) return
-    this.#detector.mourned(name)
+    this.#detector.falselyDeclaredDead(name)
     this.#events.returned(name)
   }
 
-  #passOn({ name }: Member): void {
-    this.#core.rumours.add(name)
-    this.#events.news()
+  #broadcast({ name }: Member): void {
+    this.#core.broadcasts.add(name)
+    this.#events.urgent()
   }
 
   #log({ name, status, incarnation }: Member): void {

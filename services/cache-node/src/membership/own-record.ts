@@ -3,7 +3,7 @@
  * suspect or dead. Only the node itself may increment its incarnation.
  */
 import { compareMembers, isGone, type Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
+import type { MembershipCore } from './core.ts'
 
 export interface OwnRecordEvents {
   readonly changed: () => void
@@ -12,21 +12,21 @@ export interface OwnRecordEvents {
 }
 
 export class OwnRecord {
-  readonly #core: Core
+  readonly #core: MembershipCore
   readonly #events: OwnRecordEvents
   /** The highest incarnation of this node that peers have marked dead or left. */
   #goneUpTo = 0
 
-  constructor(core: Core, events: OwnRecordEvents) {
+  constructor(core: MembershipCore, events: OwnRecordEvents) {
     this.#core = core
     this.#events = events
   }
 
-  become(change: Partial<Pick<Member, 'incarnation' | 'status'>>): void {
-    const { self, roster } = this.#core
+  update(change: Partial<Pick<Member, 'incarnation' | 'status'>>): void {
+    const { self, memberList: roster } = this.#core
     const after = { ...self, ...change }
     if (compareMembers(after, self) === 0) return
-    roster.become(after)
+    roster.setSelf(after)
     this.#events.changed()
   }
 
@@ -34,63 +34,63 @@ export class OwnRecord {
    * Handles a gossiped record with this node's name. `goneMs` is how long the sender has had the node marked dead or
    * left.
    */
-  hear(heard: Member, goneMs: number): void {
+  receive(heard: Member, goneMs: number): void {
     const { self, health } = this.#core
-    const judgement = judge(self, heard)
-    const isOurs = heard.instance === self.instance && judgement.type !== 'ignore'
-    const isNews = isOurs && this.#core.separation.told(goneMs)
-    switch (judgement.type) {
+    const reaction = reactionTo(self, heard)
+    const isOurs = heard.instance === self.instance && reaction.type !== 'ignore'
+    const revealsOutage = isOurs && this.#core.partition.reportedDown(goneMs)
+    switch (reaction.type) {
       case 'ignore':
         break
       case 'contest':
         this.#events.rival(heard)
         break
       case 'was-dead':
-        this.#hearOfDeath(heard)
+        this.#onDeclaredDead(heard)
         break
       case 'refute': {
-        const { incarnation, declaredDead } = judgement
-        if (declaredDead) this.#hearOfDeath(heard)
-        if (heard.instance === self.instance) health.trouble()
-        this.#core.sightings.refutations++
+        const { incarnation, declaredDead } = reaction
+        if (declaredDead) this.#onDeclaredDead(heard)
+        if (heard.instance === self.instance) health.degrade()
+        this.#core.detectorCounts.refutations++
         this.#core.log('info', `refuting gossip that this node is ${heard.status}`, {
           heard: heard.status,
           incarnation,
         })
-        this.become({ incarnation })
+        this.update({ incarnation })
       }
     }
-    if (isNews) this.judgeAgain()
+    if (revealsOutage) this.dropIfOutdated()
   }
 
   /**
    * Emits 'drop-entries' if this node was cut off from the fleet for too long. Called whenever more is known about the
    * outage.
    */
-  judgeAgain(): void {
-    const { separation, effects, self } = this.#core
-    const apart = separation.apart
-    if (!apart?.isOutdated || self.status === 'joining') return
+  dropIfOutdated(): void {
+    const { partition: separation, effects, self } = this.#core
+    const outage = separation.outage
+    if (!outage?.isOutdated || self.status === 'joining') return
     separation.forget()
     effects.push({
       type: 'drop-entries',
-      why: `this node was paused or partitioned from the fleet for ${Math.round(apart.ms)} ms`,
+      why: `this node was paused or partitioned from the fleet for ${Math.round(outage.ms)} ms`,
     })
   }
 
   /** Emits 'declared-dead', once for each incarnation of this node that peers marked dead or left. */
-  #hearOfDeath({ status, incarnation }: Member): void {
-    const { self, effects, separation } = this.#core
+  #onDeclaredDead({ status, incarnation }: Member): void {
+    const { self, effects, partition: separation } = this.#core
     if (incarnation <= this.#goneUpTo || self.status === 'joining') return
     this.#goneUpTo = incarnation
     separation.declaredDead()
     const why = `other nodes marked this node as ${status} in incarnation ${incarnation}`
-    effects.push({ type: 'declared-dead', why, apartMs: separation.apart?.ms ?? 0 })
-    this.judgeAgain()
+    effects.push({ type: 'declared-dead', why, apartMs: separation.outage?.ms ?? 0 })
+    this.dropIfOutdated()
   }
 }
 
-export type Judgement =
+export type OwnRecordReaction =
   /** No action is needed, because the node's own record is newer or the node is leaving anyway. */
   | { readonly type: 'ignore' }
   /**
@@ -106,13 +106,13 @@ export type Judgement =
   /** Another process may be running under this node's name, so its address must be probed. */
   | { readonly type: 'contest' }
 
-const ignore: Judgement = { type: 'ignore' }
+const ignore: OwnRecordReaction = { type: 'ignore' }
 
 /**
  * Decides how a node reacts to a gossiped record with its own name. The record may describe this process, an earlier
  * run of this node, or another process that uses the same name.
  */
-export function judge(self: Member, heard: Member): Judgement {
+export function reactionTo(self: Member, heard: Member): OwnRecordReaction {
   if (self.status === 'leaving' || self.status === 'left') return ignore
   if (heard.instance === self.instance) {
     if (isGone(heard.status) && heard.incarnation < self.incarnation) {
@@ -130,7 +130,7 @@ export function judge(self: Member, heard: Member): Judgement {
   return (weJoin === theyJoin ? lower(self, heard) : weJoin) ? { type: 'contest' } : ignore
 }
 
-function refuteIfBeaten(self: Member, heard: Member): Judgement {
+function refuteIfBeaten(self: Member, heard: Member): OwnRecordReaction {
   if (compareMembers(heard, self) < 0) return ignore
   const declaredDead = isGone(heard.status) && self.status !== 'joining'
   return { type: 'refute', incarnation: heard.incarnation + 1, declaredDead }

@@ -8,19 +8,19 @@
  *        └────────────── retry ◄────────────── this node, or no reply start a fleet alone after a timeout
  */
 import type { Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
+import type { MembershipCore } from './core.ts'
+import { shuffle } from './dissemination.ts'
 import type { Refusal } from './messages/message.ts'
-import { syncPauseMs } from './settings.ts'
-import { shuffle } from './spread.ts'
-import type { Sync, Walked } from './sync.ts'
+import type { PushPull, PushPullResult } from './push-pull.ts'
+import { pushPullIntervalMs } from './settings.ts'
 
 /** The maximum number of seed addresses that are contacted concurrently. */
 const parallelMax = 8
 /** The maximum number of peers that are used as extra seeds because they contacted this node while it was joining. */
-const strangersMax = 8
+const extraSeedsMax = 8
 
 /** One resolved address of a seed, with its retry state. */
-interface Place {
+interface SeedAddress {
   readonly url: string
   dueAt: number
   pauseMs: number
@@ -42,19 +42,19 @@ export interface SeedEvents {
 }
 
 export class Seeds {
-  readonly #core: Core
-  readonly #sync: Sync
+  readonly #core: MembershipCore
+  readonly #pushPull: PushPull
   readonly #events: SeedEvents
   #names: readonly SeedName[] = []
-  readonly #strangers = new Set<string>()
-  readonly #places = new Map<string, Place>()
+  readonly #extraSeeds = new Set<string>()
+  readonly #addresses = new Map<string, SeedAddress>()
   /** Whether any other node has replied at a seed address so far, and whether one of them had the status alive. */
   #hasMet = false
   #hasMetMember = false
 
-  constructor(core: Core, sync: Sync, events: SeedEvents) {
+  constructor(core: MembershipCore, pushPull: PushPull, events: SeedEvents) {
     this.#core = core
-    this.#sync = sync
+    this.#pushPull = pushPull
     this.#events = events
   }
 
@@ -63,27 +63,27 @@ export class Seeds {
     const { self } = this.#core
     const others = new Set(urls.filter((url) => url !== self.urls.peer))
     this.#names = [...others].map((url) => new SeedName(url, this.#firstTry))
-    this.#sortPlaces()
+    this.#updateAddresses()
   }
 
   /** Adds a peer that contacted this node before it had joined as an extra seed. */
-  stranger(url: string): void {
-    if (this.#places.has(url) || this.#strangers.size >= strangersMax) return
-    this.#strangers.add(url)
-    this.#sortPlaces()
+  addExtraSeed(url: string): void {
+    if (this.#addresses.has(url) || this.#extraSeeds.size >= extraSeedsMax) return
+    this.#extraSeeds.add(url)
+    this.#updateAddresses()
   }
 
   /** True if there are no seeds to contact. */
-  get none(): boolean {
-    return this.#names.length === 0 && this.#strangers.size === 0
+  get isEmpty(): boolean {
+    return this.#names.length === 0 && this.#extraSeeds.size === 0
   }
 
   /**
    * True if the seeds show no sign of another node: each seed name either has no addresses or resolves to this node.
    */
-  get isOursAlone(): boolean {
+  get leadOnlyToSelf(): boolean {
     const { instance } = this.#core.self
-    const isOurs = (url: string): boolean => this.#places.get(url)?.answeredBy?.instance === instance
+    const isOurs = (url: string): boolean => this.#addresses.get(url)?.answeredBy?.instance === instance
     return this.#names.every(({ urls }) => urls !== undefined && (urls.length === 0 || urls.some(isOurs)))
   }
 
@@ -99,7 +99,7 @@ export class Seeds {
       name.found(addresses, this.#core.random)
       this.#tryLater(name)
     }
-    this.#sortPlaces()
+    this.#updateAddresses()
     this.tick()
   }
 
@@ -110,57 +110,57 @@ export class Seeds {
       name.isBusy = true
       effects.push({ type: 'look-up', host: name.host })
     }
-    const places = [...this.#places.values()]
-    let busy = places.filter(({ isBusy }) => isBusy).length
-    for (const place of places) {
+    const addresses = [...this.#addresses.values()]
+    let busy = addresses.filter(({ isBusy }) => isBusy).length
+    for (const address of addresses) {
       if (busy >= parallelMax) return
-      if (place.isBusy || awake < place.dueAt || this.#isSettled(place)) continue
+      if (address.isBusy || awake < address.dueAt || this.#canSkip(address)) continue
       busy++
-      place.isBusy = true
-      this.#sync.walk(place.url, (walked) => this.#walked(place, walked))
+      address.isBusy = true
+      this.#pushPull.run(address.url, (result) => this.#onPushPullDone(address, result))
     }
   }
 
-  get #firstTry(): Pick<Place, 'dueAt' | 'pauseMs'> {
+  get #firstTry(): Pick<SeedAddress, 'dueAt' | 'pauseMs'> {
     return { dueAt: this.#core.awake, pauseMs: this.#core.settings.seedRetryMs }
   }
 
   /**
    * Updates the table of seed addresses to match the latest DNS results, adding new addresses and removing old ones.
    */
-  #sortPlaces(): void {
-    const urls = new Set([...this.#names.flatMap((name) => name.urls ?? []), ...this.#strangers])
-    for (const url of this.#places.keys()) if (!urls.has(url)) this.#places.delete(url)
+  #updateAddresses(): void {
+    const urls = new Set([...this.#names.flatMap((name) => name.urls ?? []), ...this.#extraSeeds])
+    for (const url of this.#addresses.keys()) if (!urls.has(url)) this.#addresses.delete(url)
     for (const url of urls) {
-      if (this.#places.has(url)) continue
-      this.#places.set(url, { url, ...this.#firstTry, isBusy: false, triedAt: undefined, answeredBy: undefined })
+      if (this.#addresses.has(url)) continue
+      this.#addresses.set(url, { url, ...this.#firstTry, isBusy: false, triedAt: undefined, answeredBy: undefined })
     }
   }
 
-  #walked(place: Place, walked: Walked): void {
-    place.isBusy = false
-    place.triedAt = this.#core.awake
-    place.answeredBy = walked.type === 'done' ? walked.peer : undefined
-    this.#tryLater(place)
+  #onPushPullDone(address: SeedAddress, result: PushPullResult): void {
+    address.isBusy = false
+    address.triedAt = this.#core.awake
+    address.answeredBy = result.type === 'done' ? result.peer : undefined
+    this.#tryLater(address)
     // One address may be load-balanced across several nodes, including this one, so a different node may reply next
     // time.
-    if (walked.type === 'done' && walked.peer.instance !== this.#core.self.instance) {
-      place.pauseMs = this.#core.settings.seedRetryMs
+    if (result.type === 'done' && result.peer.instance !== this.#core.self.instance) {
+      address.pauseMs = this.#core.settings.seedRetryMs
       this.#hasMet = true
-      this.#hasMetMember ||= walked.peer.status === 'alive'
+      this.#hasMetMember ||= result.peer.status === 'alive'
     }
     if (this.#hasMetMember || (this.#hasMet && this.#isAllTried)) this.#events.met()
-    if (walked.type === 'done' || walked.outcome.type !== 'foreign') return
-    const { refusal } = walked.outcome
-    if (refusal) this.#events.refused(place.url, refusal)
+    if (result.type === 'done' || result.outcome.type !== 'foreign') return
+    const { refusal } = result.outcome
+    if (refusal) this.#events.refused(address.url, refusal)
   }
 
   get #isAllTried(): boolean {
     const isLookedUp = this.#names.every(({ urls }) => urls !== undefined)
-    return isLookedUp && [...this.#places.values()].every(({ triedAt }) => triedAt !== undefined)
+    return isLookedUp && [...this.#addresses.values()].every(({ triedAt }) => triedAt !== undefined)
   }
 
-  #tryLater(tried: Pick<Place, 'dueAt' | 'pauseMs'>): void {
+  #tryLater(tried: Pick<SeedAddress, 'dueAt' | 'pauseMs'>): void {
     const { awake, settings, self, liveCount } = this.#core
     tried.dueAt = awake + tried.pauseMs
     if (self.status === 'joining') return
@@ -171,19 +171,19 @@ export class Seeds {
    * Returns true if a seed address need not be contacted now, because it belongs to a live member or a live member
    * replied there recently. It is checked again later, since a node from a separate group may take over the address.
    */
-  #isSettled(place: Place): boolean {
-    const { roster, self, settings, awake, liveCount } = this.#core
+  #canSkip(address: SeedAddress): boolean {
+    const { memberList: roster, self, settings, awake, liveCount } = this.#core
     if (self.status === 'joining') return false
-    const { url, answeredBy, triedAt = awake } = place
-    const visitMs = syncPauseMs(settings, liveCount) * this.#places.size
+    const { url, answeredBy, triedAt = awake } = address
+    const visitMs = pushPullIntervalMs(settings, liveCount) * this.#addresses.size
     const isKnown = answeredBy !== undefined && roster.livePeer(answeredBy.name) !== undefined
     if (!(isKnown && awake - triedAt < visitMs) && !this.#isAddressOfMember(url)) return false
-    place.dueAt = awake + settings.revisitMs
+    address.dueAt = awake + settings.revisitMs
     return true
   }
 
   #isAddressOfMember(url: string): boolean {
-    const { roster } = this.#core
+    const { memberList: roster } = this.#core
     for (const peer of roster.live) if (roster.livePeer(peer)?.urls.peer === url) return true
     return false
   }
@@ -238,15 +238,15 @@ function urlAt(url: string, address: string): string {
 }
 
 /** How often the warning that this node has no peers is repeated. */
-const repeatMs = 60_000
+const aloneWarningIntervalMs = 60_000
 
 /** Logs a periodic warning while a node that has seeds knows no other live member, and logs again when it finds one. */
-export class Alone {
-  readonly #core: Core
+export class AloneWarning {
+  readonly #core: MembershipCore
   #isAlone = false
-  #sayAt = 0
+  #warnAt = 0
 
-  constructor(core: Core) {
+  constructor(core: MembershipCore) {
     this.#core = core
   }
 
@@ -258,9 +258,9 @@ export class Alone {
       this.#isAlone = false
       return
     }
-    if (this.#isAlone && awake < this.#sayAt) return
+    if (this.#isAlone && awake < this.#warnAt) return
     this.#isAlone = true
-    this.#sayAt = awake + repeatMs
+    this.#warnAt = awake + aloneWarningIntervalMs
     const text = 'no other node is reachable through the seeds; this node serves requests alone and keeps retrying them'
     this.#core.log('warn', text, { seeds, code: 'RINGHOLD_SEEDS_UNREACHABLE' })
   }

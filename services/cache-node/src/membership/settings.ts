@@ -186,7 +186,7 @@ export function settingsOf(chosen: Partial<MembershipSettings> = {}): Membership
 }
 
 /** Returns how many times a node transmits each broadcast in a fleet with the given number of live members. */
-export function rumourBudget(settings: MembershipSettings, members: number): number {
+export function retransmitLimit(settings: MembershipSettings, members: number): number {
   return settings.rumourRepeats * Math.ceil(Math.log2(members + 1))
 }
 
@@ -199,6 +199,6 @@ export function spreadMs(settings: MembershipSettings, members: number): number 
 }
 
 /** Returns the interval between periodic push/pulls. It grows with the fleet size to limit the bandwidth per node. */
-export function syncPauseMs(settings: MembershipSettings, members: number): number {
+export function pushPullIntervalMs(settings: MembershipSettings, members: number): number {
   return settings.syncIntervalMs * (1 + Math.max(0, Math.ceil(Math.log2(members / 32))))
 }

@@ -3,7 +3,7 @@
  * probe never delays another request. `Membership` limits the number of requests in flight. Host names are resolved
  * again for every new connection, because a restarted container may have a different address.
  */
-import type { Settlement } from '../membership/effect.ts'
+import type { ExchangeResult } from '../membership/effect.ts'
 import type { PeerMessage } from '../membership/membership.ts'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import type { GossipProtocol } from './gossip-protocol.ts'
@@ -17,7 +17,7 @@ export interface GossipLinksOptions {
   /** The timeout for establishing a connection, in milliseconds. */
   readonly connectTimeoutMs: number
   /** Called once with the result of each request, never before `send()` returns and never after `destroy()`. */
-  readonly onSettled: (id: number, settlement: Settlement) => void
+  readonly onSettled: (id: number, settlement: ExchangeResult) => void
   /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost: (peerUrl: string) => void
   readonly onProblem: (peerUrl: string, problem: Error) => void

@@ -9,7 +9,7 @@
  */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
-import type { Effect, Settlement } from '../membership/effect.ts'
+import type { ExchangeResult, MembershipEffect } from '../membership/effect.ts'
 import type { Membership, PeerMessage } from '../membership/membership.ts'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { addressesOf } from '../net/reachability.ts'
@@ -51,7 +51,7 @@ export interface GossiperOptions {
   readonly events: GossipEvents
 }
 
-type Exchange = Extract<Effect, { type: 'exchange' }>
+type Exchange = Extract<MembershipEffect, { type: 'exchange' }>
 
 const tickMs = 100
 const lookMs = 1_000
@@ -132,7 +132,7 @@ export class Gossiper {
     this.#links.destroy()
   }
 
-  #perform(effects: readonly Effect[]): void {
+  #perform(effects: readonly MembershipEffect[]): void {
     const { events, logger, answer, clock } = this.#options
     for (const effect of effects) {
       if (effect.type === 'exchange') this.#exchange(effect)
@@ -157,7 +157,7 @@ export class Gossiper {
     const { clock, membership } = this.#options
     const now = clock.now()
     const doubtMs = clock.takeSuspectedPause()
-    if (doubtMs > 0) this.#perform(membership.doubt(doubtMs, now))
+    if (doubtMs > 0) this.#perform(membership.possibleSuspend(doubtMs, now))
     return now
   }
 
@@ -171,15 +171,15 @@ export class Gossiper {
     this.#perform(this.#options.membership.lookedUp(host, addresses, this.#now()))
   }
 
-  #settled(id: number, settlement: Settlement): void {
+  #settled(id: number, settlement: ExchangeResult): void {
     const { counters, membership } = this.#options
     if (settlement.type !== 'reply') counters.exchangesFailed++
-    this.#perform(membership.settled(id, settlement, this.#now()))
+    this.#perform(membership.completeExchange(id, settlement, this.#now()))
     this.#announced.get(id)?.()
     this.#announced.delete(id)
   }
 
-  async #announce(effects: readonly Effect[]): Promise<void> {
+  async #announce(effects: readonly MembershipEffect[]): Promise<void> {
     const exchanges = effects.filter(({ type }) => type === 'exchange') as Exchange[]
     const announced = Promise.all(
       exchanges.map(({ id }) => new Promise<void>((resolve) => this.#announced.set(id, resolve))),

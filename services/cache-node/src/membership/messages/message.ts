@@ -28,7 +28,7 @@ export const fleetBytesMax = 256
 export const accusersMax = 4
 
 /** A gossiped member record, with details about its suspicion or death. */
-export interface Rumour {
+export interface MemberUpdate {
   readonly member: Member
   /** The names of the nodes whose own probes of this suspect failed. */
   readonly accusers?: readonly string[]
@@ -37,9 +37,9 @@ export interface Rumour {
 }
 
 /** The heartbeat counter of one incarnation of a member, as [name, incarnation, heartbeat]. */
-export type Pulse = readonly [name: string, incarnation: number, heartbeat: number]
+export type Heartbeat = readonly [name: string, incarnation: number, heartbeat: number]
 
-export interface Envelope {
+export interface GossipEnvelope {
   readonly fleet: string
   /** The replication factor. All nodes must agree on it, because the ring depends on it. */
   readonly copies: number
@@ -47,12 +47,12 @@ export interface Envelope {
   readonly heartbeat: number
 }
 
-export interface Gossip extends Envelope {
+export interface Gossip extends GossipEnvelope {
   readonly type: 'gossip'
   /** A hash of the live records in the sender's member list. */
   readonly digest: number
-  readonly rumours: readonly Rumour[]
-  readonly heartbeats: readonly Pulse[]
+  readonly rumours: readonly MemberUpdate[]
+  readonly heartbeats: readonly Heartbeat[]
   /**
    * The paging cursor, present only in a push/pull. In a request, `after` is the member name after which the response
    * should start. In a response, it is the name after which the next page starts. If `after` is absent, there are no
@@ -61,7 +61,7 @@ export interface Gossip extends Envelope {
   readonly page?: { readonly after?: string }
 }
 
-export interface Probe extends Envelope {
+export interface Probe extends GossipEnvelope {
   readonly type: 'probe'
   readonly target: { readonly name: string; readonly peer: string }
   /** How long the requesting node waits for the result of the indirect probe. */
@@ -74,7 +74,7 @@ export interface Probe extends Envelope {
  */
 export type ProbeOutcome = 'reply' | 'refused' | 'silent' | 'unknown'
 
-export interface Probed extends Envelope {
+export interface Probed extends GossipEnvelope {
   readonly type: 'probed'
   readonly outcome: ProbeOutcome
   /** The record and heartbeat from the target's reply, if it replied. */
@@ -90,8 +90,8 @@ export interface Refusal {
 export type PeerMessage = Gossip | Probe | Probed | Refusal
 
 /** Cached JSON sizes, so that a message does not have to be serialized again for every record that might still fit. */
-const ofMembers = new WeakMap<Member, number>()
-const ofPulses = new WeakMap<Pulse, number>()
+const memberSizes = new WeakMap<Member, number>()
+const heartbeatSizes = new WeakMap<Heartbeat, number>()
 
 /** Returns the length of a string in UTF-8 bytes. */
 export function utf8Bytes(text: string): number {
@@ -113,28 +113,28 @@ export function jsonBytes(value: unknown): number {
 
 /** Returns the JSON size of a member record in bytes. The result is cached for the lifetime of the record. */
 export function memberBytes(member: Member): number {
-  let bytes = ofMembers.get(member)
+  let bytes = memberSizes.get(member)
   if (bytes === undefined) {
     bytes = jsonBytes(member)
-    ofMembers.set(member, bytes)
+    memberSizes.set(member, bytes)
   }
   return bytes
 }
 
 /** Returns the JSON size of a heartbeat in bytes. The result is cached for the lifetime of the heartbeat. */
-export function pulseBytes(pulse: Pulse): number {
-  let bytes = ofPulses.get(pulse)
+export function heartbeatBytes(heartbeat: Heartbeat): number {
+  let bytes = heartbeatSizes.get(heartbeat)
   if (bytes === undefined) {
-    bytes = jsonBytes(pulse)
-    ofPulses.set(pulse, bytes)
+    bytes = jsonBytes(heartbeat)
+    heartbeatSizes.set(heartbeat, bytes)
   }
   return bytes
 }
 
 /** Returns the JSON size of a member update in bytes. */
-export function rumourBytes(rumour: Rumour): number {
-  if (rumour.accusers === undefined && rumour.ageMs === undefined)
-    return '{"member":}'.length + memberBytes(rumour.member)
-  const { member, ...beside } = rumour
-  return jsonBytes(beside) + ',"member":'.length + memberBytes(member)
+export function updateBytes(update: MemberUpdate): number {
+  if (update.accusers === undefined && update.ageMs === undefined)
+    return '{"member":}'.length + memberBytes(update.member)
+  const { member, ...details } = update
+  return jsonBytes(details) + ',"member":'.length + memberBytes(member)
 }

@@ -7,14 +7,14 @@ import { isErrorCode } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
 import {
   accusersMax,
-  type Envelope,
   fleetBytesMax,
+  type GossipEnvelope,
+  type Heartbeat,
   jsonBytes,
+  type MemberUpdate,
   memberBytes,
   type PeerMessage,
   type ProbeOutcome,
-  type Pulse,
-  type Rumour,
   recordBytesMax,
 } from './message.ts'
 
@@ -54,9 +54,9 @@ function message(body: Plain): PeerMessage {
       return {
         type: 'gossip',
         ...envelope(body),
-        digest: whole(body.digest, 0, 0xffffffff),
-        rumours: rows(body.rumours).map(rumour),
-        heartbeats: rows(body.heartbeats).map(pulse),
+        digest: integer(body.digest, 0, 0xffffffff),
+        rumours: rows(body.rumours).map(memberUpdate),
+        heartbeats: rows(body.heartbeats).map(heartbeat),
         ...(body.page !== undefined && { page: page(plain(body.page)) }),
       }
     case 'probe': {
@@ -65,7 +65,7 @@ function message(body: Plain): PeerMessage {
         type: 'probe',
         ...envelope(body),
         target: { name: text(name, nameCharsMax), peer: url(peer) },
-        deadlineMs: whole(body.deadlineMs, 1, deadlineMsMax),
+        deadlineMs: integer(body.deadlineMs, 1, deadlineMsMax),
       }
     }
     case 'probed': {
@@ -87,10 +87,10 @@ function message(body: Plain): PeerMessage {
   }
 }
 
-function envelope(body: Plain): Envelope {
+function envelope(body: Plain): GossipEnvelope {
   const fleet = text(body.fleet, fleetBytesMax)
   if (jsonBytes(fleet) > fleetBytesMax) throw new Malformed()
-  return { fleet, copies: whole(body.copies, 1, 100), from: member(body.from), heartbeat: count(body.heartbeat) }
+  return { fleet, copies: integer(body.copies, 1, 100), from: member(body.from), heartbeat: count(body.heartbeat) }
 }
 
 function member(value: unknown): Member {
@@ -99,29 +99,29 @@ function member(value: unknown): Member {
   const checked: Member = {
     name: text(record.name, nameCharsMax),
     urls: { client: url(urls.client), peer: url(urls.peer) },
-    incarnation: whole(record.incarnation, 1, incarnationMax),
+    incarnation: integer(record.incarnation, 1, incarnationMax),
     status: status(record.status),
     zone: text(record.zone, otherCharsMax, 0),
-    weight: whole(record.weight, 1, maxWeight),
+    weight: integer(record.weight, 1, maxWeight),
     instance: text(record.instance, otherCharsMax),
   }
   if (memberBytes(checked) > recordBytesMax) throw new Malformed()
   return checked
 }
 
-function rumour(value: unknown): Rumour {
+function memberUpdate(value: unknown): MemberUpdate {
   const { member: record, accusers, ageMs } = plain(value)
   return {
     member: member(record),
     ...(accusers !== undefined && { accusers: names(accusers) }),
-    ...(ageMs !== undefined && { ageMs: whole(ageMs, 0, ageMsMax) }),
+    ...(ageMs !== undefined && { ageMs: integer(ageMs, 0, ageMsMax) }),
   }
 }
 
-function pulse(value: unknown): Pulse {
+function heartbeat(value: unknown): Heartbeat {
   const row = rows(value)
   if (row.length !== 3) throw new Malformed()
-  return [text(row[0], nameCharsMax), whole(row[1], 1, incarnationMax), count(row[2])]
+  return [text(row[0], nameCharsMax), integer(row[1], 1, incarnationMax), count(row[2])]
 }
 
 function page({ after }: Plain): { after?: string } {
@@ -155,13 +155,13 @@ function text(value: unknown, charsMax: number, charsMin = 1): string {
   return value
 }
 
-function whole(value: unknown, min: number, max: number): number {
+function integer(value: unknown, min: number, max: number): number {
   if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) throw new Malformed()
   return value
 }
 
 function count(value: unknown): number {
-  return whole(value, 0, Number.MAX_SAFE_INTEGER)
+  return integer(value, 0, Number.MAX_SAFE_INTEGER)
 }
 
 function rows(value: unknown): readonly unknown[] {

@@ -16,26 +16,26 @@
  * its own side. Each node decides by itself, so a crash at the time of the partition can make both sides consider
  * themselves the smaller one.
  */
-import type { Core } from './core.ts'
+import type { MembershipCore } from './core.ts'
 
 /** How long after the end of an outage incoming gossip is still attributed to that outage. */
-const reunionMs = 60_000
+const healingWindowMs = 60_000
 /** Members that were marked dead within this time of each other count as the same side of a partition. */
-const togetherMs = 30_000
+const sameSideWindowMs = 30_000
 
 /** How long this node was paused or partitioned, and whether its entries are outdated as a result. */
-export interface Apart {
+export interface Outage {
   readonly ms: number
   readonly isOutdated: boolean
 }
 
-export class Separation {
-  readonly #core: Core
+export class PartitionTracker {
+  readonly #core: MembershipCore
   /** When this node marked each dead member as dead, regardless of the times that other nodes report. */
-  readonly #heldDeadAt = new Map<string, number>()
+  readonly #markedDeadAt = new Map<string, number>()
   /** For each member that recently came back from the dead state, when it was marked dead and when it came back. */
   readonly #returned = new Map<string, { readonly goneAt: number; readonly at: number }>()
-  #still: { readonly ms: number; readonly wokeAt: number } | undefined
+  #pause: { readonly ms: number; readonly wokeAt: number } | undefined
   /**
    * When this node last resumed from a pause, in awake time. Outages that peers report soon afterwards refer to that
    * same pause.
@@ -44,31 +44,32 @@ export class Separation {
   /**
    * An unconfirmed suspend: how long the machine may have been suspended, and how long peers report that it was down.
    */
-  #doubt: { readonly ms: number; toldMs: number | undefined } | undefined
+  #possibleSuspend: { readonly ms: number; reportedMs: number | undefined } | undefined
   #declaredDeadAt: number | undefined
 
-  constructor(core: Core) {
+  constructor(core: MembershipCore) {
     this.#core = core
   }
 
   /** Records that this node has just resumed from a pause of the given length. */
-  woke(stoodStillMs: number): void {
-    this.#still = { ms: stoodStillMs, wokeAt: this.#core.now }
+  woke(pausedMs: number): void {
+    this.#pause = { ms: pausedMs, wokeAt: this.#core.now }
     this.#wokeAwake = this.#core.awake
   }
 
   /** Records that the machine may have been suspended for `ms`, although the monotonic clock does not show it. */
-  doubt(ms: number): void {
-    this.#doubt = { ms, toldMs: undefined }
+  possibleSuspend(ms: number): void {
+    this.#possibleSuspend = { ms, reportedMs: undefined }
   }
 
   /**
    * Records how long a peer had this node marked dead, or 0 if it was only suspected. Returns true if this reveals a
    * long outage that no local clock showed.
    */
-  told(ms: number): boolean {
-    if (this.#doubt !== undefined) this.#doubt.toldMs = Math.max(this.#doubt.toldMs ?? 0, ms)
-    else if (ms >= this.#core.settings.apartMsMax && !this.#sawSome(ms)) {
+  reportedDown(ms: number): boolean {
+    if (this.#possibleSuspend !== undefined)
+      this.#possibleSuspend.reportedMs = Math.max(this.#possibleSuspend.reportedMs ?? 0, ms)
+    else if (ms >= this.#core.settings.apartMsMax && !this.#noticedOutage(ms)) {
       this.woke(ms)
       return true
     }
@@ -79,30 +80,30 @@ export class Separation {
    * Resolves a possible suspend after a peer has replied. Returns how long the machine was suspended, or 0 if peers saw
    * no outage.
    */
-  missed(): number {
-    const doubt = this.#doubt
-    this.#doubt = undefined
-    if (doubt?.toldMs === undefined) return 0
-    const ms = Math.min(doubt.ms, doubt.toldMs + togetherMs)
+  resolveSuspend(): number {
+    const possibleSuspend = this.#possibleSuspend
+    this.#possibleSuspend = undefined
+    if (possibleSuspend?.reportedMs === undefined) return 0
+    const ms = Math.min(possibleSuspend.ms, possibleSuspend.reportedMs + sameSideWindowMs)
     this.woke(ms)
     return ms
   }
 
   /** Returns how long this node has had the member marked dead, or 0 if it is not dead. */
-  heldDeadMs(name: string): number {
-    const at = this.#heldDeadAt.get(name)
+  markedDeadMs(name: string): number {
+    const at = this.#markedDeadAt.get(name)
     return at === undefined ? 0 : Math.floor(this.#core.now - at)
   }
 
   /** Records the time at which this node marks a member dead. */
   died(name: string): void {
-    this.#heldDeadAt.set(name, this.#core.now)
+    this.#markedDeadAt.set(name, this.#core.now)
   }
 
   /** Records that a member that this node had marked dead is alive again. */
   returned(name: string): void {
-    const goneAt = this.#heldDeadAt.get(name)
-    this.#heldDeadAt.delete(name)
+    const goneAt = this.#markedDeadAt.get(name)
+    this.#markedDeadAt.delete(name)
     if (goneAt !== undefined) this.#returned.set(name, { goneAt, at: this.#core.now })
   }
 
@@ -112,39 +113,40 @@ export class Separation {
   }
 
   /** The current estimate of this node's outage, or undefined if it was not declared dead recently. */
-  get apart(): Apart | undefined {
+  get outage(): Outage | undefined {
     const { now, settings } = this.#core
-    if (this.#declaredDeadAt === undefined || now - this.#declaredDeadAt > reunionMs) return undefined
-    const stillMs = this.#still !== undefined && now - this.#still.wokeAt <= reunionMs ? this.#still.ms : 0
+    if (this.#declaredDeadAt === undefined || now - this.#declaredDeadAt > healingWindowMs) return undefined
+    const pausedMs = this.#pause !== undefined && now - this.#pause.wokeAt <= healingWindowMs ? this.#pause.ms : 0
     const goneAt = this.#othersGoneAt()
-    const splitMs = goneAt === undefined ? 0 : now - goneAt
+    const partitionedMs = goneAt === undefined ? 0 : now - goneAt
     const isOutdated =
-      stillMs >= settings.apartMsMax ||
-      (goneAt !== undefined && splitMs >= settings.apartMsMax && this.#isSmallerThan(this.#goneTogether(goneAt)))
-    return { ms: Math.max(stillMs, splitMs), isOutdated }
+      pausedMs >= settings.apartMsMax ||
+      (goneAt !== undefined && partitionedMs >= settings.apartMsMax && this.#isSmallerThan(this.#otherSide(goneAt)))
+    return { ms: Math.max(pausedMs, partitionedMs), isOutdated }
   }
 
   /** Clears the recorded outage. Called after the node has dropped its outdated entries. */
   forget(): void {
     this.#declaredDeadAt = undefined
-    this.#still = undefined
+    this.#pause = undefined
     this.#returned.clear()
   }
 
   tick(): void {
-    const { now, roster } = this.#core
-    for (const [name, { at }] of this.#returned) if (now - at > reunionMs) this.#returned.delete(name)
-    for (const name of this.#heldDeadAt.keys()) if (roster.get(name)?.status !== 'dead') this.#heldDeadAt.delete(name)
+    const { now, memberList: roster } = this.#core
+    for (const [name, { at }] of this.#returned) if (now - at > healingWindowMs) this.#returned.delete(name)
+    for (const name of this.#markedDeadAt.keys())
+      if (roster.get(name)?.status !== 'dead') this.#markedDeadAt.delete(name)
   }
 
   /**
    * Returns true if this node noticed the outage that peers report: it resumed from a pause recently, or it had some
    * peers marked dead during that time.
    */
-  #sawSome(toldMs: number): boolean {
+  #noticedOutage(reportedMs: number): boolean {
     const { now, awake } = this.#core
-    const goneAt = [...this.#heldDeadAt.values(), ...[...this.#returned.values()].map((returned) => returned.goneAt)]
-    return awake - this.#wokeAwake <= reunionMs || goneAt.some((at) => at <= now - toldMs / 2)
+    const goneAt = [...this.#markedDeadAt.values(), ...[...this.#returned.values()].map((returned) => returned.goneAt)]
+    return awake - this.#wokeAwake <= healingWindowMs || goneAt.some((at) => at <= now - reportedMs / 2)
   }
 
   /**
@@ -152,26 +154,26 @@ export class Separation {
    * message.
    */
   #othersGoneAt(): number | undefined {
-    let earliest = this.#heldDeadAt.get(this.#core.speaker)
+    let earliest = this.#markedDeadAt.get(this.#core.sender)
     for (const { goneAt } of this.#returned.values()) earliest = Math.min(earliest ?? goneAt, goneAt)
     return earliest
   }
 
-  #goneTogether(goneAt: number): string[] {
+  #otherSide(goneAt: number): string[] {
     const names: string[] = []
     const add = (name: string, at: number) => {
-      if (Math.abs(at - goneAt) <= togetherMs) names.push(name)
+      if (Math.abs(at - goneAt) <= sameSideWindowMs) names.push(name)
     }
-    for (const [name, at] of this.#heldDeadAt) add(name, at)
+    for (const [name, at] of this.#markedDeadAt) add(name, at)
     for (const [name, returned] of this.#returned) add(name, returned.goneAt)
     return names
   }
 
   #isSmallerThan(others: readonly string[]): boolean {
-    const { now, roster } = this.#core
-    const apart = new Set(others)
-    const ours = [...roster.live].filter((name) => !apart.has(name))
-    for (const [name, at] of this.#heldDeadAt) if (now - at <= reunionMs && !apart.has(name)) ours.push(name)
+    const { now, memberList: roster } = this.#core
+    const outage = new Set(others)
+    const ours = [...roster.live].filter((name) => !outage.has(name))
+    for (const [name, at] of this.#markedDeadAt) if (now - at <= healingWindowMs && !outage.has(name)) ours.push(name)
     if (ours.length !== others.length) return ours.length < others.length
     return smallest(others) < smallest(ours)
   }

@@ -4,40 +4,40 @@
  * round, so that the whole fleet learns of a crash, a leave or a join within milliseconds.
  */
 import type { Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
-import { missedOf, type Outcome } from './exchanges.ts'
-import type { Missed } from './investigation.ts'
+import type { MembershipCore } from './core.ts'
+import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
+import type { ProbeFailure } from './probe.ts'
 
 /** With at most this many peers, an urgent broadcast goes to all of them directly. */
 const fewPeers = 8
 
-export interface SpreadEvents {
+export interface DisseminatorEvents {
   /** Called when a gossip exchange with a live member fails. */
-  readonly missed: (name: string, how: Missed) => void
+  readonly missed: (name: string, how: ProbeFailure) => void
   /** Called after a peer's gossip reply has been merged into the member list. */
   readonly replied: (peer: Member, digest: number) => void
 }
 
-export class Spread {
-  readonly #core: Core
+export class Disseminator {
+  readonly #core: MembershipCore
   readonly #builder: MessageBuilder
-  readonly #events: SpreadEvents
+  readonly #events: DisseminatorEvents
   /** The peers to which a gossip request is in flight. */
   readonly #busy = new Set<string>()
   #roundAt = 0
-  #forwardedAt = Number.NEGATIVE_INFINITY
-  #news = false
+  #broadcastAt = Number.NEGATIVE_INFINITY
+  #hasUrgent = false
 
-  constructor(core: Core, builder: MessageBuilder, events: SpreadEvents) {
+  constructor(core: MembershipCore, builder: MessageBuilder, events: DisseminatorEvents) {
     this.#core = core
     this.#builder = builder
     this.#events = events
   }
 
   /** Marks that an update must be broadcast without waiting for the next gossip round. */
-  news(): void {
-    this.#news = true
+  markUrgent(): void {
+    this.#hasUrgent = true
   }
 
   /**
@@ -46,8 +46,8 @@ export class Spread {
    */
   wake(): void {
     this.#busy.clear()
-    this.#news = true
-    this.#forwardedAt = Number.NEGATIVE_INFINITY
+    this.#hasUrgent = true
+    this.#broadcastAt = Number.NEGATIVE_INFINITY
   }
 
   tick(): void {
@@ -59,15 +59,15 @@ export class Spread {
   }
 
   /** Sends pending urgent broadcasts, at most once per `urgentGapMs`. */
-  forward(): void {
+  broadcastIfDue(): void {
     const { awake, settings } = this.#core
-    if (this.#news && awake - this.#forwardedAt >= settings.urgentGapMs) this.forwardNow()
+    if (this.#hasUrgent && awake - this.#broadcastAt >= settings.urgentGapMs) this.broadcastNow()
   }
 
-  forwardNow(): void {
-    const { awake, settings, roster, random } = this.#core
-    this.#news = false
-    this.#forwardedAt = awake
+  broadcastNow(): void {
+    const { awake, settings, memberList: roster, random } = this.#core
+    this.#hasUrgent = false
+    this.#broadcastAt = awake
     const count = roster.live.size - 1 <= fewPeers ? fewPeers : settings.fanout
     const accept = (name: string): boolean => roster.livePeer(name) !== undefined
     for (const name of sample([...roster.live], count, { random, accept })) this.contact(name)
@@ -78,10 +78,10 @@ export class Spread {
    * refute it.
    */
   contact(name: string): void {
-    const member = this.#core.roster.get(name)
+    const member = this.#core.memberList.get(name)
     if (!member) return
     const message = this.#builder.gossip(name, member.status === 'alive' ? [] : [name])
-    const sent = this.#core.send(member.urls.peer, message, (outcome) => this.#settled(name, outcome))
+    const sent = this.#core.send(member.urls.peer, message, (outcome) => this.#onOutcome(name, outcome))
     if (sent) this.#busy.add(name)
   }
 
@@ -89,17 +89,17 @@ export class Spread {
     const core = this.#core
     core.heartbeat++
     core.health.round()
-    const accept = (name: string): boolean => core.roster.livePeer(name) !== undefined && !this.#busy.has(name)
-    for (const name of core.order.next(core.settings.fanout, core.roster.live, accept)) this.contact(name)
+    const accept = (name: string): boolean => core.memberList.livePeer(name) !== undefined && !this.#busy.has(name)
+    for (const name of core.peerOrder.next(core.settings.fanout, core.memberList.live, accept)) this.contact(name)
   }
 
-  #settled(name: string, outcome: Outcome): void {
+  #onOutcome(name: string, outcome: ExchangeOutcome): void {
     this.#busy.delete(name)
     if (outcome.type === 'reply' && outcome.message.from.name === name) {
       if (outcome.message.type === 'gossip') this.#events.replied(outcome.message.from, outcome.message.digest)
       return
     }
-    this.#events.missed(name, missedOf(outcome))
+    this.#events.missed(name, probeFailureOf(outcome))
   }
 }
 
@@ -108,7 +108,7 @@ export class Spread {
  * with the fewest transmissions go first, and the newest wins a tie. An update is dropped at its retransmit limit. By
  * then it has very likely reached all nodes, and digest comparison finds any node that missed it.
  */
-export class Rumours {
+export class BroadcastQueue {
   /** The number of transmissions for each queued member name, in insertion order. */
   readonly #sent = new Map<string, number>()
 
@@ -133,10 +133,10 @@ export class Rumours {
   }
 
   /** Counts one transmission of a broadcast, and removes it from the queue when it reaches the retransmit limit. */
-  sent(name: string, budget: number): void {
+  sent(name: string, limit: number): void {
     const sent = this.#sent.get(name)
     if (sent === undefined) return
-    if (sent + 1 >= budget) this.#sent.delete(name)
+    if (sent + 1 >= limit) this.#sent.delete(name)
     else this.#sent.set(name, sent + 1)
   }
 }
@@ -146,7 +146,7 @@ export class Rumours {
  * pass, which bounds the time to detect a failure. Purely random selection has no such bound (SWIM, Das et al. 2002,
  * §4.3).
  */
-export class PeersOrder {
+export class PeerOrder {
   readonly #random: () => number
   #round: string[] = []
 

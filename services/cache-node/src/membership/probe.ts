@@ -1,5 +1,5 @@
-import type { Core } from './core.ts'
-import { missedOf, type Outcome } from './exchanges.ts'
+import type { MembershipCore } from './core.ts'
+import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
 
@@ -16,12 +16,12 @@ import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
  * The result is 'suspect', or immediately 'dead' if the member's address refuses connections from both this node and
  * another one.
  */
-export type Missed = 'refused' | 'silent'
+export type ProbeFailure = 'refused' | 'silent'
 
 /** The action that the failure detector takes next in a probe round. */
-export type Step = 'wait' | 'probe' | 'probe-and-ask-relays' | 'suspect' | 'dead'
+export type ProbeStep = 'wait' | 'probe' | 'probe-and-ask-relays' | 'suspect' | 'dead'
 
-export class Investigation {
+export class ProbeRound {
   readonly name: string
   readonly incarnation: number
   readonly #missesMin: number
@@ -38,19 +38,19 @@ export class Investigation {
   }
 
   /** Starts the round with a direct probe. If a failed request triggered the round, it counts as the first failure. */
-  begin(cause?: Missed): Step {
+  begin(cause?: ProbeFailure): ProbeStep {
     if (cause) this.#count(cause)
     this.#awaited = 1
     return 'probe'
   }
 
   /** Records that indirect probes were requested, so that the round also waits for their results. */
-  asked(relays: number): void {
+  expectIndirect(relays: number): void {
     this.#awaited += relays
   }
 
   /** Records a direct probe that was refused or timed out, and returns the next step. */
-  missed(how: Missed): Step {
+  missed(how: ProbeFailure): ProbeStep {
     this.#count(how)
     return this.#next()
   }
@@ -59,18 +59,18 @@ export class Investigation {
    * Records the result of an indirect probe, and returns the next step. Pass undefined if the relaying node reported no
    * failure or did not reply.
    */
-  relayed(how: Missed | undefined): Step {
+  indirectResult(how: ProbeFailure | undefined): ProbeStep {
     if (how) this.#misses++
     if (how === 'refused') this.#refusedToOthers++
     return this.#next()
   }
 
-  #count(how: Missed): void {
+  #count(how: ProbeFailure): void {
     this.#misses++
     if (how === 'refused') this.#refusals++
   }
 
-  #next(): Step {
+  #next(): ProbeStep {
     this.#awaited--
     if (this.#awaited > 0) return 'wait'
     if (this.#stage === 'direct') {
@@ -96,12 +96,12 @@ const deadlineMsMax = 10_000
  * Probes members on behalf of nodes that could not reach them (SWIM's ping-req), and reports the result. It only probes
  * members in the local member list, at the address recorded there.
  */
-export class Relays {
-  readonly #core: Core
+export class IndirectProber {
+  readonly #core: MembershipCore
   readonly #builder: MessageBuilder
-  #underWay = 0
+  #inFlight = 0
 
-  constructor(core: Core, builder: MessageBuilder) {
+  constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
     this.#builder = builder
   }
@@ -111,40 +111,40 @@ export class Relays {
    * succeeded or failed.
    */
   handle(requestId: number, { target, deadlineMs }: Probe): void {
-    const member = this.#core.roster.get(target.name)
-    if (member?.urls.peer !== target.peer || this.#underWay >= this.#core.settings.relaysMax) {
+    const member = this.#core.memberList.get(target.name)
+    if (member?.urls.peer !== target.peer || this.#inFlight >= this.#core.settings.relaysMax) {
       this.#answer(requestId, { outcome: 'unknown' })
       return
     }
     let answered = false
-    const done = (outcome: Outcome): void => {
+    const done = (outcome: ExchangeOutcome): void => {
       if (answered) return
       answered = true
-      this.#underWay--
-      this.#answer(requestId, findingOf(outcome, target.name))
+      this.#inFlight--
+      this.#answer(requestId, indirectResultOf(outcome, target.name))
     }
-    this.#underWay++
+    this.#inFlight++
     const ownDeadlineMs = Math.min(deadlineMsMax, deadlineMs * shareOfDeadline)
     const sent = this.#core.send(target.peer, this.#builder.gossip(target.name, [target.name]), done, ownDeadlineMs)
     if (!sent) {
-      this.#underWay--
+      this.#inFlight--
       this.#answer(requestId, { outcome: 'unknown' })
     }
   }
 
-  #answer(requestId: number, finding: Finding): void {
-    const message = { type: 'probed', ...this.#builder.envelope(), ...finding } as const
+  #answer(requestId: number, result: IndirectProbeResult): void {
+    const message = { type: 'probed', ...this.#builder.envelope(), ...result } as const
     this.#core.effects.push({ type: 'answer', requestId, message })
   }
 }
 
-interface Finding {
+interface IndirectProbeResult {
   readonly outcome: ProbeOutcome
   readonly target?: NonNullable<Probed['target']>
 }
 
-function findingOf(outcome: Outcome, name: string): Finding {
-  if (outcome.type !== 'reply' || outcome.message.from.name !== name) return { outcome: missedOf(outcome) }
+function indirectResultOf(outcome: ExchangeOutcome, name: string): IndirectProbeResult {
+  if (outcome.type !== 'reply' || outcome.message.from.name !== name) return { outcome: probeFailureOf(outcome) }
   const { from, heartbeat } = outcome.message
   return { outcome: 'reply', target: { member: from, heartbeat } }
 }

@@ -8,7 +8,7 @@
 import { compareMembers, isGone, type Member, type View } from '@ringhold/sdk/membership'
 import { hash32 } from '@ringhold/sdk/ring'
 
-export interface RosterOptions {
+export interface MemberListOptions {
   readonly self: Member
   readonly membersMax: number
   /** How long members that died or left are kept, in milliseconds of real time. */
@@ -16,7 +16,7 @@ export interface RosterOptions {
 }
 
 /** The circumstances in which a member record was received. */
-export interface Hearing {
+export interface MergeOptions {
   /** The current real time, in milliseconds. */
   readonly now: number
   /** How long ago the member died or left, if it did. Default: 0. */
@@ -28,12 +28,12 @@ export interface Hearing {
 /**
  * The result of merging a member record: it was newer than the stored one ('news'), equal to it, older, or rejected.
  */
-export type Merged =
+export type MergeResult =
   | { readonly type: 'news'; readonly before: Member | undefined }
   | { readonly type: 'known' | 'older' | 'unwanted' }
 
-export class Roster {
-  readonly #options: RosterOptions
+export class MemberList {
+  readonly #options: MemberListOptions
   readonly #members = new Map<string, Member>()
   /** When each dead or left member entered that state, in this node's real time. */
   readonly #goneAt = new Map<string, number>()
@@ -43,7 +43,7 @@ export class Roster {
   #snapshot: View | undefined
   #names: readonly string[] | undefined
 
-  constructor(options: RosterOptions) {
+  constructor(options: MemberListOptions) {
     this.#options = options
     this.#self = options.self
     this.#put(options.self)
@@ -101,7 +101,7 @@ export class Roster {
   }
 
   /** Replaces this node's own record, which gossip from other nodes never overwrites. */
-  become(self: Member): void {
+  setSelf(self: Member): void {
     this.#self = self
     this.#put(self)
   }
@@ -111,13 +111,13 @@ export class Roster {
    * only if it is within `rememberMs`. Otherwise nodes would keep reintroducing records that their peers have already
    * expired.
    */
-  merge(record: Member, { now, ageMs = 0, adoptGone = false }: Hearing): Merged {
+  merge(record: Member, { now, ageMs = 0, adoptGone = false }: MergeOptions): MergeResult {
     const before = this.#members.get(record.name)
     if (before) {
       const order = compareMembers(record, before)
       if (order <= 0) return { type: order < 0 ? 'older' : 'known' }
     } else if (isGone(record.status) && (!adoptGone || ageMs >= this.#options.rememberMs)) return { type: 'unwanted' }
-    if (!before && !this.#makeRoom()) return { type: 'unwanted' }
+    if (!before && !this.#ensureCapacity()) return { type: 'unwanted' }
     this.#put(record)
     if (isGone(record.status)) this.#goneAt.set(record.name, now - ageMs)
     return { type: 'news', before }
@@ -158,7 +158,7 @@ export class Roster {
     this.#names = undefined
   }
 
-  #makeRoom(): boolean {
+  #ensureCapacity(): boolean {
     if (this.#members.size < this.#options.membersMax) return true
     const [longestGone] = this.#goneAt.keys()
     if (longestGone === undefined) return false

@@ -4,30 +4,30 @@
  * directly and indirectly. A process that replies there keeps the name.
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
-import type { Outcome } from './exchanges.ts'
+import type { MembershipCore } from './core.ts'
+import { sample } from './dissemination.ts'
+import type { ExchangeOutcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import { sample } from './spread.ts'
 
 /** How many rounds of probes must go unanswered before this node takes over a conflicting name. */
 const attemptsMax = 2
 
-export interface ContestEvents {
+export interface NameConflictEvents {
   /** Called when another running process has this node's name, so this node must shut down. */
   readonly lost: (rival: Member) => void
   /** Called when the process with the conflicting name is not running or is leaving, so this node keeps the name. */
   readonly won: (rival: Member) => void
 }
 
-export class Contest {
-  readonly #core: Core
+export class NameConflict {
+  readonly #core: MembershipCore
   readonly #builder: MessageBuilder
-  readonly #events: ContestEvents
+  readonly #events: NameConflictEvents
   #rival: Member | undefined
   #attempt = 0
   #awaited = 0
 
-  constructor(core: Core, builder: MessageBuilder, events: ContestEvents) {
+  constructor(core: MembershipCore, builder: MessageBuilder, events: NameConflictEvents) {
     this.#core = core
     this.#builder = builder
     this.#events = events
@@ -42,13 +42,13 @@ export class Contest {
     if (this.#rival) return
     this.#rival = rival
     this.#attempt = 0
-    this.#call(rival)
+    this.#probe(rival)
   }
 
-  #call(rival: Member): void {
+  #probe(rival: Member): void {
     this.#attempt++
     this.#awaited = 1
-    const { roster, settings, random, deadlineMs } = this.#core
+    const { memberList: roster, settings, random, deadlineMs } = this.#core
     const target = { name: rival.name, peer: rival.urls.peer }
     const probe = { type: 'probe', ...this.#builder.envelope(), target, deadlineMs: Math.round(deadlineMs) } as const
     const accept = (name: string): boolean => roster.livePeer(name) !== undefined
@@ -60,27 +60,30 @@ export class Contest {
     if (!this.#core.send(target.peer, this.#builder.gossip(target.name), direct)) direct({ type: 'failed' })
   }
 
-  #listen(rival: Member, whoReplied: (outcome: Outcome) => Member | undefined): (outcome: Outcome) => void {
+  #listen(
+    rival: Member,
+    responderOf: (outcome: ExchangeOutcome) => Member | undefined,
+  ): (outcome: ExchangeOutcome) => void {
     let counted = false
     return (outcome) => {
-      const who = whoReplied(outcome)
-      if (counted && !who) return
-      this.#heard(rival, who, counted ? 0 : 1)
+      const responder = responderOf(outcome)
+      if (counted && !responder) return
+      this.#onResult(rival, responder, counted ? 0 : 1)
       counted = true
     }
   }
 
-  #heard(rival: Member, who: Member | undefined, counts: number): void {
+  #onResult(rival: Member, responder: Member | undefined, counts: number): void {
     if (this.#rival !== rival) return
-    if (who?.name === rival.name && who.instance !== this.#core.self.instance) {
+    if (responder?.name === rival.name && responder.instance !== this.#core.self.instance) {
       this.#rival = undefined
-      if (who.status === 'leaving' || isGone(who.status)) this.#events.won(rival)
-      else this.#events.lost(who)
+      if (responder.status === 'leaving' || isGone(responder.status)) this.#events.won(rival)
+      else this.#events.lost(responder)
       return
     }
     this.#awaited -= counts
     if (this.#awaited > 0) return
-    if (this.#attempt < attemptsMax) this.#call(rival)
+    if (this.#attempt < attemptsMax) this.#probe(rival)
     else {
       this.#rival = undefined
       this.#events.won(rival)
@@ -88,10 +91,10 @@ export class Contest {
   }
 }
 
-function repliedMember(outcome: Outcome): Member | undefined {
+function repliedMember(outcome: ExchangeOutcome): Member | undefined {
   return outcome.type === 'reply' ? outcome.message.from : undefined
 }
 
-function relayedMember(outcome: Outcome): Member | undefined {
+function relayedMember(outcome: ExchangeOutcome): Member | undefined {
   return outcome.type === 'reply' && outcome.message.type === 'probed' ? outcome.message.target?.member : undefined
 }

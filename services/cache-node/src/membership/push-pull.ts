@@ -10,19 +10,19 @@
  *     │ ◄────────────────── records e…m       │
  */
 import type { Member } from '@ringhold/sdk/membership'
-import type { Core } from './core.ts'
-import type { Outcome } from './exchanges.ts'
+import type { MembershipCore } from './core.ts'
+import type { ExchangeOutcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { Gossip } from './messages/message.ts'
-import { spreadMs, syncPauseMs } from './settings.ts'
+import { pushPullIntervalMs, spreadMs } from './settings.ts'
 
 /** The result of a push/pull: the peer's record on success, or the outcome of the request that failed. */
-export type Walked =
+export type PushPullResult =
   | { readonly type: 'done'; readonly peer: Member }
-  | { readonly type: 'failed'; readonly outcome: Outcome }
+  | { readonly type: 'failed'; readonly outcome: ExchangeOutcome }
 
-export class Sync {
-  readonly #core: Core
+export class PushPull {
+  readonly #core: MembershipCore
   readonly #builder: MessageBuilder
   #running = false
   /**
@@ -33,7 +33,7 @@ export class Sync {
   #startedAt = Number.NEGATIVE_INFINITY
   #changedAt = 0
 
-  constructor(core: Core, builder: MessageBuilder) {
+  constructor(core: MembershipCore, builder: MessageBuilder) {
     this.#core = core
     this.#builder = builder
   }
@@ -41,7 +41,7 @@ export class Sync {
   /** Schedules the first periodic push/pull at a random offset. Called when the node has joined. */
   begin(): void {
     const { awake, random, settings, liveCount } = this.#core
-    this.#dueAt = awake + random() * syncPauseMs(settings, liveCount)
+    this.#dueAt = awake + random() * pushPullIntervalMs(settings, liveCount)
   }
 
   /** Records that the local member list changed, so that digest mismatches are tolerated while the change spreads. */
@@ -54,7 +54,7 @@ export class Sync {
    * or a push/pull was recent.
    */
   compare(peer: Member, digest: number): void {
-    const { roster, settings, liveCount, awake } = this.#core
+    const { memberList: roster, settings, liveCount, awake } = this.#core
     if (digest === roster.digest) return
     const quietMs = spreadMs(settings, liveCount)
     if (awake - this.#changedAt < quietMs || awake - this.#startedAt < quietMs) return
@@ -68,9 +68,9 @@ export class Sync {
   }
 
   tick(): void {
-    const { awake, settings, liveCount, order, roster } = this.#core
+    const { awake, settings, liveCount, peerOrder: order, memberList: roster } = this.#core
     if (awake < this.#dueAt) return
-    this.#dueAt = awake + syncPauseMs(settings, liveCount)
+    this.#dueAt = awake + pushPullIntervalMs(settings, liveCount)
     const [name] = order.next(1, roster.live, (name) => roster.livePeer(name) !== undefined)
     const peer = name === undefined ? undefined : roster.livePeer(name)
     if (peer) this.#start(peer.urls.peer)
@@ -80,22 +80,22 @@ export class Sync {
     if (this.#running) return
     this.#running = true
     this.#startedAt = this.#core.awake
-    this.walk(peerUrl, () => {
+    this.run(peerUrl, () => {
       this.#running = false
     })
   }
 
   /** Exchanges all pages of the member list with the peer at the given URL, and then calls `done`. */
-  walk(peerUrl: string, done: (walked: Walked) => void): void {
+  run(peerUrl: string, done: (result: PushPullResult) => void): void {
     this.#step({ peerUrl, send: '', ask: '', done })
   }
 
-  #step({ peerUrl, send, ask, done }: Walk): void {
+  #step({ peerUrl, send, ask, done }: PushPullState): void {
     const { message, next } = this.#builder.page(send, ask)
-    let settled = false
+    let isDone = false
     const sent = this.#core.send(peerUrl, message, (outcome) => {
-      if (settled) return
-      settled = true
+      if (isDone) return
+      isDone = true
       const reply = gossipOf(outcome)
       if (!reply) return done({ type: 'failed', outcome })
       const answered = reply.page?.after
@@ -108,7 +108,7 @@ export class Sync {
   }
 }
 
-interface Walk {
+interface PushPullState {
   readonly peerUrl: string
   /**
    * The cursors for the next page to send and the next page to request. Each is the member name after which the page
@@ -116,9 +116,9 @@ interface Walk {
    */
   readonly send: string | undefined
   readonly ask: string | undefined
-  readonly done: (walked: Walked) => void
+  readonly done: (result: PushPullResult) => void
 }
 
-function gossipOf(outcome: Outcome): Gossip | undefined {
+function gossipOf(outcome: ExchangeOutcome): Gossip | undefined {
   return outcome.type === 'reply' && outcome.message.type === 'gossip' ? outcome.message : undefined
 }

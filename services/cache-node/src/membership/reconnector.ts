@@ -1,0 +1,44 @@
+/**
+ * Periodically contacts dead members while they remain in the member list, so that the two sides of a healed network
+ * partition merge. The first member to reply learns that it was declared dead and refutes that in its reply. The two
+ * nodes then do a push/pull.
+ */
+import type { Member } from '@ringhold/sdk/membership'
+import type { MembershipCore } from './core.ts'
+import type { MessageBuilder } from './message-builder.ts'
+
+export class Reconnector {
+  readonly #core: MembershipCore
+  readonly #builder: MessageBuilder
+  readonly #onReconnected: (peerUrl: string) => void
+  readonly #contactedAt = new Map<string, number>()
+  #dueAt = 0
+
+  /** `onReconnected` is called with the peer URL of a dead member that replied. */
+  constructor(core: MembershipCore, builder: MessageBuilder, onReconnected: (peerUrl: string) => void) {
+    this.#core = core
+    this.#builder = builder
+    this.#onReconnected = onReconnected
+  }
+
+  tick(): void {
+    const { awake, memberList: roster, settings } = this.#core
+    if (awake < this.#dueAt) return
+    this.#dueAt = awake + 1_000
+    for (const name of this.#contactedAt.keys()) if (roster.get(name)?.status !== 'dead') this.#contactedAt.delete(name)
+    const due: { member: Member; contactedAt: number }[] = []
+    for (const member of roster.dead()) {
+      const contactedAt = this.#contactedAt.get(member.name) ?? Number.NEGATIVE_INFINITY
+      if (awake - contactedAt >= settings.revisitMs) due.push({ member, contactedAt })
+    }
+    due.sort((a, b) => a.contactedAt - b.contactedAt)
+    for (const { member } of due.slice(0, settings.revisitsPerSecond)) this.#contact(member)
+  }
+
+  #contact({ name, urls }: Member): void {
+    this.#contactedAt.set(name, this.#core.awake)
+    this.#core.send(urls.peer, this.#builder.gossip(name, [name]), (outcome) => {
+      if (outcome.type === 'reply' && outcome.message.from.name === name) this.#onReconnected(urls.peer)
+    })
+  }
+}
