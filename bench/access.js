@@ -54,13 +54,13 @@ const loads = [
   ['REST, 80% reads, 64 in flight', 64, ({ rest }, key) => rest(key)],
 ]
 console.log(`${''.padEnd(40)}${Object.keys(fleets).join('   ')}`)
-for (const [what, underWay, call] of loads) {
+for (const [what, concurrency, call] of loads) {
   const calls = Object.fromEntries(Object.keys(fleets).map((name) => [name, 0]))
   for (let round = -1; round < rounds; round++) {
     const order = Object.keys(fleets)
     if (round % 2 !== 0) order.reverse()
     for (const name of order) {
-      const done = await turn(fleets[name], underWay, call)
+      const done = await turn(fleets[name], concurrency, call)
       // The first round only warms up V8.
       if (round >= 0) calls[name] += done
     }
@@ -71,13 +71,13 @@ for (const [what, underWay, call] of loads) {
 process.exit()
 
 /** Runs the load against one fleet for `turnMs` and returns the throughput in ops/s. */
-async function turn(fleet, underWay, call) {
+async function turn(fleet, concurrency, call) {
   const begunAt = performance.now()
   let calls = 0
   const caller = async () => {
     while (performance.now() - begunAt < turnMs) await call(fleet, (calls++ * 7_919) % keys)
   }
-  await Promise.all(Array.from({ length: underWay }, caller))
+  await Promise.all(Array.from({ length: concurrency }, caller))
   return (1_000 * calls) / (performance.now() - begunAt)
 }
 

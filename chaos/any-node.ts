@@ -1,7 +1,7 @@
 /** Reads keys over plain HTTP, as `curl` would. Requests rotate over the nodes, which forward them when necessary. */
 import { Agent, get } from 'node:http'
 
-export interface Round {
+export interface ReadRound {
   readonly hits: number
   readonly misses: number
   readonly failures: number
@@ -9,23 +9,23 @@ export interface Round {
   readonly codes: Readonly<Record<string, number>>
 }
 
-const atOnce = 32
+const concurrency = 32
 const timeoutMs = 5_000
 
 /** Reads every key once. Key i is requested from node i + `turn`, modulo the number of nodes. */
 export async function readThroughAnyNode(
   urls: readonly string[],
   keys: readonly string[],
-  turn: number,
-): Promise<Round> {
-  const agent = new Agent({ keepAlive: true, maxSockets: atOnce })
+  offset: number,
+): Promise<ReadRound> {
+  const agent = new Agent({ keepAlive: true, maxSockets: concurrency })
   const round = { hits: 0, misses: 0, failures: 0, codes: {} as Record<string, number> }
   let next = 0
   const work = async () => {
     while (next < keys.length) {
       const at = next++
-      const url = urls[(at + turn) % urls.length] as string
-      const { status, why = '' } = await answerOf(
+      const url = urls[(at + offset) % urls.length] as string
+      const { status, why = '' } = await fetchStatus(
         `${url}/v1/caches/default/keys/${encodeURIComponent(keys[at] as string)}`,
         agent,
       )
@@ -37,18 +37,18 @@ export async function readThroughAnyNode(
       }
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, work))
+  await Promise.all(Array.from({ length: concurrency }, work))
   agent.destroy()
   return round
 }
 
-interface Answer {
+interface ReadResponse {
   readonly status?: number | undefined
   /** The error, if the response was neither a hit nor a miss. */
   readonly why?: string
 }
 
-function answerOf(url: string, agent: Agent): Promise<Answer> {
+function fetchStatus(url: string, agent: Agent): Promise<ReadResponse> {
   return new Promise((resolve) => {
     const request = get(url, { agent, timeout: timeoutMs }, (response) => {
       const { statusCode: status } = response

@@ -1,7 +1,7 @@
 /** Groups failed operations by the second in which they were scheduled, the error code and the error detail. */
 import type { Operation } from './operation.ts'
 
-export interface Failures {
+export interface FailureGroup {
   readonly second: number
   readonly code: string
   /** The error detail, with IDs and counts masked so that failures with the same cause are grouped together. */
@@ -15,7 +15,7 @@ const causesMax = 60
 /**
  * Counts failed operations by group. As in the per-second table, second 0 starts with the first scheduled operation.
  */
-export function failuresOf(operations: readonly Operation[]): Failures[] {
+export function failuresOf(operations: readonly Operation[]): FailureGroup[] {
   const begin = operations.reduce((least, { dueMs }) => Math.min(least, dueMs), Number.POSITIVE_INFINITY)
   const counts = new Map<string, { second: number; code: string; why: string; count: number }>()
   for (const { result, dueMs, code = '', detail = '' } of operations) {

@@ -19,7 +19,7 @@ export interface FleetOptions {
 }
 
 /** A node's name and listening addresses. */
-interface NodePlace {
+interface NodeAddress {
   readonly name: string
   readonly host: string
   readonly port: number
@@ -52,7 +52,7 @@ export interface Report {
   }
 }
 
-const askTimeoutMs = 3_000
+const requestTimeoutMs = 3_000
 /** Polling faster would take CPU time away from the nodes while they converge. */
 const pollMs = 100
 /** The nodes need a shared secret because they may listen on addresses other than loopback. */
@@ -61,18 +61,18 @@ const secret = 'the-secret-of-a-fleet-in-trouble'
 export class Fleet {
   readonly nodes: (NodeProcess | undefined)[] = []
   readonly #options: FleetOptions
-  readonly #places: readonly NodePlace[]
+  readonly #addresses: readonly NodeAddress[]
   /** Every process that was started, including those that have exited. */
   readonly #processes: NodeProcess[] = []
 
-  private constructor(options: FleetOptions, places: readonly NodePlace[]) {
+  private constructor(options: FleetOptions, addresses: readonly NodeAddress[]) {
     this.#options = options
-    this.#places = places
+    this.#addresses = addresses
   }
 
   /** Starts a fleet and waits until it has converged. */
   static async start(options: FleetOptions): Promise<Fleet> {
-    const fleet = new Fleet(options, await placesOf(options))
+    const fleet = new Fleet(options, await reserveAddresses(options))
     try {
       for (let index = 0; index < options.size; index++) fleet.#spawn(index)
       await fleet.settle()
@@ -125,12 +125,12 @@ export class Fleet {
 
   /** Fetches the statistics of all running nodes. Rejects if a node does not respond. */
   async reports(): Promise<Report[]> {
-    return Promise.all(this.running.map((node) => ask<Report>(node, '/v1/stats')))
+    return Promise.all(this.running.map((node) => getJson<Report>(node, '/v1/stats')))
   }
 
   /** Fetches the topology from every running node that passes the filter. */
   async topologies(wants: (node: NodeProcess) => boolean = () => true): Promise<Topology[]> {
-    return Promise.all(this.running.filter(wants).map((node) => ask<Topology>(node, '/v1/topology')))
+    return Promise.all(this.running.filter(wants).map((node) => getJson<Topology>(node, '/v1/topology')))
   }
 
   /**
@@ -159,7 +159,7 @@ export class Fleet {
   }
 
   /** The nodes that exited unexpectedly, each with its last output. */
-  get surprises(): string[] {
+  get unexpectedExits(): string[] {
     return this.#processes.flatMap((node) => (node.endedByItself ? [`${node.name}: ${node.output}`] : []))
   }
 
@@ -205,19 +205,19 @@ export class Fleet {
 
   #spawn(index: number): NodeProcess {
     const { copies, memory, envOf, preload } = this.#options
-    const place = this.#places[index]
-    if (place === undefined)
+    const address = this.#addresses[index]
+    if (address === undefined)
       throw new Error(`no address is reserved for node index ${index}; increase the spare option`)
-    const seeds = this.#places.slice(0, this.#options.size).map(({ host, peerPort }) => `${host}:${peerPort}`)
+    const seeds = this.#addresses.slice(0, this.#options.size).map(({ host, peerPort }) => `${host}:${peerPort}`)
     const node = new NodeProcess({
-      namespace: place.namespace,
+      namespace: address.namespace,
       ...(preload !== undefined && { preload }),
       env: {
         RINGHOLD_LOG_LEVEL: 'warn',
-        RINGHOLD_NAME: place.name,
-        RINGHOLD_HOST: place.host,
-        RINGHOLD_PORT: String(place.port),
-        RINGHOLD_PEER_PORT: String(place.peerPort),
+        RINGHOLD_NAME: address.name,
+        RINGHOLD_HOST: address.host,
+        RINGHOLD_PORT: String(address.port),
+        RINGHOLD_PEER_PORT: String(address.peerPort),
         RINGHOLD_SEEDS: seeds.join(','),
         RINGHOLD_SECRET: secret,
         ...(copies !== undefined && { RINGHOLD_COPIES: String(copies) }),
@@ -244,7 +244,7 @@ function warningsOf({ name, output }: NodeProcess): string[] {
   })
 }
 
-async function placesOf({ size, spare = 1, network }: FleetOptions): Promise<NodePlace[]> {
+async function reserveAddresses({ size, spare = 1, network }: FleetOptions): Promise<NodeAddress[]> {
   const count = size + spare
   const name = (index: number) => `node-${index + 1}`
   if (network !== undefined) {
@@ -260,8 +260,8 @@ async function placesOf({ size, spare = 1, network }: FleetOptions): Promise<Nod
   })
 }
 
-async function ask<T>(node: NodeProcess, path: string): Promise<T> {
-  const reply = await fetch(node.url + path, { signal: AbortSignal.timeout(askTimeoutMs) })
+async function getJson<T>(node: NodeProcess, path: string): Promise<T> {
+  const reply = await fetch(node.url + path, { signal: AbortSignal.timeout(requestTimeoutMs) })
   if (!reply.ok) throw new Error(`${node.name} returned status ${reply.status} for ${path}: ${node.output}`)
   return (await reply.json()) as T
 }

@@ -10,38 +10,38 @@ import { scenarios } from './scenarios/index.ts'
 
 const usage = 'npm run chaos [-- --only=NAME,NAME] [--short] [--list]'
 const values = optionsOf(usage, { only: { type: 'string' }, short: { type: 'boolean' }, list: { type: 'boolean' } })
-const chosen = values.only === undefined ? scenarios : values.only.split(',').map(chosenOf)
+const chosen = values.only === undefined ? scenarios : values.only.split(',').map(findScenario)
 
 if (values.list) for (const { name, title } of chosen) process.stdout.write(`${name.padEnd(26)}${title}\n`)
-else process.exitCode = (await playAll()) ? 0 : 1
+else process.exitCode = (await runAll()) ? 0 : 1
 
-function chosenOf(name: string): Scenario {
+function findScenario(name: string): Scenario {
   return (
     scenarios.find((each) => each.name === name) ??
     giveUp(usage, `Unknown scenario ${name}. Use --list to see all scenarios.`)
   )
 }
 
-async function playAll(): Promise<boolean> {
+async function runAll(): Promise<boolean> {
   const hasNetwork = await Network.isPossible()
   let isKept = true
   for (const scenario of chosen) {
     if (scenario.needsNetwork && !hasNetwork) {
-      tell(`\n${scenario.name}: skipped, because it requires root, ip and iptables`)
+      log(`\n${scenario.name}: skipped, because it requires root, ip and iptables`)
       continue
     }
-    tell(`\n${scenario.name}: ${scenario.title}`)
-    const run = await runScenario(scenario, { isLong: !values.short, log: tell })
-    if (run.seconds.length > 0) tell(tableOf(run.seconds))
+    log(`\n${scenario.name}: ${scenario.title}`)
+    const run = await runScenario(scenario, { isLong: !values.short, log })
+    if (run.seconds.length > 0) log(tableOf(run.seconds))
     for (const { second, code, why, count } of run.failures)
-      tell(`${String(second).padStart(6)}  ${count} × ${code}: ${why}`)
-    if (run.figures.warnings !== undefined) tell(`node warnings: ${JSON.stringify(run.figures.warnings, undefined, 1)}`)
+      log(`${String(second).padStart(6)}  ${count} × ${code}: ${why}`)
+    if (run.figures.warnings !== undefined) log(`node warnings: ${JSON.stringify(run.figures.warnings, undefined, 1)}`)
     process.stdout.write(`${JSON.stringify(run)}\n`)
     isKept &&= run.passed
   }
   return isKept
 }
 
-function tell(text: string): void {
+function log(text: string): void {
   process.stderr.write(`${text}\n`)
 }

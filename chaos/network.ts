@@ -54,7 +54,7 @@ export class Network {
   }
 
   /** Creates a network for `hosts` nodes. */
-  static async make(hosts: number): Promise<Network> {
+  static async create(hosts: number): Promise<Network> {
     if (hosts > hostsMax) throw new TypeError(`a network supports at most ${hostsMax} hosts, got ${hosts}`)
     const network = await Network.#claim()
     try {
@@ -90,17 +90,17 @@ export class Network {
   }
 
   /** An address in this network that is not assigned to any host. */
-  get nowhere(): string {
+  get unusedAddress(): string {
     return `10.77.${this.#number}.200`
   }
 
   /** Partitions two groups of nodes by dropping all packets between them, in both directions. */
   async cut(side: readonly number[], otherSide: readonly number[]): Promise<void> {
-    await Promise.all([this.#deafen(side, otherSide), this.#deafen(otherSide, side)])
+    await Promise.all([this.#block(side, otherSide), this.#block(otherSide, side)])
   }
 
   /** Randomly drops the given fraction of the packets that each node receives from other nodes. */
-  async lose(share: number): Promise<void> {
+  async dropPackets(share: number): Promise<void> {
     const subnet = `10.77.${this.#number}.0/27`
     const rule = ['-A', 'INPUT', '-s', subnet, '-m', 'statistic', ...lossOf(share), '-j', 'DROP']
     await Promise.all(this.#namespaces.map((name) => inside(name, ['iptables', '-w', ...rule])))
@@ -113,7 +113,7 @@ export class Network {
 
   async remove(): Promise<void> {
     for (const name of this.#namespaces) await run('ip', ['netns', 'del', name]).catch(() => undefined)
-    await run('iptables', ['-w', '-D', 'FORWARD', ...this.#own]).catch(() => undefined)
+    await run('iptables', ['-w', '-D', 'FORWARD', ...this.#forwardRule]).catch(() => undefined)
     await run('ip', ['link', 'del', this.#bridge]).catch(() => undefined)
   }
 
@@ -121,15 +121,15 @@ export class Network {
     return `rhbr${this.#number}`
   }
 
-  get #own(): string[] {
+  get #forwardRule(): string[] {
     return ['-i', this.#bridge, '-o', this.#bridge, '-j', 'ACCEPT']
   }
 
-  async #deafen(hearers: readonly number[], speakers: readonly number[]): Promise<void> {
-    for (const hearer of hearers) {
-      for (const speaker of speakers) {
-        const rule = ['-A', 'INPUT', '-s', this.hostOf(speaker), '-j', 'DROP']
-        await inside(this.namespaceOf(hearer), ['iptables', '-w', ...rule])
+  async #block(receivers: readonly number[], senders: readonly number[]): Promise<void> {
+    for (const receiver of receivers) {
+      for (const sender of senders) {
+        const rule = ['-A', 'INPUT', '-s', this.hostOf(sender), '-j', 'DROP']
+        await inside(this.namespaceOf(receiver), ['iptables', '-w', ...rule])
       }
     }
   }
@@ -138,7 +138,7 @@ export class Network {
     await run('ip', ['addr', 'add', `10.77.${this.#number}.254/24`, 'dev', this.#bridge])
     await run('ip', ['link', 'set', this.#bridge, 'up'])
     // Container engines set the FORWARD policy to DROP, which also affects this bridge if bridged traffic is filtered.
-    await run('iptables', ['-w', '-I', 'FORWARD', ...this.#own])
+    await run('iptables', ['-w', '-I', 'FORWARD', ...this.#forwardRule])
     for (let index = 0; index < hosts; index++) await this.#addHost(index)
   }
 

@@ -16,13 +16,13 @@ export interface OpenLoadOptions {
 
 const tickMs = 5
 /** Maximum number of operations in flight. Further operations are skipped and counted, which invalidates the run. */
-const underWayMax = 20_000
+const inFlightMax = 20_000
 
 export class OpenLoad {
   /** Number of operations that were skipped because too many were in flight. */
-  leftOut = 0
+  skipped = 0
   readonly #options: OpenLoadOptions
-  readonly #underWay = new Set<Promise<Operation>>()
+  readonly #inFlight = new Set<Promise<Operation>>()
   #timer: NodeJS.Timeout | undefined
   #begunMs = 0
   #count = 0
@@ -39,7 +39,7 @@ export class OpenLoad {
   /** Stops starting operations and waits for those in flight to complete. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
-    await Promise.all(this.#underWay)
+    await Promise.all(this.#inFlight)
   }
 
   #tick(): void {
@@ -47,7 +47,7 @@ export class OpenLoad {
     const due = Math.floor(((performance.now() - this.#begunMs) * perSecond) / 1000)
     while (this.#count < due) {
       this.#count++
-      if (this.#underWay.size >= underWayMax) this.leftOut++
+      if (this.#inFlight.size >= inFlightMax) this.skipped++
       else this.#begin(this.#begunMs + (this.#count * 1000) / perSecond)
     }
   }
@@ -58,7 +58,7 @@ export class OpenLoad {
     const key = keys[Math.floor(Math.random() * keys.length)] as string
     const isRead = Math.random() < reads
     const run = isRead ? client.get(key, dueMs) : client.set(key, `${key} ${writer}:${this.#count}`, dueMs)
-    this.#underWay.add(run)
-    void run.finally(() => this.#underWay.delete(run))
+    this.#inFlight.add(run)
+    void run.finally(() => this.#inFlight.delete(run))
   }
 }

@@ -23,13 +23,13 @@ export interface Operation {
   readonly detail?: string | undefined
 }
 
-interface Seen {
+interface Observed {
   readonly value: string | undefined
   readonly version?: number | undefined
   readonly copies?: number | undefined
 }
 
-interface Trouble {
+interface ErrorInfo {
   readonly code: string
   readonly detail?: string | undefined
 }
@@ -77,10 +77,10 @@ export class Client {
   async #perform(
     about: Pick<Operation, 'kind' | 'key' | 'dueMs'>,
     written: string | undefined,
-    run: () => Promise<Seen>,
+    run: () => Promise<Observed>,
   ): Promise<Operation> {
     const beganMs = performance.now()
-    const ended = (result: Operation['result'], { value, version, copies }: Seen, error?: Trouble) => {
+    const ended = (result: Operation['result'], { value, version, copies }: Observed, error?: ErrorInfo) => {
       const endedMs = performance.now()
       const { code, detail } = error ?? {}
       const operation = { ...about, beganMs, endedMs, result, value, version, copies, code, detail }
@@ -91,12 +91,12 @@ export class Client {
       return ended('done', await run())
     } catch (error) {
       const executed = error instanceof RingholdError ? error.executed : 'unknown'
-      return ended(executed === 'no' ? 'failed' : 'unknown', { value: written }, troubleOf(error))
+      return ended(executed === 'no' ? 'failed' : 'unknown', { value: written }, errorInfoOf(error))
     }
   }
 }
 
-function troubleOf(error: unknown): Trouble {
+function errorInfoOf(error: unknown): ErrorInfo {
   if (!(error instanceof RingholdError)) return { code: String(error) }
   return { code: error.code, detail: error.facts.detail }
 }

@@ -10,10 +10,10 @@
  */
 import type { Operation } from './operation.ts'
 
-export type Offence = 'wrong' | 'stale' | 'false-miss' | 'overtaken'
+export type ViolationKind = 'wrong' | 'stale' | 'false-miss' | 'overtaken'
 
 export interface Violation {
-  readonly offence: Offence
+  readonly offence: ViolationKind
   readonly operation: Operation
   /** The highest version of any operation that completed before this operation started. */
   readonly floor: number
@@ -25,8 +25,8 @@ export function checkRegisters(operations: readonly Operation[]): Violation[] {
 }
 
 /** Counts violations by kind. */
-export function countOffences(violations: readonly Violation[]): Record<Offence, number> {
-  const counts: Record<Offence, number> = { wrong: 0, stale: 0, 'false-miss': 0, overtaken: 0 }
+export function countViolations(violations: readonly Violation[]): Record<ViolationKind, number> {
+  const counts: Record<ViolationKind, number> = { wrong: 0, stale: 0, 'false-miss': 0, overtaken: 0 }
   for (const { offence } of violations) counts[offence]++
   return counts
 }
@@ -55,23 +55,23 @@ function checkRegister(operations: readonly Operation[]): Violation[] {
     for (; (ends[next] as Operation).endedMs < operation.beganMs; next++) {
       floor = Math.max(floor, (ends[next] as Operation).version ?? 0)
     }
-    const offence = offenceOf(operation, floor) ?? valueOffence(operation, written, valueAt)
+    const offence = versionViolation(operation, floor) ?? valueViolation(operation, written, valueAt)
     if (offence !== undefined) violations.push({ offence, operation, floor })
   }
   return violations
 }
 
-function offenceOf({ kind, value, version = 0 }: Operation, floor: number): Offence | undefined {
+function versionViolation({ kind, value, version = 0 }: Operation, floor: number): ViolationKind | undefined {
   if (kind === 'set') return version <= floor ? 'overtaken' : undefined
   if (value === undefined) return floor > 0 ? 'false-miss' : undefined
   return version < floor ? 'stale' : undefined
 }
 
-function valueOffence(
+function valueViolation(
   { kind, value, version }: Operation,
   written: ReadonlySet<string | undefined>,
   valueAt: Map<number, string | undefined>,
-): Offence | undefined {
+): ViolationKind | undefined {
   if (value === undefined || version === undefined) return undefined
   if (kind === 'get' && !written.has(value)) return 'wrong'
   const known = valueAt.get(version)

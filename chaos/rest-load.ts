@@ -11,18 +11,18 @@ import { keyPath } from '@ringhold/sdk/protocol'
  * Request counts by outcome. 'refused' requests got a non-2xx response, 'unanswered' ones timed out or lost their
  * connection, and 'unsent' ones found all connections busy.
  */
-export type Tally = Record<'served' | 'refused' | 'unanswered' | 'unsent', number>
+export type RequestCounts = Record<'served' | 'refused' | 'unanswered' | 'unsent', number>
 
-interface Line {
+interface Connection {
   readonly socket: Socket
   received: string
-  end: (ending: keyof Tally) => void
+  end: (outcome: keyof RequestCounts) => void
 }
 
 interface Pool {
   readonly url: URL
-  readonly all: Set<Line>
-  readonly idle: Line[]
+  readonly all: Set<Connection>
+  readonly idle: Connection[]
 }
 
 const timeoutMs = 2_000
@@ -41,13 +41,13 @@ export class RestLoad {
   }
 
   /** Keeps a fixed number of requests in flight for the given time (closed loop). */
-  async saturate(underWay: number, seconds: number): Promise<Tally> {
-    const tally = newTally()
+  async saturate(concurrency: number, seconds: number): Promise<RequestCounts> {
+    const tally = newCounts()
     const endMs = performance.now() + seconds * 1_000
     const work = async () => {
-      while (performance.now() < endMs) await this.#ask(tally)
+      while (performance.now() < endMs) await this.#request(tally)
     }
-    await Promise.all(Array.from({ length: underWay }, work))
+    await Promise.all(Array.from({ length: concurrency }, work))
     return tally
   }
 
@@ -55,14 +55,14 @@ export class RestLoad {
    * Starts requests at a fixed rate (open loop). Resolves once the last request has started. The promise in the result
    * resolves once all requests have completed.
    */
-  async offer(perSecond: number, seconds: number): Promise<{ readonly tally: Promise<Tally> }> {
-    const tally = newTally()
+  async offer(perSecond: number, seconds: number): Promise<{ readonly tally: Promise<RequestCounts> }> {
+    const tally = newCounts()
     const [begunMs, all] = [performance.now(), Math.ceil(perSecond * seconds)]
     const asked: Promise<unknown>[] = []
     for (let count = 0; count < all; ) {
       await pause(tickMs)
       const due = Math.min(all, Math.floor(((performance.now() - begunMs) * perSecond) / 1_000))
-      asked.push(Promise.all(Array.from({ length: due - count }, () => this.#ask(tally))))
+      asked.push(Promise.all(Array.from({ length: due - count }, () => this.#request(tally))))
       count = due
     }
     return { tally: Promise.all(asked).then(() => tally) }
@@ -72,46 +72,46 @@ export class RestLoad {
     for (const { all } of this.#pools) for (const { socket } of all) socket.destroy()
   }
 
-  async #ask(tally: Tally): Promise<void> {
+  async #request(tally: RequestCounts): Promise<void> {
     const pool = oneOf(this.#pools)
-    const line = pool.idle.pop() ?? (pool.all.size < connectionsMax ? open(pool) : undefined)
-    if (line === undefined) return void tally.unsent++
+    const connection = pool.idle.pop() ?? (pool.all.size < connectionsMax ? open(pool) : undefined)
+    if (connection === undefined) return void tally.unsent++
     const head = `${oneOf(this.#paths)} HTTP/1.1\r\nHost: ${pool.url.host}\r\n`
     const body = `Content-Type: text/plain\r\nContent-Length: ${value.length}\r\n\r\n${value}`
-    line.socket.write(Math.random() < 0.8 ? `GET ${head}\r\n` : `PUT ${head}${body}`)
-    const timer = setTimeout(() => line.socket.destroy(), timeoutMs)
-    const ending = await new Promise<keyof Tally>((resolve) => {
-      line.end = resolve
+    connection.socket.write(Math.random() < 0.8 ? `GET ${head}\r\n` : `PUT ${head}${body}`)
+    const timer = setTimeout(() => connection.socket.destroy(), timeoutMs)
+    const outcome = await new Promise<keyof RequestCounts>((resolve) => {
+      connection.end = resolve
     })
     clearTimeout(timer)
-    tally[ending]++
+    tally[outcome]++
   }
 }
 
-function open({ url, all, idle }: Pool): Line {
+function open({ url, all, idle }: Pool): Connection {
   const socket = connect({ host: url.hostname, port: Number(url.port), noDelay: true }).setEncoding('latin1')
-  const line: Line = { socket, received: '', end: () => {} }
-  all.add(line)
+  const connection: Connection = { socket, received: '', end: () => {} }
+  all.add(connection)
   socket.on('data', (text: string) => {
-    line.received += text
-    const headEnd = line.received.indexOf('\r\n\r\n')
-    const bodyBytes = Number(/content-length: (\d+)/i.exec(line.received)?.[1] ?? 0)
-    if (headEnd < 0 || line.received.length < headEnd + 4 + bodyBytes) return
-    line.end(line.received.startsWith('HTTP/1.1 2') ? 'served' : 'refused')
-    line.received = ''
-    idle.push(line)
+    connection.received += text
+    const headEnd = connection.received.indexOf('\r\n\r\n')
+    const bodyBytes = Number(/content-length: (\d+)/i.exec(connection.received)?.[1] ?? 0)
+    if (headEnd < 0 || connection.received.length < headEnd + 4 + bodyBytes) return
+    connection.end(connection.received.startsWith('HTTP/1.1 2') ? 'served' : 'refused')
+    connection.received = ''
+    idle.push(connection)
   })
   // Socket errors are handled in the 'close' event, which always follows.
   socket.on('error', () => {})
   socket.on('close', () => {
-    all.delete(line)
-    if (idle.includes(line)) idle.splice(idle.indexOf(line), 1)
-    line.end('unanswered')
+    all.delete(connection)
+    if (idle.includes(connection)) idle.splice(idle.indexOf(connection), 1)
+    connection.end('unanswered')
   })
-  return line
+  return connection
 }
 
-function newTally(): Tally {
+function newCounts(): RequestCounts {
   return { served: 0, refused: 0, unanswered: 0, unsent: 0 }
 }
 

@@ -1,5 +1,5 @@
 /** Defines and runs chaos scenarios. A scenario injects a fault and checks the guarantees that must hold during it. */
-import type { Failures } from './failures.ts'
+import type { FailureGroup } from './failures.ts'
 import type { Second } from './per-second.ts'
 import { type Check, Stage } from './stage.ts'
 
@@ -21,7 +21,7 @@ export interface Run {
   readonly figures: Readonly<Record<string, unknown>>
   readonly seconds: readonly Second[]
   /** Failed operations, grouped by second and cause. */
-  readonly failures: readonly Failures[]
+  readonly failures: readonly FailureGroup[]
 }
 
 export interface RunOptions {
@@ -43,7 +43,7 @@ export async function runScenario(scenario: Scenario, { isLong, log }: RunOption
       cause === undefined ? message : `${message}: ${String(cause)}`,
     )
   } finally {
-    stage.judgeProcesses()
+    stage.checkProcesses()
     await stage.end()
   }
   const { checks, figures, seconds, failures } = stage

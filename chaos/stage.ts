@@ -1,14 +1,14 @@
 /** The context of a running scenario. It owns the fleets and clients, and collects checks and measurements. */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { CoreLimit } from './core-limit.ts'
-import { CoreShares } from './core-shares.ts'
-import { type Failures, failuresOf } from './failures.ts'
+import { CpuLimit } from './cpu-limit.ts'
+import { CpuSampler } from './cpu-sampler.ts'
+import { type FailureGroup, failuresOf } from './failures.ts'
 import { Fleet, type FleetOptions } from './fleet.ts'
 import { Network } from './network.ts'
 import { OpenLoad, type OpenLoadOptions } from './open-load.ts'
 import { Client, type Operation } from './operation.ts'
 import { perSecond, type Second } from './per-second.ts'
-import { checkRegisters, countOffences, type Violation } from './register-checker.ts'
+import { checkRegisters, countViolations, type Violation } from './register-checker.ts'
 import { checkSet, type Verdict } from './set-checker.ts'
 
 /** The result of checking one guarantee, with the observed values. */
@@ -19,9 +19,9 @@ export interface Check {
 }
 
 /** Client timeout in short runs. It is long so that calls do not fail merely because other tests share the CPU. */
-const patientMs = 8_000
-const fillAtOnce = 100
-const readAtOnce = 1_000
+const shortRunTimeoutMs = 8_000
+const fillConcurrency = 100
+const readConcurrency = 1_000
 /** Maximum number of distinct node warnings in the report. */
 const warningsMax = 40
 
@@ -30,11 +30,11 @@ export class Stage {
   readonly checks: Check[] = []
   readonly figures: Record<string, unknown> = {}
   seconds: Second[] = []
-  failures: Failures[] = []
+  failures: FailureGroup[] = []
   readonly #log: (text: string) => void
   readonly #fleets: Fleet[] = []
-  readonly #ends: (() => Promise<unknown>)[] = []
-  readonly #cores = new CoreShares(() => this.#fleets.flatMap((fleet) => fleet.pids))
+  readonly #cleanups: (() => Promise<unknown>)[] = []
+  readonly #cores = new CpuSampler(() => this.#fleets.flatMap((fleet) => fleet.pids))
   readonly #delay = monitorEventLoopDelay({ resolution: 10 })
 
   constructor({ isLong, log }: { readonly isLong: boolean; readonly log: (text: string) => void }) {
@@ -53,56 +53,56 @@ export class Stage {
     this.#log(`${isKept ? 'PASS' : 'FAIL'}  ${promise}: ${JSON.stringify(seen)}`)
   }
 
-  figure(name: string, value: unknown): void {
+  record(name: string, value: unknown): void {
     this.figures[name] = value
   }
 
   async fleet(options: FleetOptions): Promise<Fleet> {
     const fleet = await Fleet.start(options)
     this.#fleets.push(fleet)
-    this.#ends.push(() => fleet.end())
+    this.#cleanups.push(() => fleet.end())
     return fleet
   }
 
   async network(hosts: number): Promise<Network> {
-    const network = await Network.make(hosts)
-    this.#ends.push(() => network.remove())
+    const network = await Network.create(hosts)
+    this.#cleanups.push(() => network.remove())
     return network
   }
 
   /** Connects a client. Long runs need an otherwise idle machine and use the SDK's default timeout. */
   async client(nodes: readonly string[], options: Parameters<typeof Client.connect>[1] = {}): Promise<Client> {
-    const client = await Client.connect(nodes, { ...(!this.isLong && { timeoutMs: patientMs }), ...options })
-    this.#ends.push(() => client.close())
+    const client = await Client.connect(nodes, { ...(!this.isLong && { timeoutMs: shortRunTimeoutMs }), ...options })
+    this.#cleanups.push(() => client.close())
     return client
   }
 
   /** Limits the combined CPU use of a fleet's nodes to a fraction of one core. */
-  limit(fleet: Fleet, share: number): CoreLimit {
-    const limit = new CoreLimit(fleet.running, share)
-    this.#ends.push(() => limit.lift())
+  limit(fleet: Fleet, share: number): CpuLimit {
+    const limit = new CpuLimit(fleet.running, share)
+    this.#cleanups.push(() => limit.lift())
     return limit
   }
 
   load(options: OpenLoadOptions): OpenLoad {
     const load = new OpenLoad(options)
-    this.#ends.push(() => load.stop())
+    this.#cleanups.push(() => load.stop())
     load.start()
     return load
   }
 
   /** Writes each key once. */
   async fill(client: Client, keys: readonly string[], writer = 'fill'): Promise<Operation[]> {
-    return inGroups(keys, fillAtOnce, (key) => client.set(key, `${key} ${writer}`))
+    return inBatches(keys, fillConcurrency, (key) => client.set(key, `${key} ${writer}`))
   }
 
   /** Reads each key once. */
   async readAll(client: Client, keys: readonly string[]): Promise<Operation[]> {
-    return inGroups(keys, readAtOnce, (key) => client.get(key))
+    return inBatches(keys, readConcurrency, (key) => client.get(key))
   }
 
   /** Reads every key with a new client and checks for lost, resurrected and phantom values. */
-  async judgeEnd(fleet: Fleet, keys: readonly string[], history: readonly Operation[]): Promise<Verdict> {
+  async checkFinalState(fleet: Fleet, keys: readonly string[], history: readonly Operation[]): Promise<Verdict> {
     const reader = await this.client(fleet.urls, { timeoutMs: 10_000 })
     const verdict = checkSet(history, await this.readAll(reader, keys))
     const counts = Object.fromEntries(Object.entries(verdict).map(([what, found]) => [what, found.length]))
@@ -113,11 +113,11 @@ export class Stage {
   }
 
   /** Checks that every key behaved like a linearizable register, and records the per-second summaries. */
-  judgeHistory(operations: readonly Operation[], allowed: readonly Violation['offence'][] = []): Violation[] {
+  checkHistory(operations: readonly Operation[], allowed: readonly Violation['offence'][] = []): Violation[] {
     const violations = checkRegisters(operations)
     this.seconds = perSecond(operations, violations, (from, to) => this.#cores.othersBetween(from, to))
     this.failures = failuresOf(operations)
-    const counts = countOffences(violations)
+    const counts = countViolations(violations)
     const isClean = violations.every(({ offence }) => allowed.includes(offence))
     const examples = violations.filter(({ offence }) => !allowed.includes(offence)).slice(0, 2)
     this.check(`every key behaves like a linearizable register (${operations.length} operations)`, isClean, {
@@ -128,7 +128,7 @@ export class Stage {
   }
 
   /** Checks that the nodes together hold exactly the configured number of copies of each key. */
-  async judgeHoldings(fleet: Fleet, keys: number): Promise<void> {
+  async checkCopies(fleet: Fleet, keys: number): Promise<void> {
     const reports = await fleet.reports()
     const sum = (of: (copies: (typeof reports)[number]['copies']) => number) =>
       reports.reduce((total, { copies }) => total + of(copies), 0)
@@ -144,25 +144,25 @@ export class Stage {
   }
 
   /** Checks that no node exited unexpectedly. */
-  judgeProcesses(): void {
-    const surprises = this.#fleets.flatMap((fleet) => fleet.surprises)
-    if (surprises.length > 0) this.check('no node exits unexpectedly', false, surprises)
+  checkProcesses(): void {
+    const exits = this.#fleets.flatMap((fleet) => fleet.unexpectedExits)
+    if (exits.length > 0) this.check('no node exits unexpectedly', false, exits)
   }
 
   /** Releases the scenario's resources in reverse order of creation. Also runs after a failure. */
   async end(): Promise<void> {
     const warnings = Object.entries(Object.assign({}, ...this.#fleets.map((fleet) => fleet.warnings)))
-    if (warnings.length > 0) this.figure('warnings', Object.fromEntries(warnings.slice(0, warningsMax)))
-    for (const end of this.#ends.reverse()) await end()
+    if (warnings.length > 0) this.record('warnings', Object.fromEntries(warnings.slice(0, warningsMax)))
+    for (const end of this.#cleanups.reverse()) await end()
     this.#delay.disable()
     this.#cores.stop()
-    this.figure('othersCores', this.#cores.othersMean)
+    this.record('othersCores', this.#cores.othersMean)
     // Report the harness's own event-loop delay, because measurements are unreliable if the harness was short of CPU.
-    this.figure('harnessDelayP99Ms', Math.round(this.#delay.percentile(99) / 1e6))
+    this.record('harnessDelayP99Ms', Math.round(this.#delay.percentile(99) / 1e6))
   }
 }
 
-async function inGroups<T, R>(items: readonly T[], size: number, run: (item: T) => Promise<R>): Promise<R[]> {
+async function inBatches<T, R>(items: readonly T[], size: number, run: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = []
   for (let at = 0; at < items.length; at += size) {
     results.push(...(await Promise.all(items.slice(at, at + size).map(run))))

@@ -2,7 +2,7 @@
  * The workload and metrics that all load scripts share: 80% reads and 20% writes over Zipf-distributed keys, at an
  * arrival rate that is independent of response times (open model). The settings and their defaults are:
  *
- *       RATE 500 requests a second     DURATION 30s      KEYS 10000      VALUE_BYTES 100
+ *       RATE 500 requests per second   DURATION 30s      KEYS 10000      VALUE_BYTES 100
  *       MODE owner | any               P99_MS 100        VUS_MAX 200     SUMMARY k6-NAME.json
  */
 import http from 'k6/http'
@@ -117,7 +117,7 @@ export function keyOf(rank: number): string {
 /** Returns the end-of-run summary in the form that k6 writes to the terminal and to a JSON file. */
 export function summarize(name: string, data: SummaryData): Record<string, string> {
   const way = mode === 'owner' ? 'straight to the owner' : 'through any node'
-  const title = `${name}: ${rate} requests a second, ${keys} keys, values of ${valueBytes} bytes, ${way}`
+  const title = `${name}: ${rate} requests per second, ${keys} keys, values of ${valueBytes} bytes, ${way}`
   return {
     stdout: summaryText(title, data),
     [text('SUMMARY', `k6-${name}.json`)]: JSON.stringify(data, null, 2),

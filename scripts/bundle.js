@@ -79,11 +79,11 @@ function changedAt(path) {
   return statSync(path).mtimeMs
 }
 
-/** Returns the licence texts of the packages that contain the given files. */
+/** Returns the licences of the packages that contain the given files. */
 function licencesOf(files) {
   const folders = new Set(files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []))
-  const texts = [...folders].map((name) => licenceOf(resolve(root, name)))
-  return [...new Set(texts)].sort().join(`\n${'-'.repeat(80)}\n\n`)
+  const licences = [...folders].map((name) => licenceOf(resolve(root, name)))
+  return [...new Set(licences)].sort().join(`\n${'-'.repeat(80)}\n\n`)
 }
 
 function licenceOf(place) {

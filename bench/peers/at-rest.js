@@ -20,6 +20,6 @@ export async function atRest(servers, { settleMs, runMs }) {
 
 /** Formats the idle CPU use as one line of text. */
 export function atRestTableOf(shares) {
-  const texts = shares.map(({ kind, share }) => `${kind} ${(100 * share).toFixed(2)} %`)
-  return texts.length === 0 ? '' : `idle CPU per server, as a share of one core: ${texts.join(', ')}\n`
+  const parts = shares.map(({ kind, share }) => `${kind} ${(100 * share).toFixed(2)} %`)
+  return parts.length === 0 ? '' : `idle CPU per server, as a share of one core: ${parts.join(', ')}\n`
 }

@@ -19,7 +19,7 @@ const startWithin = { withinMs: 20_000, everyMs: 100 }
 const redisSlots = 16_384
 const host = '127.0.0.1'
 
-/** Clock ticks per second, in which the kernel reports processor time. */
+/** Clock ticks per second, in which the kernel reports CPU time. */
 const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK']))
 
 /** All running child processes. They are killed when this process exits. */

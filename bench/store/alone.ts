@@ -8,7 +8,7 @@ import { nextMessage } from './next-message.ts'
 import type { Parts } from './part.ts'
 
 /** Runs the named benchmark part in a child process and returns its result. */
-export async function alone<Name extends keyof Parts>(
+export async function runIsolated<Name extends keyof Parts>(
   name: Name,
   options: Parameters<Parts[Name]>[0],
 ): Promise<Awaited<ReturnType<Parts[Name]>>> {

@@ -48,7 +48,7 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
   let hits = 0
   let rssMax = 0
   const check = (key: number, now: number): void => {
-    const place = placeOf(key)
+    const place = locationOf(key)
     if (store.readInto(place.token, rangeOf(place), now, reading) !== 'hit') return
     hits++
     if (reading.version !== versions[key]) throw new Error(`key ${key} has version ${reading.version}`)
@@ -63,13 +63,13 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
       const key = Math.floor(next() * Math.min(keys, keysMax))
       const dice = next()
       if (dice < 0.35) check(key, now)
-      else if (dice < 0.4) store.remove(placeOf(key), now)
+      else if (dice < 0.4) store.remove(locationOf(key), now)
       else {
         const version = operations + 1
         const bytes = value.subarray(0, phase.sizes(next()))
-        keyVersion(bytes, key, version)
+        fillPattern(bytes, key, version)
         const expiresAt = dice < 0.5 ? now + 1 + next() * 3 * seconds : undefined
-        const written = store.write(placeOf(key), { value: bytes, contentType: 'a/b', version, expiresAt }, now)
+        const written = store.write(locationOf(key), { value: bytes, contentType: 'a/b', version, expiresAt }, now)
         if (written !== 'created' && written !== 'replaced') throw new Error(`unexpected write result: ${written}`)
         versions[key] = version
       }
@@ -85,7 +85,7 @@ export function fuzz({ bytesMax, forMs, seed }: { bytesMax: number; forMs: numbe
   return { operations, hits, evictions, compactedBytes, fragmentation, rssMaxBytes: rssMax }
 }
 
-function placeOf(key: number): KeyLocation {
+function locationOf(key: number): KeyLocation {
   return { token: (key * 7_919) & 16_383, cache: 'default', key: Buffer.from(`key:${key}`) }
 }
 
@@ -97,7 +97,7 @@ function seedOf(key: number, version: number, length: number): number {
  * Fills a value with pseudo-random bytes derived from its key, version and length. Long values are marked only at about
  * 512 evenly spaced offsets.
  */
-function keyVersion(bytes: Uint8Array, key: number, version: number): void {
+function fillPattern(bytes: Uint8Array, key: number, version: number): void {
   let state = seedOf(key, version, bytes.length)
   const step = Math.max(1, Math.floor(bytes.length / 512))
   for (let at = 0; at < bytes.length; at += step) {

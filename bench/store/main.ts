@@ -8,7 +8,7 @@
  */
 import { readdirSync } from 'node:fs'
 import { giveUp, optionsOf } from '#chaos/options.js'
-import { alone } from './alone.ts'
+import { runIsolated } from './alone.ts'
 import { flood } from './flood.ts'
 import { hitRatios } from './hit-ratios.ts'
 import { sideBySide } from './sides.ts'
@@ -57,12 +57,12 @@ async function memory(): Promise<void> {
         ]),
       ),
     )
-    bar('bytes per entry', ours.bytesPerEntry, 165)
-    bar('full GC, ms', ours.collectionMs, 20)
+    checkTarget('bytes per entry', ours.bytesPerEntry, 165)
+    checkTarget('full GC, ms', ours.collectionMs, 20)
     if (entries < 1e7) continue
-    bar('get ÷ map, single', ours.getNs / map.getNs, 1 / 3)
-    bar('get ÷ map, in batches of 32', ours.batchNs / map.batchNs, 1 / 3)
-    bar('set ÷ map', ours.setNs / map.setNs, 1 / 2)
+    checkTarget('get ÷ map, single', ours.getNs / map.getNs, 1 / 3)
+    checkTarget('get ÷ map, in batches of 32', ours.batchNs / map.batchNs, 1 / 3)
+    checkTarget('set ÷ map', ours.setNs / map.setNs, 1 / 2)
   }
 }
 
@@ -71,7 +71,7 @@ function floods(): void {
   const { randomProbes, floodProbes, randomNs, floodNs } = flood(100_000)
   console.log(`longest probe sequence: ${floodProbes} slots, random keys ${randomProbes}`)
   console.log(`read: ${Math.round(floodNs)} ns, random keys ${Math.round(randomNs)} ns`)
-  bar('longest chain ÷ random', floodProbes / randomProbes, 1.25)
+  checkTarget('longest chain ÷ random', floodProbes / randomProbes, 1.25)
 }
 
 function hits(): void {
@@ -90,42 +90,42 @@ function hits(): void {
       good: isGood,
     })),
   )
-  bar('rows too far below the best', rows.filter(({ isGood }) => !isGood).length, 0)
+  checkTarget('rows too far below the best', rows.filter(({ isGood }) => !isGood).length, 0)
 }
 
 async function fuzzing(): Promise<void> {
   heading('sizes of 1 byte to 1 MiB in a full store, every value checked')
   const bytesMax = 64 * 2 ** 20
-  const result = await alone('fuzz', { bytesMax, forMs: isQuick ? 10_000 : 60_000, seed: Date.now() & 0xffff })
+  const result = await runIsolated('fuzz', { bytesMax, forMs: isQuick ? 10_000 : 60_000, seed: Date.now() & 0xffff })
   console.log(result)
-  bar('resident set, MiB', result.rssMaxBytes / 2 ** 20, (bytesMax * 1.15) / 2 ** 20 + 100)
+  checkTarget('resident set, MiB', result.rssMaxBytes / 2 ** 20, (bytesMax * 1.15) / 2 ** 20 + 100)
 }
 
 async function delays(): Promise<void> {
   const entries = isQuick ? 1e6 : 1e7
   heading(`event loop with ${entries / 1e6} M entries, 80% reads, continuous eviction`)
-  const result = await alone('pauses', { entries, forMs: isQuick ? 10_000 : 60_000 })
+  const result = await runIsolated('pauses', { entries, forMs: isQuick ? 10_000 : 60_000 })
   console.log(result)
-  bar('event-loop delay p99.9, ms', result.p999Ms, 10)
-  bar('event-loop delay max, ms', result.maxMs, 30)
-  bar('longest store work per event-loop iteration, CPU ms', result.longestCpuMs, 30)
-  bar('full GC, ms', result.collectionMs, 20)
+  checkTarget('event-loop delay p99.9, ms', result.p999Ms, 10)
+  checkTarget('event-loop delay max, ms', result.maxMs, 30)
+  checkTarget('longest store work per event-loop iteration, CPU ms', result.longestCpuMs, 30)
+  checkTarget('full GC, ms', result.collectionMs, 20)
 }
 
 async function roles(): Promise<void> {
   const bytesMax = (isQuick ? 64 : 256) * 1_048_576
   heading(`a fifth of the tokens in a full ${bytesMax / 1_048_576} MiB store change their coordinator`)
-  const result = await alone('roleChange', { bytesMax })
+  const result = await runIsolated('roleChange', { bytesMax })
   console.log(result)
-  bar('time slice p99, CPU ms', result.p99CpuMs, 5)
-  bar('longest time slice, CPU ms', result.longestCpuMs, 30)
+  checkTarget('time slice p99, CPU ms', result.p99CpuMs, 5)
+  checkTarget('longest time slice, CPU ms', result.longestCpuMs, 30)
 }
 
 function heading(text: string): void {
   console.log(`\n${text}`)
 }
 
-function bar(what: string, figure: number, wanted: number): void {
+function checkTarget(what: string, figure: number, wanted: number): void {
   console.log(`${figure <= wanted ? 'ok    ' : 'MISSED'} ${what}: ${round(figure)} (target: at most ${round(wanted)})`)
 }
 

@@ -3,9 +3,9 @@
  */
 import { patienceMs, until } from '#support/until.js'
 import type { Scenario } from '../scenario.ts'
-import { keysOf } from './play.ts'
+import { keysOf } from './steps.ts'
 
-const portion = 10_000
+const batchSize = 10_000
 
 export const clearThroughSplit: Scenario = {
   name: 'clear-through-split',
@@ -17,22 +17,22 @@ export const clearThroughSplit: Scenario = {
     const { sdk } = await stage.client(fleet.urls, { timeoutMs: patienceMs })
     const cleared = keysOf(stage.isLong ? 1_000_000 : 20_000)
     const kept = keysOf(1_000)
-    for (let at = 0; at < cleared.length; at += portion)
-      await sdk.setMany(cleared.slice(at, at + portion).map((key) => [key, 1] as const))
+    for (let at = 0; at < cleared.length; at += batchSize)
+      await sdk.setMany(cleared.slice(at, at + batchSize).map((key) => [key, 1] as const))
     await sdk.cache('kept').setMany(kept.map((key) => [key, 1] as const))
 
     await network.cut([0, 1], [2])
-    const isApart = async () => {
+    const isPartitioned = async () => {
       const dead = (await fleet.topologies()).map(({ members }) => members.filter(({ status }) => status === 'dead'))
       return dead.map(({ length }) => length).join() === '1,1,2'
     }
-    await until(isApart, 'each side has declared the other side dead', { everyMs: 100 })
+    await until(isPartitioned, 'each side has declared the other side dead', { everyMs: 100 })
     const { ok, status } = await fetch(`${fleet.node(0).url}/v1/caches/default/keys`, { method: 'DELETE' })
     stage.check('the majority side accepts the clear', ok, { status })
     const away = (await fleet.reports())[2]?.entries ?? 0
     stage.check('the partitioned node still has entries', away > cleared.length / 4, { away })
 
-    const judge = async (after: string) => {
+    const checkCleared = async (after: string) => {
       await fleet.settle()
       const values = await sdk.getMany(cleared)
       const seen = {
@@ -48,11 +48,11 @@ export const clearThroughSplit: Scenario = {
       )
     }
     await network.heal()
-    await judge('the partition heals')
+    await checkCleared('the partition heals')
     fleet.spawn(3)
-    await judge('a join')
+    await checkCleared('a join')
     await fleet.node(0).end('SIGTERM')
     fleet.spawn(0)
-    await judge('a restart')
+    await checkCleared('a restart')
   },
 }

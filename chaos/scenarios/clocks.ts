@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf, sizeOf, traffic, wait } from './play.ts'
+import { keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 2_000
 const hourMs = 3_600_000
@@ -38,9 +38,9 @@ export const wrongClocks: Scenario = {
     await fleet.settle()
     await wait(stage, 1, 20)
     const operations = [...filled, ...(await stop())]
-    stage.judgeHistory(operations)
-    await stage.judgeEnd(fleet, keys, operations)
-    await stage.judgeHoldings(fleet, entries)
+    stage.checkHistory(operations)
+    await stage.checkFinalState(fleet, keys, operations)
+    await stage.checkCopies(fleet, entries)
   },
 }
 

@@ -5,7 +5,7 @@ import type { Operation } from '../operation.ts'
 import { percentile } from '../per-second.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf, wait } from './play.ts'
+import { keysOf, wait } from './steps.ts'
 
 const inFlight = 1_024
 const costMin = 0.45
@@ -67,9 +67,9 @@ export const syncRate: Scenario = {
     })
     const afterMs = await phase(() => wait(stage, 3, 10))
     await load.stop()
-    stage.judgeHistory(client.operations)
+    stage.checkHistory(client.operations)
     const rate = Math.round(bytes / mebibyte / seconds)
-    await stage.judgeHoldings(fleet, keys.length + used.length)
+    await stage.checkCopies(fleet, keys.length + used.length)
     stage.check('entries are rebalanced at 80 MiB/s or more', rate >= syncRateMin, {
       mebibytesPerSecond: rate,
       seconds,

@@ -7,7 +7,7 @@ import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { wait } from './play.ts'
+import { wait } from './steps.ts'
 
 const size = 3
 const callers = 200
@@ -23,9 +23,9 @@ export const counter: Scenario = {
     const clients = [byStream, byPost]
     await countOnce(stage, fleet, byStream)
 
-    const tally = new Tally(clients)
+    const incrementers = new Incrementers(clients)
     try {
-      stage.figure('perSecondAtFirst', await tally.perSecond(stage))
+      stage.record('perSecondAtFirst', await incrementers.perSecond(stage))
       const victim = fleet.nodes.findIndex((node) => node?.name === byStream.ownerOf(key))
       await fleet.kill(victim)
       await fleet.settle()
@@ -38,17 +38,17 @@ export const counter: Scenario = {
         fleet.spawn(index)
         await fleet.settle()
       }
-      stage.figure('perSecondAtLast', await tally.perSecond(stage))
+      stage.record('perSecondAtLast', await incrementers.perSecond(stage))
     } finally {
-      await tally.stop()
+      await incrementers.stop()
     }
 
-    const { heard, failures, slowestMs } = tally
+    const { returned: heard, failures, slowestMs } = incrementers
     const value = await byStream.get(key)
     const wrongAt = Float64Array.from(heard)
       .sort()
       .findIndex((number, at) => number !== at + 1)
-    stage.figure('slowestMs', Math.round(slowestMs))
+    stage.record('slowestMs', Math.round(slowestMs))
     stage.check('no increment fails', failures.size === 0, Object.fromEntries(failures))
     stage.check('the counter equals the number of increments', value === heard.length, {
       value,
@@ -68,8 +68,8 @@ async function countOnce(stage: Stage, fleet: Fleet, client: Ringhold): Promise<
 }
 
 /** Runs the concurrent callers and records the values that their increments return. */
-class Tally {
-  readonly heard: number[] = []
+class Incrementers {
+  readonly returned: number[] = []
   /** Number of failed increments by error code. */
   readonly failures = new Map<string, number>()
   slowestMs = 0
@@ -81,10 +81,10 @@ class Tally {
   }
 
   async perSecond(stage: Stage): Promise<number> {
-    const [before, since] = [this.heard.length, performance.now()]
-    await until(() => this.heard.length >= before + 10 * callers, 'the callers make progress')
+    const [before, since] = [this.returned.length, performance.now()]
+    await until(() => this.returned.length >= before + 10 * callers, 'the callers make progress')
     await wait(stage, 0, 15)
-    return Math.round((1_000 * (this.heard.length - before)) / (performance.now() - since))
+    return Math.round((1_000 * (this.returned.length - before)) / (performance.now() - since))
   }
 
   async stop(): Promise<void> {
@@ -101,7 +101,7 @@ class Tally {
       while (!this.#isOver) {
         const since = performance.now()
         const { value } = await client.increment(key)
-        this.heard.push(Number(value))
+        this.returned.push(Number(value))
         this.slowestMs = Math.max(this.slowestMs, performance.now() - since)
       }
     } catch (error) {

@@ -5,10 +5,10 @@ import { getAt, setAt } from '../direct.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Operation } from '../operation.ts'
 import type { Scenario } from '../scenario.ts'
-import { keysOf, sizeOf, traffic, wait } from './play.ts'
+import { keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 2_000
-const probesAtOnce = 8
+const probeConcurrency = 8
 const probeForMs = { short: 2_000, long: 4_000 }
 const deadWithinMs = 60_000
 
@@ -38,12 +38,12 @@ export const freeze: Scenario = {
     await wait(stage, 1, 20)
     const loaded = await stop()
     const operations = [...filled, ...answered, ...loaded]
-    stage.figure('answeredByTheWoken', answered.filter(({ result }) => result === 'done').length)
-    stage.figure('settledMs', Math.round(backMs))
-    stage.figure('failed', loaded.filter(({ result }) => result !== 'done').length)
-    stage.judgeHistory(operations)
-    await stage.judgeEnd(fleet, keys, operations)
-    await stage.judgeHoldings(fleet, entries)
+    stage.record('answeredByTheWoken', answered.filter(({ result }) => result === 'done').length)
+    stage.record('settledMs', Math.round(backMs))
+    stage.record('failed', loaded.filter(({ result }) => result !== 'done').length)
+    stage.checkHistory(operations)
+    await stage.checkFinalState(fleet, keys, operations)
+    await stage.checkCopies(fleet, entries)
   },
 }
 
@@ -62,13 +62,13 @@ async function probe(url: string, keys: readonly string[], forMs: number): Promi
   const operations: Operation[] = []
   const work = async (worker: number) => {
     for (let count = 0; performance.now() < end; count++) {
-      const key = keys[(worker + count * probesAtOnce) % keys.length] as string
+      const key = keys[(worker + count * probeConcurrency) % keys.length] as string
       const isRead = (worker + count) % 2 === 0
       const operation = await (isRead ? getAt(url, key) : setAt(url, key, `${key} probe:${worker}:${count}`))
       if (operation !== undefined) operations.push(operation)
       await pause(5)
     }
   }
-  await Promise.all(Array.from({ length: probesAtOnce }, (_, worker) => work(worker)))
+  await Promise.all(Array.from({ length: probeConcurrency }, (_, worker) => work(worker)))
   return operations
 }

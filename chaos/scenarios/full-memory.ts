@@ -4,7 +4,7 @@
  */
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
-import { keysOf, wait } from './play.ts'
+import { keysOf, wait } from './steps.ts'
 
 const valueChars = 1_000
 const writesPerSecond = 2_000

@@ -1,6 +1,6 @@
 /** Node crash scenarios: one node under load, every node in sequence, and two nodes at once. */
 import type { Scenario } from '../scenario.ts'
-import { judgeFailures, keysOf, sizeOf, traffic, wait } from './play.ts'
+import { checkFailures, keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 5_000
 const repairWithinMs = 30_000
@@ -16,9 +16,9 @@ export const killOne: Scenario = {
     const filled = await stage.fill(filler, keys)
     // A replica that has just started may respond late. The write then reports one copy, and the second copy follows
     // asynchronously.
-    stage.figure('acknowledgedWithOne', filled.filter(({ copies }) => copies !== 2).length)
+    stage.record('acknowledgedWithOne', filled.filter(({ copies }) => copies !== 2).length)
     await fleet.settle(repairWithinMs)
-    await stage.judgeHoldings(fleet, entries)
+    await stage.checkCopies(fleet, entries)
     const { stop } = await traffic(stage, fleet, { keys })
     await wait(stage, 2, 60)
     const faultMs = performance.now()
@@ -27,13 +27,13 @@ export const killOne: Scenario = {
     stage.check('every key has two copies again within 30 s', repairedMs <= repairWithinMs, {
       ms: Math.round(repairedMs),
     })
-    stage.figure('repairedMs', Math.round(repairedMs))
+    stage.record('repairedMs', Math.round(repairedMs))
     await wait(stage, 2, 60)
     const operations = [...filled, ...(await stop())]
-    judgeFailures(stage, operations, { faultMs, graceMs })
-    stage.judgeHistory(operations)
-    await stage.judgeEnd(fleet, keys, operations)
-    await stage.judgeHoldings(fleet, entries)
+    checkFailures(stage, operations, { faultMs, graceMs })
+    stage.checkHistory(operations)
+    await stage.checkFinalState(fleet, keys, operations)
+    await stage.checkCopies(fleet, entries)
   },
 }
 
@@ -50,13 +50,13 @@ export const killEach: Scenario = {
     for (let index = 0; index < size; index++) {
       await fleet.kill(index)
       repairs.push(Math.round(await fleet.settle(repairWithinMs)))
-      await stage.judgeHoldings(fleet, entries)
+      await stage.checkCopies(fleet, entries)
       fleet.spawn(index)
       await fleet.settle(repairWithinMs)
-      await stage.judgeHoldings(fleet, entries)
+      await stage.checkCopies(fleet, entries)
     }
-    stage.figure('repairedMs', repairs)
-    await stage.judgeEnd(fleet, keys, filled)
+    stage.record('repairedMs', repairs)
+    await stage.checkFinalState(fleet, keys, filled)
   },
 }
 
@@ -69,14 +69,14 @@ export const killTwoOfThree: Scenario = {
     const keys = keysOf(count)
     const filler = await stage.client(fleet.urls)
     const filled = await stage.fill(filler, keys)
-    await stage.judgeHoldings(fleet, count)
+    await stage.checkCopies(fleet, count)
     await Promise.all([fleet.kill(1), fleet.kill(3)])
-    stage.figure('survivorsAgreeMs', Math.round(await fleet.agree()))
-    await stage.judgeEnd(fleet, keys, filled)
+    stage.record('survivorsAgreeMs', Math.round(await fleet.agree()))
+    await stage.checkFinalState(fleet, keys, filled)
     fleet.spawn(1)
     fleet.spawn(3)
-    stage.figure('backMs', Math.round(await fleet.settle(60_000)))
-    await stage.judgeHoldings(fleet, count)
-    await stage.judgeEnd(fleet, keys, filled)
+    stage.record('backMs', Math.round(await fleet.settle(60_000)))
+    await stage.checkCopies(fleet, count)
+    await stage.checkFinalState(fleet, keys, filled)
   },
 }

@@ -1,6 +1,6 @@
 /** Checks that packet loss between nodes causes neither false failure detection nor data loss. */
 import type { Scenario } from '../scenario.ts'
-import { keysOf, sizeOf, traffic, wait } from './play.ts'
+import { keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 2_000
 const share = 0.1
@@ -18,18 +18,18 @@ export const loss: Scenario = {
     const filled = await stage.fill(filler, keys)
     const before = await deathsOf(fleet.reports())
     const { stop } = await traffic(stage, fleet, { keys, perSecond: stage.isLong ? 1_500 : 500 })
-    await network.lose(share)
+    await network.dropPackets(share)
     await wait(stage, 8, 300)
     await network.heal()
     await wait(stage, 1, 20)
     const operations = [...filled, ...(await stop())]
     const deaths = (await deathsOf(fleet.reports())) - before
     stage.check('no healthy node is declared dead', deaths === 0, { deaths })
-    stage.figure('failed', operations.filter(({ result }) => result !== 'done').length)
-    stage.judgeHistory(operations)
+    stage.record('failed', operations.filter(({ result }) => result !== 'done').length)
+    stage.checkHistory(operations)
     await fleet.settle()
-    await stage.judgeEnd(fleet, keys, operations)
-    await stage.judgeHoldings(fleet, entries)
+    await stage.checkFinalState(fleet, keys, operations)
+    await stage.checkCopies(fleet, entries)
   },
 }
 

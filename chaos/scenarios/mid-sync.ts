@@ -5,7 +5,7 @@ import type { Fleet, Report } from '../fleet.ts'
 import type { Operation } from '../operation.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf, sizeOf } from './play.ts'
+import { keysOf, sizeOf } from './steps.ts'
 
 const valueChars = 1_000
 const finishWithinMs = 60_000
@@ -23,7 +23,7 @@ export const killMidSync: Scenario = {
       const filler = await stage.client(fleet.urls)
       const filled = await stage.fill(filler, keys, 'x'.repeat(valueChars))
       for (const [at, victim] of victims.entries()) {
-        const index = await playKill(stage, { fleet, size, keys, filled, share, victim })
+        const index = await killDuringSync(stage, { fleet, size, keys, filled, share, victim })
         if (at < victims.length - 1) await restore(fleet, size, index)
       }
       await fleet.end()
@@ -42,7 +42,7 @@ interface Kill {
 }
 
 /** Adds a node, kills the victim during the sync and checks the result. Returns the index of the killed node. */
-async function playKill(stage: Stage, { fleet, size, keys, filled, share, victim }: Kill): Promise<number> {
+async function killDuringSync(stage: Stage, { fleet, size, keys, filled, share, victim }: Kill): Promise<number> {
   const target = fleet.spawn(size)
   const seen = await entriesAt(target, ((keys.length * fleet.copies) / (size + 1)) * share)
   const index = { target: size, source: 0, 'second source': size - 1 }[victim]
@@ -52,8 +52,8 @@ async function playKill(stage: Stage, { fleet, size, keys, filled, share, victim
     ms,
     entriesThen: seen,
   })
-  await stage.judgeEnd(fleet, keys, filled)
-  await stage.judgeHoldings(fleet, keys.length)
+  await stage.checkFinalState(fleet, keys, filled)
+  await stage.checkCopies(fleet, keys.length)
   return index
 }
 

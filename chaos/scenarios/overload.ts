@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Fleet } from '../fleet.ts'
 import { RestLoad } from '../rest-load.ts'
 import type { Scenario } from '../scenario.ts'
-import { keysOf } from './play.ts'
+import { keysOf } from './steps.ts'
 
 const coreShare = 1 / 3
 const times = 3
@@ -13,7 +13,7 @@ const normalAfterS = 5
 /** Matches the probe timeout in deploy/kubernetes. */
 const probeTimeoutMs = 3_000
 /** Enough concurrent requests to keep every node busy. */
-const underWay = 48
+const concurrency = 48
 
 export const overload: Scenario = {
   name: 'overload',
@@ -25,13 +25,13 @@ export const overload: Scenario = {
     await stage.fill(await stage.client(fleet.urls), keys)
     const load = new RestLoad(fleet.urls, keys)
     // Warm up first, so that capacity is measured on JIT-compiled code.
-    await load.saturate(underWay, measureS)
+    await load.saturate(concurrency, measureS)
     const limit = stage.limit(fleet, coreShare)
-    const capacity = Math.round((await load.saturate(underWay, measureS)).served / measureS)
+    const capacity = Math.round((await load.saturate(concurrency, measureS)).served / measureS)
 
     const usedMs = limit.usedMs
     const [during, probes] = await Promise.all([load.offer(times * capacity, overloadS), probe(fleet, overloadS)])
-    stage.figure('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
+    stage.record('coresOfNodes', Math.round((limit.usedMs - usedMs) / overloadS) / 1_000)
     await load.offer(capacity / 3, normalAfterS)
     const after = await (await load.offer(capacity / 3, normalAfterS)).tally
     await limit.lift()

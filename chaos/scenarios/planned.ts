@@ -4,7 +4,7 @@ import { readThroughAnyNode } from '../any-node.ts'
 import type { Fleet } from '../fleet.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { judgeFailures, keysOf, sizeOf, traffic, wait } from './play.ts'
+import { checkFailures, keysOf, sizeOf, traffic, wait } from './steps.ts'
 
 const entries = 5_000
 const movedMax = 1.05
@@ -36,17 +36,17 @@ export const join: Scenario = {
     isOver = true
     await reading
     stage.check('all 5,000 keys stay readable through any node', rounds.least === entries, rounds)
-    stage.figure('settledMs', Math.round(settledMs))
-    await judgeMoves(stage, fleet, { keys, before })
-    await stage.judgeHoldings(fleet, entries)
-    await stage.judgeEnd(fleet, keys, filled)
+    stage.record('settledMs', Math.round(settledMs))
+    await checkMoves(stage, fleet, { keys, before })
+    await stage.checkCopies(fleet, entries)
+    await stage.checkFinalState(fleet, keys, filled)
   },
 }
 
 /**
  * Compares the number of entries that the nodes pulled with the necessary minimum, which is one per key and new owner.
  */
-async function judgeMoves(
+async function checkMoves(
   stage: Stage,
   fleet: Fleet,
   { keys, before }: { readonly keys: readonly string[]; readonly before: Topology },
@@ -97,10 +97,10 @@ export const rollingRestart: Scenario = {
     }
     await wait(stage, 1, 10)
     const operations = [...filled, ...(await stop())]
-    stage.figure('nodes', nodes)
-    judgeFailures(stage, operations)
-    stage.judgeHistory(operations)
-    await stage.judgeEnd(fleet, keys, operations)
-    await stage.judgeHoldings(fleet, entries)
+    stage.record('nodes', nodes)
+    checkFailures(stage, operations)
+    stage.checkHistory(operations)
+    await stage.checkFinalState(fleet, keys, operations)
+    await stage.checkCopies(fleet, entries)
   },
 }

@@ -8,14 +8,14 @@ import type { Network } from '../network.ts'
 import type { Client, Operation } from '../operation.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import { keysOf, wait } from './play.ts'
+import { keysOf, wait } from './steps.ts'
 
 const sides = [
   [0, 1],
   [2, 3, 4],
 ] as const
 const ringWithinMs = 15_000
-const apartWithinMs = 60_000
+const partitionedWithinMs = 60_000
 const settledWithinMs = 30_000
 
 export const split: Scenario = {
@@ -34,7 +34,7 @@ export const split: Scenario = {
     const history = [...(await stage.fill(filler, keys))]
 
     await network.cut(sides[0], sides[1])
-    await apart(fleet)
+    await waitForPartition(fleet)
     await wait(stage, 0, 10)
     const clients = await Promise.all(sides.map((side) => clientOf(stage, { fleet, network, side })))
     for (let round = 0; round < 2; round++) {
@@ -61,21 +61,24 @@ export const split: Scenario = {
     stage.check('the fleet converges within 30 s after the partition heals', settledMs <= settledWithinMs, {
       ms: Math.round(settledMs),
     })
-    await stage.judgeEnd(fleet, keys, history)
-    await stage.judgeHoldings(fleet, both.length + untouched.length)
+    await stage.checkFinalState(fleet, keys, history)
+    await stage.checkCopies(fleet, both.length + untouched.length)
   },
 }
 
 /** Waits until each side of the partition has formed its own ring and claimed all tokens. */
-async function apart(fleet: Fleet): Promise<void> {
-  const isApart = async () => {
+async function waitForPartition(fleet: Fleet): Promise<void> {
+  const isPartitioned = async () => {
     const rings = (await fleet.topologies()).map(
       ({ members }) => members.filter(({ status }) => status === 'alive').length,
     )
     if (!sides.every((side) => side.every((index) => rings[index] === side.length))) return false
     return (await fleet.reports()).every(({ copies }) => copies.tokens.claiming === 0)
   }
-  await until(isApart, 'each side has its own ring and serves requests', { withinMs: apartWithinMs, everyMs: 25 })
+  await until(isPartitioned, 'each side has its own ring and serves requests', {
+    withinMs: partitionedWithinMs,
+    everyMs: 25,
+  })
 }
 
 /**
@@ -87,7 +90,7 @@ function clientOf(
 ): Promise<Client> {
   const names = side.map((index) => fleet.node(index).name)
   const addressMap = ({ name }: { readonly name: string }) =>
-    names.includes(name) ? undefined : `http://${network.nowhere}:7001`
+    names.includes(name) ? undefined : `http://${network.unusedAddress}:7001`
   return stage.client(
     side.map((index) => fleet.node(index).url),
     { addressMap },

@@ -1,7 +1,7 @@
 /** Samples the resident memory (RSS) and the CPU time of the nodes. It needs /proc, and takes no samples without. */
 import { readFile } from 'node:fs/promises'
 import type { NodeProcess } from '#support/node-process.js'
-import { tickMs, ticksOf } from '../core-shares.ts'
+import { tickMs, ticksOf } from '../cpu-sampler.ts'
 
 export interface Sample {
   readonly atMs: number

@@ -164,7 +164,7 @@ export class SoakRun {
     for (;;) {
       await this.#pause(crashPollMs)
       if (interruption.aborted) throw new Error('the run was interrupted')
-      if (this.#fleet.surprises.length > 0) throw new Error('a node crashed')
+      if (this.#fleet.unexpectedExits.length > 0) throw new Error('a node crashed')
       const elapsedMs = performance.now() - last.atMs
       if (elapsedMs < progressEveryMs) continue
       const completed = new Map(this.#load?.pacer.completed)
@@ -203,7 +203,7 @@ export class SoakRun {
     const result = this.#result
     this.#ended.abort()
     this.#resources.stop()
-    result.crashes = this.#fleet.surprises.length
+    result.crashes = this.#fleet.unexpectedExits.length
     result.findings.close()
     const stopped = this.#stopLoad()
     for (const client of this.#clients) client.destroy()

@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import type { Operation } from '#chaos/operation.js'
 import { perSecond } from '#chaos/per-second.js'
-import { checkRegisters, countOffences, type Offence } from '#chaos/register-checker.js'
+import { checkRegisters, countViolations, type ViolationKind } from '#chaos/register-checker.js'
 import { checkSet } from '#chaos/set-checker.js'
 
 type Row = [
@@ -17,7 +17,7 @@ function operation([kind, beganMs, endedMs, value, version]: Row, more: Partial<
   return { ...base, result: 'done', ...more }
 }
 
-const histories: readonly (readonly [why: string, rows: readonly Row[], offences: readonly Offence[]])[] = [
+const histories: readonly (readonly [why: string, rows: readonly Row[], offences: readonly ViolationKind[]])[] = [
   [
     'a read sees the last write',
     [
@@ -153,5 +153,5 @@ test('operations are grouped by their scheduled second, and latency includes the
     { second: 0, success: 2, miss: 0, wrong: 0, failed: 1, p99Ms: 1_800, othersCores: 0 },
     { second: 1, success: 0, miss: 1, wrong: 1, failed: 0, othersCores: 1 },
   ])
-  t.same(countOffences([]), { wrong: 0, stale: 0, 'false-miss': 0, overtaken: 0 })
+  t.same(countViolations([]), { wrong: 0, stale: 0, 'false-miss': 0, overtaken: 0 })
 })

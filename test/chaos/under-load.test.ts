@@ -1,3 +1,3 @@
-import { plays } from './plays.ts'
+import { testScenarios } from './scenario-tests.ts'
 
-plays('kill-one')
+testScenarios('kill-one')

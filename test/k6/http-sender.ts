@@ -5,12 +5,12 @@
 import { Agent, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
-import type { Answered, Asked } from './http.ts'
+import type { WorkerRequest, WorkerResponse } from './http.ts'
 
 const { port, isAnswered } = workerData as { readonly port: MessagePort; readonly isAnswered: Int32Array }
 const agent = new Agent({ keepAlive: true })
 
-port.on('message', async (asked: Asked) => {
+port.on('message', async (asked: WorkerRequest) => {
   port.postMessage(await answerTo(asked).catch((error) => ({ status: 0, headers: {}, body: String(error) })))
   Atomics.store(isAnswered, 0, 1)
   Atomics.notify(isAnswered, 0)
@@ -19,7 +19,7 @@ port.on('message', async (asked: Asked) => {
 parentPort?.postMessage('ready')
 
 /** Sends a request with its path unchanged. `fetch` would normalize a path such as `/keys/..`. */
-async function answerTo({ method, url, body, headers }: Asked): Promise<Answered> {
+async function answerTo({ method, url, body, headers }: WorkerRequest): Promise<WorkerResponse> {
   const [, host, port, path] = /^http:\/\/([^:/]+):(\d+)(.*)$/.exec(url) ?? []
   return new Promise((resolve, reject) => {
     const sent = request({ agent, host, port, path, method, headers }, async (reply) => {

@@ -3,14 +3,14 @@ import { once } from 'node:events'
 import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { Rate, Trend } from './metrics.ts'
 
-export interface Asked {
+export interface WorkerRequest {
   readonly method: string
   readonly url: string
   readonly body: string | null
   readonly headers: Readonly<Record<string, string>>
 }
 
-export interface Answered {
+export interface WorkerResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: string
@@ -40,9 +40,9 @@ function request(method: string, url: string, body: string | null = null, params
   const { headers = {}, tags = {}, responseType } = params
   const begun = performance.now()
   Atomics.store(isAnswered, 0, 0)
-  port.postMessage({ method, url, body, headers } satisfies Asked)
+  port.postMessage({ method, url, body, headers } satisfies WorkerRequest)
   Atomics.wait(isAnswered, 0, 0)
-  const answered = receiveMessageOnPort(port)?.message as Answered
+  const answered = receiveMessageOnPort(port)?.message as WorkerResponse
   const timings = { duration: performance.now() - begun }
   failed.add(!expected(answered.status), tags)
   duration.add(timings.duration, tags)

@@ -1,3 +1,3 @@
-import { plays } from '../chaos/plays.ts'
+import { testScenarios } from '../chaos/scenario-tests.ts'
 
-plays('counter', 'clear-through-split')
+testScenarios('counter', 'clear-through-split')

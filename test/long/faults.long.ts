@@ -1,6 +1,6 @@
-import { playsTwoAtOnce } from '../chaos/plays.ts'
+import { testScenariosInPairs } from '../chaos/scenario-tests.ts'
 
-playsTwoAtOnce(
+testScenariosInPairs(
   'kill-each',
   'split',
   'kill-mid-sync',

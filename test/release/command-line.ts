@@ -25,25 +25,25 @@ export class CommandLine {
   }
 
   /** Runs a command and resolves with its stdout. Throws if it prints nothing. */
-  async say(...words: readonly string[]): Promise<string> {
+  async run(...words: readonly string[]): Promise<string> {
     const [stdout, stderr] = [new PassThrough(), new PassThrough()]
-    const texts = Promise.all([text(stdout), text(stderr)])
+    const outputs = Promise.all([text(stdout), text(stderr)])
     await this.#run(words, { stdout, stderr }, this.#env)
     stdout.end()
     stderr.end()
-    const [said, complaint] = await texts
-    if (said === '') throw new Error(`ringhold ${words.join(' ')} printed nothing to stdout: ${complaint}`)
-    return said
+    const [output, errorOutput] = await outputs
+    if (output === '') throw new Error(`ringhold ${words.join(' ')} printed nothing to stdout: ${errorOutput}`)
+    return output
   }
 
   /** Returns each command's arguments and options, parsed from its `--help` output. */
   async flags(): Promise<Record<string, readonly string[]>> {
-    const help = await this.say('--help')
+    const help = await this.run('--help')
     const commands = [...sectionsOf(help)]
       .filter(([title]) => ['Local fleet', 'Fleet', 'Keys'].includes(title))
       .flatMap(([, lines]) => lines.map((line) => line.split(' ')[0] as string))
     const flags: Record<string, readonly string[]> = { ringhold: flagsOf(help) }
-    for (const command of commands.sort()) flags[command] = flagsOf(await this.say(command, '--help'))
+    for (const command of commands.sort()) flags[command] = flagsOf(await this.run(command, '--help'))
     return flags
   }
 }

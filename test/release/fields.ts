@@ -21,7 +21,7 @@ export function fieldsOf(document: unknown): string[] {
  * Describes each incompatible change from `released` to `today`. Every array item and object field must still exist,
  * and other values must be equal. A released value of `null` matches anything, and additions are always allowed.
  */
-export function lacksOf(released: unknown, today: unknown, path = ''): string[] {
+export function breakingChanges(released: unknown, today: unknown, path = ''): string[] {
   if (released === null) return []
   if (today === undefined) return [`${path} is gone`]
   if (Array.isArray(released)) {
@@ -30,7 +30,7 @@ export function lacksOf(released: unknown, today: unknown, path = ''): string[] 
   }
   if (typeof released === 'object') {
     const fields = today as Record<string, unknown>
-    return Object.entries(released).flatMap(([name, value]) => lacksOf(value, fields[name], `${path}/${name}`))
+    return Object.entries(released).flatMap(([name, value]) => breakingChanges(value, fields[name], `${path}/${name}`))
   }
   return released === today ? [] : [`${path} is ${today} and was ${released}`]
 }

@@ -10,7 +10,7 @@ const packages = ['sdk', 'services/cache-node']
  * Entry points whose type members are public API, and whether that covers all class members or only the documented
  * ones. The other entry points are shared between Ringhold's own packages, so only their export names are recorded.
  */
-const written = new Map([
+const publicEntries = new Map([
   ['@ringhold/sdk', 'all'],
   ['@ringhold/sdk/ring', 'all'],
   ['@ringhold/cache-node', 'documented'],
@@ -66,12 +66,12 @@ async function entryOf(program: ts.Program, specifier: string, declarations: str
   const source = program.getSourceFile(declarations)
   const module = source && checker.getSymbolAtLocation(source)
   const symbols = module === undefined ? [] : checker.getExportsOfModule(module)
-  const who = written.get(specifier)
+  const coverage = publicEntries.get(specifier)
   const types: Record<string, readonly string[]> = {}
   for (const exported of symbols.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported
     if ((symbol.flags & ts.SymbolFlags.Type) !== 0)
-      types[exported.name] = who ? offersOf(checker, symbol, who === 'documented') : []
+      types[exported.name] = coverage ? publicMembersOf(checker, symbol, coverage === 'documented') : []
   }
   // An entry point without exports is an executable, so importing it would start it.
   if (symbols.length === 0) return { values: [], types }
@@ -80,20 +80,20 @@ async function entryOf(program: ts.Program, specifier: string, declarations: str
 }
 
 /** Returns a type's public methods, properties and string literals. */
-function offersOf(checker: ts.TypeChecker, symbol: ts.Symbol, isDocumentedOnly: boolean): string[] {
+function publicMembersOf(checker: ts.TypeChecker, symbol: ts.Symbol, isDocumentedOnly: boolean): string[] {
   const type = checker.getDeclaredTypeOfSymbol(symbol)
   const isClass = (symbol.flags & ts.SymbolFlags.Class) !== 0
-  const isOffer = (property: ts.Symbol) =>
+  const isListed = (property: ts.Symbol) =>
     isPublic(property) && !(isClass && isDocumentedOnly && property.getDocumentationComment(checker).length === 0)
-  const offers: string[] = []
+  const members: string[] = []
   for (const part of type.isUnion() ? type.types : [type]) {
-    if (part.isStringLiteral()) offers.push(`'${part.value}'`)
+    if (part.isStringLiteral()) members.push(`'${part.value}'`)
     else if ((part.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) !== 0) {
-      offers.push(...part.getProperties().filter(isOffer).map(nameOf))
+      members.push(...part.getProperties().filter(isListed).map(nameOf))
     }
   }
-  const statics = isClass ? checker.getTypeOfSymbol(symbol).getProperties().filter(isOffer) : []
-  return [...new Set([...offers, ...statics.map((property) => `static ${nameOf(property)}`)])].sort()
+  const statics = isClass ? checker.getTypeOfSymbol(symbol).getProperties().filter(isListed) : []
+  return [...new Set([...members, ...statics.map((property) => `static ${nameOf(property)}`)])].sort()
 }
 
 /**

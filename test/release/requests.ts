@@ -9,7 +9,7 @@ import type { Explanation } from '@ringhold/cache-node'
 import { framesContentType, type Topology, upgradeProtocol } from '@ringhold/sdk/protocol'
 import { fieldsOf } from './fields.ts'
 
-interface Ask {
+interface SampleRequest {
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
   /** Sends the request to a node that does not own the key. */
@@ -27,7 +27,7 @@ const key = '/v1/caches/default/keys/greeting'
 const plain = { 'content-type': 'text/plain' }
 
 /** The order matters, because each request depends on the state left by the previous ones. */
-const asks: readonly [request: string, ask?: Ask][] = [
+const sampleRequests: readonly [request: string, ask?: SampleRequest][] = [
   [`PUT ${key}`, { headers: { ...plain, 'ttl-ms': '600000', 'if-none-match': '*' }, body: 'hello' }],
   [`GET ${key}`],
   [`HEAD ${key}`],
@@ -61,7 +61,7 @@ const asks: readonly [request: string, ask?: Ask][] = [
 ]
 
 /** Transport-level headers, which Node.js and proxies control and which are not part of the API. */
-const ofConnection = new Set(['connection', 'content-length', 'date', 'keep-alive', 'transfer-encoding'])
+const transportHeaders = new Set(['connection', 'content-length', 'date', 'keep-alive', 'transfer-encoding'])
 
 /** Sends all sample requests to a fleet and returns the responses, keyed by a description of the request. */
 export async function answersOf(url: string): Promise<Record<string, Answer>> {
@@ -70,7 +70,7 @@ export async function answersOf(url: string): Promise<Record<string, Answer>> {
   const [owner, other] = [owners[0], members.find(({ name }) => !owners.some((one) => one.name === name))]
   if (owner === undefined || other === undefined) throw new Error('the fleet needs a node that does not own the key')
   const answers: Record<string, Answer> = {}
-  for (const [at, [line, ask = {}]] of asks.entries()) {
+  for (const [at, [line, ask = {}]] of sampleRequests.entries()) {
     const extras = Object.entries({ ...ask.headers, ...(ask.elsewhere && { at: 'no owner' }) })
     const title = [`${at + 1}. ${line}`, ...extras.map((extra) => extra.join(': '))].join(' · ')
     answers[title] = await answerTo(ask.elsewhere ? other.url : owner.url, line, ask)
@@ -78,7 +78,7 @@ export async function answersOf(url: string): Promise<Record<string, Answer>> {
   return answers
 }
 
-async function answerTo(base: string, line: string, { headers = {}, body }: Ask): Promise<Answer> {
+async function answerTo(base: string, line: string, { headers = {}, body }: SampleRequest): Promise<Answer> {
   const [method, path] = line.split(' ') as [string, string]
   const asked = request(`${base}${path}`, { method, headers, agent: false })
   asked.end(body)
@@ -96,7 +96,7 @@ async function answerTo(base: string, line: string, { headers = {}, body }: Ask)
 
 function namesOf(headers: IncomingHttpHeaders): string[] {
   return Object.keys(headers)
-    .filter((name) => !ofConnection.has(name))
+    .filter((name) => !transportHeaders.has(name))
     .sort()
 }
 

@@ -91,7 +91,7 @@ const commandLines = [
 async function documentsOf(line: CommandLine): Promise<Record<string, readonly string[]>> {
   const documents: Record<string, readonly string[]> = {}
   for (const words of commandLines) {
-    documents[words] = fieldsOf(JSON.parse(await line.say(...words.split(' '), '--json')))
+    documents[words] = fieldsOf(JSON.parse(await line.run(...words.split(' '), '--json')))
   }
   return documents
 }

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import { Ring, tokenCount } from '#sdk/ring/index.js'
-import { namesBy, randomSchemes, usualSchemes } from './names.ts'
+import { commonSchemes, namesBy, randomSchemes } from './names.ts'
 
 const ringOf = (names: readonly string[]): Ring => new Ring({ members: names.map((name) => ({ name })), seed: 7 })
 
@@ -26,7 +26,7 @@ const bars = [
 ]
 
 const kinds = [
-  { kind: 'usual', schemes: usualSchemes },
+  { kind: 'usual', schemes: commonSchemes },
   { kind: 'random', schemes: randomSchemes },
 ]
 

@@ -1,5 +1,5 @@
 /** Common naming schemes for nodes. A constant in the ring's scores.ts was tuned with schemes like these. */
-export const usualSchemes: readonly ((index: number) => string)[] = [
+export const commonSchemes: readonly ((index: number) => string)[] = [
   (index) => `node-${index}`,
   (index) => `node-${index - 1}`,
   (index) => `node${index}`,
@@ -29,7 +29,7 @@ export const randomSchemes: readonly ((index: number) => string)[] = Array.from(
 )
 
 /** All naming schemes. Balance and token movement depend only on member names, so the tests cover many schemes. */
-export const nameSchemes = [...usualSchemes, ...randomSchemes]
+export const nameSchemes = [...commonSchemes, ...randomSchemes]
 
 /** Returns the first `count` names of a scheme. */
 export function namesBy(scheme: (index: number) => string, count: number): string[] {

@@ -47,8 +47,8 @@ function plain(value: object): object {
   return JSON.parse(JSON.stringify(value, copyOf))
 }
 
-function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
-  const sorted = [...new Set(places.map((place) => place % (bytes.length + 1)))].sort((a, b) => a - b)
+function split(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
+  const sorted = [...new Set(offsets.map((place) => place % (bytes.length + 1)))].sort((a, b) => a - b)
   return [0, ...sorted].map((from, index) => bytes.slice(from, sorted[index] ?? bytes.length))
 }
 
@@ -65,8 +65,8 @@ test('a stream decodes to the same frames however it is split into chunks', asyn
   holds(
     t,
     'the same frames',
-    fc.property(anyStream, fc.array(fc.nat(), { maxLength: 20 }), (bytes, places) => {
-      assert.deepEqual(framesIn(cut(bytes, places)), framesIn([bytes]))
+    fc.property(anyStream, fc.array(fc.nat(), { maxLength: 20 }), (bytes, offsets) => {
+      assert.deepEqual(framesIn(split(bytes, offsets)), framesIn([bytes]))
     }),
   )
   const writer = new FrameWriter()
@@ -103,11 +103,11 @@ test('arbitrary bytes are either decoded or rejected with the configured error c
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => refusedOrRead([bytes])),
   )
   // Use a valid length prefix, so that the reader goes on to parse the body.
-  const anyBody = fc.tuple(fc.integer({ min: 0, max: 40 }), fc.uint8Array({ minLength: 6, maxLength: 200 }))
+  const anyPayload = fc.tuple(fc.integer({ min: 0, max: 40 }), fc.uint8Array({ minLength: 6, maxLength: 200 }))
   holds(
     t,
     'valid length',
-    fc.property(anyBody, ([type, rest]) => {
+    fc.property(anyPayload, ([type, rest]) => {
       const bytes = new Uint8Array(4 + rest.length)
       bytes[0] = rest.length
       bytes.set(rest, 4)

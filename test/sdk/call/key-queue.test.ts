@@ -2,28 +2,28 @@ import { test } from 'tap'
 import { KeyQueue, type QueuedCall, type WaitResult } from '#sdk/call/key-queue.js'
 
 /** Creates a per-key queue with numbered calls of the given types, and records what happens to each call. */
-function lineOf(...types: string[]) {
+function queueOf(...types: string[]) {
   const calls = types.map((type, number): QueuedCall => ({ number, command: { type } }))
   const seen = { alone: [] as number[], sent: [] as number[], ended: [] as number[], over: 0 }
-  const line = new KeyQueue<QueuedCall>(() => seen.over++)
+  const queue = new KeyQueue<QueuedCall>(() => seen.over++)
   const call = (number: number) => calls[number] as QueuedCall
   return {
     seen,
-    enter: (number: number) => line.enter(call(number)),
+    enter: (number: number) => queue.enter(call(number)),
     async wait(...numbers: number[]) {
       for (const number of numbers) {
-        line.enter(call(number))
-        void line.wait(call(number)).then((turn: WaitResult) => turn === 'sent' || seen[turn].push(number))
+        queue.enter(call(number))
+        void queue.wait(call(number)).then((turn: WaitResult) => turn === 'sent' || seen[turn].push(number))
       }
     },
     async leave(number: number, by?: 'coordinator' | 'replica') {
-      line.leave(call(number), by && { isDefault: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
+      queue.leave(call(number), by && { isDefault: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
     },
   }
 }
 
 test('one write goes first, and once it succeeds all queued calls are sent together in their original order', async (t) => {
-  const { seen, wait, leave } = lineOf('set', 'set', 'get', 'set')
+  const { seen, wait, leave } = queueOf('set', 'set', 'get', 'set')
   await wait(0, 3, 1, 2)
   t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 0 })
   await leave(0, 'coordinator')
@@ -32,7 +32,7 @@ test('one write goes first, and once it succeeds all queued calls are sent toget
 })
 
 test('a call that ends while queued releases no other call, and after a failure the next write goes first alone', async (t) => {
-  const { seen, wait, leave } = lineOf('set', 'set', 'get', 'set', 'set')
+  const { seen, wait, leave } = queueOf('set', 'set', 'get', 'set', 'set')
   await wait(0, 1, 2, 3, 4)
   await leave(1)
   t.strictSame(seen, { alone: [0], sent: [], ended: [1], over: 0 })
@@ -41,7 +41,7 @@ test('a call that ends while queued releases no other call, and after a failure 
 })
 
 test('later calls wait for the calls that were sent to a replica, even if those fail there', async (t) => {
-  const { seen, wait, leave } = lineOf('set', 'set', 'set', 'set')
+  const { seen, wait, leave } = queueOf('set', 'set', 'set', 'set')
   await wait(0, 1, 2)
   await leave(0, 'replica')
   await wait(3, 2)
@@ -51,7 +51,7 @@ test('later calls wait for the calls that were sent to a replica, even if those 
 })
 
 test('calls wait behind an earlier call that may still be retried', async (t) => {
-  const { seen, enter, wait } = lineOf('increment', 'set')
+  const { seen, enter, wait } = queueOf('increment', 'set')
   enter(0)
   await wait(1)
   t.strictSame(seen.alone, [])
@@ -61,7 +61,7 @@ test('calls wait behind an earlier call that may still be retried', async (t) =>
 
 test('a read or a lease request does not block the queue', async (t) => {
   for (const type of ['get', 'lease']) {
-    const { seen, wait } = lineOf(type)
+    const { seen, wait } = queueOf(type)
     await wait(0)
     t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 1 })
   }

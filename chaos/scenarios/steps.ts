@@ -45,7 +45,7 @@ export async function traffic(
 }
 
 /** Checks that every operation that started more than `graceMs` after the fault succeeded. */
-export function judgeFailures(
+export function checkFailures(
   stage: Stage,
   operations: readonly Operation[],
   { faultMs = 0, graceMs = 0 }: { readonly faultMs?: number; readonly graceMs?: number } = {},

@@ -4,38 +4,38 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { NodeProcess } from '#support/node-process.js'
-import { tickMs, ticksOf } from './core-shares.ts'
+import { tickMs, ticksOf } from './cpu-sampler.ts'
 
-const lookEveryMs = 10
+const pollMs = 10
 /** Unused CPU quota accumulates for at most this long. */
 const periodMs = 100
 
-export class CoreLimit {
+export class CpuLimit {
   /** Total CPU time of all the processes since they started. */
   usedMs = 0
   readonly #nodes: readonly NodeProcess[]
-  readonly #held: Promise<void>
+  readonly #enforcing: Promise<void>
   #isLifted = false
 
   constructor(nodes: readonly NodeProcess[], share: number) {
     this.#nodes = nodes
-    this.#held = this.#hold(share)
+    this.#enforcing = this.#enforce(share)
   }
 
   lift(): Promise<void> {
     this.#isLifted = true
-    return this.#held
+    return this.#enforcing
   }
 
-  async #hold(share: number): Promise<void> {
-    let [creditMs, lookedAt, isStopped] = [0, performance.now(), false]
+  async #enforce(share: number): Promise<void> {
+    let [creditMs, polledAt, isStopped] = [0, performance.now(), false]
     this.usedMs = await this.#used()
     while (!this.#isLifted) {
-      await pause(lookEveryMs)
+      await pause(pollMs)
       const [usedMs, now] = [await this.#used(), performance.now()]
-      creditMs = Math.min(creditMs + share * (now - lookedAt) - (usedMs - this.usedMs), share * periodMs)
+      creditMs = Math.min(creditMs + share * (now - polledAt) - (usedMs - this.usedMs), share * periodMs)
       this.usedMs = usedMs
-      lookedAt = now
+      polledAt = now
       const isInDebt = creditMs < 0
       if (isInDebt !== isStopped) this.#signal(isInDebt ? 'SIGSTOP' : 'SIGCONT')
       isStopped = isInDebt

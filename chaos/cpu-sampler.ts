@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 
-interface CoreShare {
+interface CpuSample {
   /** Time of the sample, in milliseconds on the monotonic clock. */
   readonly atMs: number
   /** CPU cores used since the previous sample by processes other than the nodes and the harness. */
@@ -21,8 +21,8 @@ export const tickMs = 10
  */
 const userField = 11
 
-export class CoreShares {
-  readonly #shares: CoreShare[] = []
+export class CpuSampler {
+  readonly #samples: CpuSample[] = []
   readonly #pids: () => readonly number[]
   readonly #ticks = new Map<number, number>()
   #busyMs: number | undefined
@@ -32,7 +32,7 @@ export class CoreShares {
   /** `pids` returns the process IDs of the fleet's nodes. */
   constructor(pids: () => readonly number[]) {
     this.#pids = pids
-    this.#timer = setInterval(() => void this.#count(), everyMs)
+    this.#timer = setInterval(() => void this.#sample(), everyMs)
     this.#timer.unref()
   }
 
@@ -42,19 +42,19 @@ export class CoreShares {
 
   /** Average number of cores used by unrelated processes, or undefined if there are no samples. */
   get othersMean(): number | undefined {
-    const { length } = this.#shares
-    return length === 0 ? undefined : rounded(this.#shares.reduce((sum, { others }) => sum + others, 0) / length)
+    const { length } = this.#samples
+    return length === 0 ? undefined : rounded(this.#samples.reduce((sum, { others }) => sum + others, 0) / length)
   }
 
   /**
    * Returns the peak number of cores used by unrelated processes in the interval, or undefined if there are no samples.
    */
   othersBetween(fromMs: number, toMs: number): number | undefined {
-    const within = this.#shares.filter(({ atMs }) => atMs > fromMs && atMs <= toMs + everyMs)
+    const within = this.#samples.filter(({ atMs }) => atMs > fromMs && atMs <= toMs + everyMs)
     return within.length === 0 ? undefined : Math.max(...within.map(({ others }) => others))
   }
 
-  async #count(): Promise<void> {
+  async #sample(): Promise<void> {
     const [busyMs, ownMs] = await Promise.all([busyTime(), this.#ownTime()])
     const now = performance.now()
     const [passedMs, before] = [now - this.#atMs, this.#busyMs]
@@ -63,7 +63,7 @@ export class CoreShares {
     if (busyMs === undefined || before === undefined || passedMs < everyMs / 2) return
     const all = Math.min((busyMs - before) / passedMs, availableParallelism())
     const own = Math.min(ownMs / passedMs, all)
-    this.#shares.push({ atMs: now, others: rounded(all - own) })
+    this.#samples.push({ atMs: now, others: rounded(all - own) })
   }
 
   /** Returns the CPU time in milliseconds that the nodes and the harness have used since the previous call. */

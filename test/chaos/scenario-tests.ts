@@ -9,26 +9,26 @@ import { scenarioOf } from '#chaos/scenarios/index.js'
 const timeoutMs = 600_000
 
 /** Registers the named scenarios as tests that run one at a time. */
-export function plays(...names: readonly string[]): void {
-  playAll(names, 1)
+export function testScenarios(...names: readonly string[]): void {
+  registerTests(names, 1)
 }
 
 /**
  * Registers the named scenarios as tests that run two at a time. Use it for scenarios that mostly wait and do not
  * measure latency.
  */
-export function playsTwoAtOnce(...names: readonly string[]): void {
-  playAll(names, 2)
+export function testScenariosInPairs(...names: readonly string[]): void {
+  registerTests(names, 2)
 }
 
 /**
  * Registers the scenarios as tests. Those that need a virtual network are skipped if this process cannot create one.
  */
-function playAll(names: readonly string[], atOnce: number): void {
+function registerTests(names: readonly string[], concurrency: number): void {
   t.setTimeout(timeoutMs * names.length)
-  t.jobs = atOnce
+  t.jobs = concurrency
   for (const { name, title, needsNetwork = false, play } of names.map(scenarioOf)) {
-    test(`${name}: ${title}`, { timeout: timeoutMs, buffered: atOnce > 1 }, async (t) => {
+    test(`${name}: ${title}`, { timeout: timeoutMs, buffered: concurrency > 1 }, async (t) => {
       if (needsNetwork && !(await Network.isPossible())) {
         t.pass('skipped: requires root, ip and iptables')
         return
