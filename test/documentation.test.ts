@@ -11,12 +11,12 @@ const pages = [
   ...readdirSync(join(root, 'docs')).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
 ]
 
-/** textOf is a document without its code blocks. */
+/** Returns a document's text without its code blocks. */
 function textOf(page: string): string {
   return readFileSync(join(root, page), 'utf8').replace(/^```.*?^```/gms, '')
 }
 
-/** anchorsOf are the places of a page that a link can name, as GitHub makes them of its headings. */
+/** Returns the link anchors that GitHub generates from a page's headings. */
 function anchorsOf(page: string): string[] {
   const headings = [...textOf(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading.toLowerCase())
   return headings.map((heading) => heading.replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-'))
@@ -26,7 +26,7 @@ test('the tables of variables and errors and the CLI reference match the code', 
   await t.resolves(promisify(execFile)(process.execPath, ['scripts/docs-tables.js', '--check'], { cwd: root }))
 })
 
-test('every link between the documents leads somewhere', async (t) => {
+test('every link between documents has an existing target', async (t) => {
   for (const page of pages) {
     for (const [, link = ''] of textOf(page).matchAll(/\]\(((?!https?:)[^)]+)\)/g)) {
       const [path = '', anchor] = link.split('#')

@@ -1,10 +1,12 @@
 import fc from 'fast-check'
 import type { Test } from 'tap'
 
-/** What fails is made smaller for so long only: beyond, the file would be ended before it could say what failed. */
+/**
+ * The time limit for shrinking a counterexample. Without it, the test file could time out before reporting the failure.
+ */
 const shrinkMs = 60_000
 
-/** holds fails the test with the shrunk counterexample and its seed when the property does not hold in all of its runs. */
+/** Checks a fast-check property. If any run fails, it fails the test with the shrunk counterexample and its seed. */
 export function holds<T>(
   t: Test,
   name: string,
@@ -16,12 +18,12 @@ export function holds<T>(
   t.ok(!found.failed, found.failed ? reportOf(name, shrunk(property, found)) : `${name} (${runs} runs)`)
 }
 
-/** What went wrong comes first: a counterexample may be as long as a book. */
+/** Formats a failure with the error first, because the counterexample may be very long. */
 function reportOf<T>(name: string, found: fc.RunDetails<T>): string {
   return `${name}\n${String(found.errorInstance)}\n${fc.defaultReportMessage(found)}`
 }
 
-/** What fails only once cannot be made smaller, and is told as it was found. */
+/** Shrinks a counterexample. If the failure does not reproduce, it returns the original one. */
 function shrunk<T>(property: fc.IPropertyWithHooks<T>, found: fc.RunDetails<T>): fc.RunDetails<T> {
   const { seed, counterexamplePath } = found
   const path = counterexamplePath ?? ''

@@ -1,6 +1,6 @@
 /**
- * Pure code decides, shells act. This test reads the sources and proves that the pure folders know neither clock nor
- * chance nor the outside world, and that the ring, which k6 and browsers load as it is, imports nothing at all.
+ * Checks the sources of the pure core: these folders must not use clocks, randomness or I/O. The ring must also import
+ * nothing from outside its folder, because k6 and browsers load it unchanged.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
@@ -24,13 +24,13 @@ const pure = [
 ]
 const purePackages = /^@ringhold\/sdk\/(ring|protocol|membership)$/
 
-/** What tells the time, draws lots, waits or reaches out. */
+/** Globals that read the time, generate randomness, schedule work or perform I/O. */
 const impure = new Set([
   ...['Date', 'performance', 'process', 'require', 'globalThis', 'fetch', 'crypto', 'WebSocket', 'console'],
   ...['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'],
 ])
 
-/** What not every engine has, or computes to other bits. */
+/** APIs that some JavaScript runtimes lack, or whose results differ between runtimes. */
 const unportable = new Set(['Buffer', 'TextEncoder', 'TextDecoder', 'BigInt', 'URL', 'localeCompare', 'Intl'])
 const exactMath = new Set(['imul', 'ceil', 'floor', 'max', 'min', 'abs', 'trunc', 'clz32'])
 
@@ -39,7 +39,7 @@ interface Source {
   readonly text: string
 }
 
-/** offences lists what a pure source must not contain, as sentences. Comments and texts may say what they like. */
+/** Returns one message for each impurity in a source file. Comments and string literals are ignored. */
 function offences({ path, text }: Source): string[] {
   const found: string[] = []
   const file = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true)
@@ -61,7 +61,7 @@ function offences({ path, text }: Source): string[] {
   return found
 }
 
-/** What a thing of ours is called is no concern: `shelf.fetch`, or the method of that name. */
+/** Returns whether an identifier is only a property or method name, as in `store.fetch`, and therefore not a global. */
 function isNameOfOwn(name: ts.Identifier): boolean {
   const use = name.parent
   if (ts.isPropertyAccessExpression(use)) return use.name === name
@@ -70,13 +70,13 @@ function isNameOfOwn(name: ts.Identifier): boolean {
   )
 }
 
-/** Math may be used for its functions except random, not handed round. */
+/** Returns whether `Math` is used to access a member other than `random`. Passing `Math` around counts as impure. */
 function isUsedPurely(math: ts.Identifier): boolean {
   const use = math.parent
   return ts.isPropertyAccessExpression(use) && use.expression === math && use.name.text !== 'random'
 }
 
-/** portabilityOffences lists what would not run, or not give the same bits, in k6 and in browsers. */
+/** Returns one message for each construct that would fail or give different results in k6 or browsers. */
 function portabilityOffences({ path, text }: Source): string[] {
   const found: string[] = []
   const visit = (node: ts.Node): void => {
@@ -112,16 +112,16 @@ function sourcesIn(place: string): Source[] {
 for (const place of pure) {
   test(`${place} is pure`, async (t) => {
     const sources = sourcesIn(place)
-    t.ok(sources.length > 0, 'it is where this test looks for it')
+    t.ok(sources.length > 0, 'the sources were found')
     t.strictSame(sources.flatMap(offences), [])
   })
 }
 
-test('the ring imports nothing from outside its folder and uses whole-number arithmetic only', async (t) => {
+test('the ring imports nothing from outside its folder and uses only integer arithmetic', async (t) => {
   t.strictSame(sourcesIn(ring).flatMap(portabilityOffences), [])
 })
 
-test('the check sees each kind of offence, and no offence in comments, texts and pure imports', async (t) => {
+test('the check detects each kind of impurity, and ignores comments, strings and pure imports', async (t) => {
   const rows: [code: string, offence: string | undefined][] = [
     ['const now = Date.now()', 'mentions Date'],
     ['const now = performance.now()', 'mentions performance'],

@@ -1,6 +1,6 @@
 /**
- * Stopwatches on waking time: while this process stood still, since the machine was busy with something else, it could
- * not have been in time with anything. What is measured is how long it waited, not how fast it is.
+ * Timers for tests that run on a busy machine. They account for periods in which the test process was not scheduled, so
+ * assertions measure how long the code chose to wait and not how fast the machine is.
  */
 
 import { AwakeClock } from '@ringhold/sdk/membership'
@@ -8,7 +8,7 @@ import type { Test } from 'tap'
 
 const tickMs = 5
 
-/** stopwatch starts one; what it returns tells the milliseconds since then. */
+/** Starts a stopwatch. The returned function gives the elapsed milliseconds, excluding stalls of this process. */
 export function stopwatch(t: Test): () => number {
   const clock = new AwakeClock(performance.now(), 2 * tickMs)
   const start = clock.at(performance.now())
@@ -17,7 +17,9 @@ export function stopwatch(t: Test): () => number {
   return () => clock.at(performance.now()) - start
 }
 
-/** stillness starts a watch; what it returns tells the longest time, in milliseconds, for which this process has stood still since. */
+/**
+ * Starts watching for stalls of this process. The returned function gives the longest stall so far, in milliseconds.
+ */
 export function stillness(t: Test): () => number {
   let longest = 0
   let seenAt = performance.now()

@@ -1,4 +1,7 @@
-/** The tree tells how the code is built. This test reads it and keeps it so, as purity.test.ts does for what is pure. */
+/**
+ * Checks the structure of the source tree: there are no import cycles, and only tuning/ folders touch V8 flags or
+ * Node.js internals.
+ */
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -7,13 +10,13 @@ import ts from 'typescript'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const packages = ['sdk/src', 'services/cache-node/src', 'cli/src', 'chaos']
-/** Whose folders are layers. The others keep in their root what their folders share. */
+/** Packages whose folders must not import each other cyclically. The other packages keep shared code in their root. */
 const layered = new Set(['sdk/src', 'services/cache-node/src'])
 
-/** Folders of others, or that are made. */
+/** Third-party and generated folders, which are skipped. */
 const foreign = new Set(['node_modules', 'dist'])
 
-/** foldersBelow returns a folder and all in it, each with the names of its files. */
+/** Returns a folder and all its subfolders, each with its file names. */
 function foldersBelow(folder: string): [folder: string, files: string[]][] {
   const entries = readdirSync(folder, { withFileTypes: true }).filter(({ name }) => !name.startsWith('.'))
   const files = entries.filter((entry) => entry.isFile()).map(({ name }) => name)
@@ -36,7 +39,7 @@ function sourceOf(path: string, text: string): ts.SourceFile {
 
 type Graph = Map<string, Set<string>>
 
-/** importsOf is who imports whom when the program runs; what is only a type leaves nothing behind. */
+/** Returns the runtime import graph. Type-only imports are left out, because the compiler erases them. */
 function importsOf(sources: readonly ts.SourceFile[]): Graph {
   const graph: Graph = new Map()
   for (const source of sources) {
@@ -80,7 +83,7 @@ function foldersOf(files: Graph): Graph {
   return graph
 }
 
-/** circleIn returns one way that ends where it began; undefined: there is none. */
+/** Returns one cycle in the graph as a path, or undefined if there is none. */
 function circleIn(graph: Graph): string[] | undefined {
   const done = new Set<string>()
   const visit = (at: string, way: readonly string[]): string[] | undefined => {
@@ -100,10 +103,10 @@ function circleIn(graph: Graph): string[] | undefined {
   return undefined
 }
 
-/** What sets flags of the engine or finds hidden fields, wherever it comes from. */
+/** Functions that set V8 flags or give access to Node.js internals. */
 const intoTheEngine = new Set(['setFlagsFromString', 'binding', 'getOwnPropertySymbols'])
 
-/** engineUses lists flags of the engine, and ways to what Node.js does not document. */
+/** Returns one message for each use of V8 flags or undocumented Node.js internals in a source file. */
 function engineUses(source: ts.SourceFile): string[] {
   const found = new Set<string>()
   const visit = (node: ts.Node): void => {
@@ -115,12 +118,12 @@ function engineUses(source: ts.SourceFile): string[] {
 }
 
 for (const place of packages) {
-  test(`${place}: no imports in a circle, and the engine is touched in tuning/ alone`, async (t) => {
+  test(`${place} has no import cycles, and uses V8 flags and Node.js internals only in tuning/`, async (t) => {
     const sources = sourcesOf(place)
-    t.ok(sources.length > 0, 'it is where this test looks for it')
+    t.ok(sources.length > 0, 'the sources were found')
     const files = importsOf(sources)
-    t.equal(circleIn(files), undefined, 'of files')
-    if (layered.has(place)) t.equal(circleIn(foldersOf(files)), undefined, 'of folders')
+    t.equal(circleIn(files), undefined, 'no cycle between files')
+    if (layered.has(place)) t.equal(circleIn(foldersOf(files)), undefined, 'no cycle between folders')
     const others = sources.filter(({ fileName }) => !fileName.includes('/tuning/'))
     t.strictSame(others.flatMap(engineUses), [])
   })
@@ -136,7 +139,7 @@ test('the codecs and the transport of the SDK do not import from near-cache, not
   t.strictSame(importers, [])
 })
 
-test('the checks see what they are to see', async (t) => {
+test('the checks detect import cycles and uses of internals', async (t) => {
   const graph = (...files: [path: string, text: string][]) =>
     importsOf(files.map(([path, text]) => sourceOf(path, text)))
   const circle = graph(['a/x.ts', "import { y } from '../b/y.ts'"], ['b/y.ts', "export { x } from '../a/x.ts'"])

@@ -1,4 +1,4 @@
-/** An application that uses a fleet all the time, and notes what goes wrong. */
+/** Simulates an application that continuously reads and writes, and records every error and wrong result. */
 import type { Ringhold } from '@ringhold/sdk'
 
 export type Client = Pick<Ringhold, 'get' | 'set' | 'delete' | 'getMany' | 'setMany' | 'close'>
@@ -12,7 +12,7 @@ export class Application {
   #isOver = false
   readonly #ended: Promise<void>
 
-  /** `entries` are in the cache, and nobody changes them. */
+  /** `entries` must already be in the cache, and must not change while the application runs. */
   constructor(client: Client, name: string, entries: Entries) {
     this.#ended = this.#go(client, name, entries)
   }

@@ -1,11 +1,11 @@
-/** How soon real processes see that one of them joins, stands still, dies or leaves. The figures are printed for each run. */
+/** Measures and prints how quickly real node processes detect that a member joins, freezes, crashes or leaves. */
 import { test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
 import { patienceMs, until } from '#support/until.js'
 import { noneDiesUnderLoad } from './cpu-load.ts'
 import { described, sighting, within } from './sighting.ts'
 
-test('five nodes, and what becomes of one', { timeout: 5 * patienceMs }, async (t) => {
+test('five nodes detect membership changes in time', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await Fleet.start({ size: 5 })
   t.teardown(() => fleet.end())
 
@@ -15,7 +15,7 @@ test('five nodes, and what becomes of one', { timeout: 5 * patienceMs }, async (
 
   await t.test('a joining node is alive in all views within 1 s of its first message', async (t) => {
     const joiner = fleet.spawn(5)
-    // The time that a new process needs to load its code is not the fleet's: the clock starts when it answers at all.
+    // Start the clock when the new process first answers, so that its start-up time is not counted.
     await until(async () => (await fetch(`${joiner.url}/livez`)).ok, 'the new process answers')
     const seen = await sighting(fleet.running, joiner.name, ['alive'], performance.now())
     t.comment(`join seen by all after ${described(seen)}`)
@@ -23,14 +23,14 @@ test('five nodes, and what becomes of one', { timeout: 5 * patienceMs }, async (
   })
 
   await fleet.settle()
-  await t.test('a frozen node is seen dead by all others within 7 s, and is back soon after it wakes', async (t) => {
+  await t.test('a frozen node is declared dead by all others within 7 s, and rejoins when it resumes', async (t) => {
     const victim = fleet.node(0)
     const others = fleet.running.filter((node) => node !== victim)
     const since = performance.now()
     victim.signal('SIGSTOP')
     const seen = await sighting(others, victim.name, ['dead'], since)
     t.comment(`SIGSTOP seen by all others after ${described(seen)}`)
-    // Whoever is late itself is slow to judge: the bound is one of nodes that are not.
+    // A node that is short of CPU stretches its failure detection timeouts, so scale the bound by the same factor.
     t.ok(seen.ms <= within(7_000 * seen.stretch, seen), described(seen))
     const woken = performance.now()
     victim.signal('SIGCONT')
@@ -39,7 +39,7 @@ test('five nodes, and what becomes of one', { timeout: 5 * patienceMs }, async (
   })
 
   await fleet.settle()
-  await t.test('a killed node is seen dead by all survivors within 2.5 s', async (t) => {
+  await t.test('a killed node is declared dead by all survivors within 2.5 s', async (t) => {
     const victim = fleet.node(1)
     const since = performance.now()
     await victim.end('SIGKILL')
@@ -49,18 +49,15 @@ test('five nodes, and what becomes of one', { timeout: 5 * patienceMs }, async (
   })
 
   await fleet.settle()
-  await t.test(
-    'a planned leave is seen by all others within 0.5 s, and the process ends with exit code 0',
-    async (t) => {
-      const leaver = fleet.node(2)
-      const others = fleet.running.filter((node) => node !== leaver)
-      const since = performance.now()
-      const ended = leaver.end('SIGTERM')
-      const seen = await sighting(others, leaver.name, ['leaving', 'left'], since)
-      t.comment(`planned leave seen by all others after ${described(seen)}`)
-      t.ok(seen.ms <= within(500, seen), described(seen))
-      t.equal(await ended, 0)
-      await sighting(others, leaver.name, ['left'], since)
-    },
-  )
+  await t.test('a graceful leave is seen by all others within 0.5 s, and the process exits with code 0', async (t) => {
+    const leaver = fleet.node(2)
+    const others = fleet.running.filter((node) => node !== leaver)
+    const since = performance.now()
+    const ended = leaver.end('SIGTERM')
+    const seen = await sighting(others, leaver.name, ['leaving', 'left'], since)
+    t.comment(`planned leave seen by all others after ${described(seen)}`)
+    t.ok(seen.ms <= within(500, seen), described(seen))
+    t.equal(await ended, 0)
+    await sighting(others, leaver.name, ['left'], since)
+  })
 })

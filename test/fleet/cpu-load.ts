@@ -1,4 +1,4 @@
-/** Nodes that are slow because the machine is busy are not dead. */
+/** Checks that nodes are not declared dead merely because the machine is busy. */
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import type { NodeStats } from '@ringhold/cache-node'
@@ -6,7 +6,7 @@ import type { Test } from 'tap'
 import type { NodeProcess } from '#support/node-process.js'
 import { patienceMs, until } from '#support/until.js'
 
-/** noneDiesUnderLoad keeps every core busy for a while, and checks that no node declares any other dead. */
+/** Saturates every CPU core for `loadMs`, and asserts that no node declares another dead. */
 export async function noneDiesUnderLoad(t: Test, nodes: readonly NodeProcess[], loadMs: number): Promise<void> {
   const before = await Promise.all(nodes.map(sightingsOf))
   const busy = Array.from({ length: availableParallelism() }, () => {
@@ -19,7 +19,7 @@ export async function noneDiesUnderLoad(t: Test, nodes: readonly NodeProcess[], 
   const after = await Promise.all(nodes.map(sightingsOf))
   for (const [index, { name, deaths, suspicions }] of after.entries()) {
     const seen = suspicions - (before[index]?.suspicions ?? 0)
-    t.equal(deaths, before[index]?.deaths, `${name} saw nobody die (suspicions, which are no verdict: ${seen})`)
+    t.equal(deaths, before[index]?.deaths, `${name} declared no node dead (suspicions, which are allowed: ${seen})`)
   }
 }
 

@@ -1,4 +1,4 @@
-/** One load for the whole fleet: application processes of their own that miss the same key at the same time. */
+/** Tests cache stampede protection with separate application processes that miss the same key at the same time. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { type Test, test } from 'tap'
@@ -9,7 +9,7 @@ import type { Order, Report } from './loader.ts'
 const program = fileURLToPath(new URL('loader.js', import.meta.url))
 const processes = 8
 const callers = 25
-/** A holder that says nothing keeps its lease for so long, and the next has it so soon. */
+/** A lease that is not renewed expires after `leaseMs`, and the next waiter gets it within `passOnMs`. */
 const leaseMs = 2_000
 const passOnMs = 100
 
@@ -28,20 +28,26 @@ class Application {
   }
 }
 
-test('one load for the whole fleet', { timeout: 5 * patienceMs }, async (t) => {
+test('getOrSet runs one loader across all application processes', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await Fleet.start({ size: 3 })
   t.teardown(() => fleet.end())
   const applications = Array.from({ length: processes }, () => new Application(t, fleet.node(0).url))
-  await until(() => applications.every((each) => each.of('ready').length > 0), 'all have read the topology')
+  await until(
+    () => applications.every((each) => each.of('ready').length > 0),
+    'all applications have read the topology',
+  )
 
   const asked = { key: '' }
-  /** Has all that are there ask for a key at once, or those that are given. */
+  /** Makes the given applications (by default all) request a key at the same time. */
   const ask = (order: Omit<Order, 'callers'>, those = applications) => {
     asked.key = order.key
     for (const each of applications) each.reports.length = 0
     for (const { child } of those) child.send({ ...order, callers })
   }
-  /** The loads of the key that was asked for last. A load of another one may still be under way, or pass on to another process. */
+  /**
+   * Returns an application's loads of the current key. A load of an earlier key may still be running, or may move to
+   * another process.
+   */
   const loadsOf = (application: Application) => application.of('loading').filter(({ key }) => key === asked.key)
   const loads = () => applications.flatMap(loadsOf).sort((a, b) => a.at - b.at)
   const results = async () => {
@@ -56,38 +62,42 @@ test('one load for the whole fleet', { timeout: 5 * patienceMs }, async (t) => {
     t.equal(new Set(values).size, 1)
   })
 
-  await t.test('with a stale value nobody waits for the load, and there is one', async (t) => {
+  await t.test('a stale value is returned without waiting, and is refreshed by one load', async (t) => {
     const [one] = applications as [Application]
-    // One process only: another would find the value stale at once, and hold the lease of the load to come.
+    // Use one process only. A second one would find the value already stale and take the lease that the next step
+    // needs.
     ask({ key: 'stale', loadMs: 0, options: { ttlMs: 1, staleMs: 60_000 } }, [one])
     const stored = await until(() => one.of('done')[0], 'the value is stored')
-    await until(() => performance.now() > stored.at + 2, 'it is stale')
+    await until(() => performance.now() > stored.at + 2, 'the value is stale')
     ask({ key: 'stale', loadMs: 10_000, options: { ttlMs: 60_000, staleMs: 60_000 } })
     const waitedMs = Math.max(...(await results()).map(({ ms }) => ms))
-    t.comment(`the last had its value after ${Math.round(waitedMs)} ms`)
+    t.comment(`the slowest caller got its value after ${Math.round(waitedMs)} ms`)
     t.ok(waitedMs < 10_000, `${waitedMs} ms`)
-    await until(() => loads().length > 0, 'somebody loads')
+    await until(() => loads().length > 0, 'a load starts')
     t.equal(loads().length, 1)
   })
 
-  await t.test('where the process that loads is killed, one other loads when the lease is over', async (t) => {
-    ask({ key: 'killed', loadMs: 1_000, options: { ttlMs: 60_000 } })
-    const first = await until(() => loads()[0], 'somebody loads')
-    const at = applications.findIndex((each) => loadsOf(each).length > 0)
-    const [winner] = applications.splice(at, 1) as [Application]
-    winner.child.kill('SIGKILL')
-    let latestMs = 0
-    await until(async () => {
-      const askedMs = performance.now()
-      await fetch(`${fleet.node(0).url}/livez`)
-      latestMs = Math.max(latestMs, performance.now() - askedMs)
-      return loads().length > 0
-    }, 'another loads')
-    await results()
-    t.equal(loads().length, 1, 'a second load, and no third')
-    const ms = (loads()[0]?.at ?? Number.NaN) - first.at
-    t.comment(`after ${Math.round(ms)} ms; the slowest answer of a node meanwhile took ${Math.round(latestMs)} ms`)
-    // A machine that is busy with something else is late with everything.
-    t.ok(ms <= leaseMs + passOnMs + 4 * latestMs, `${ms} ms`)
-  })
+  await t.test(
+    'if the loading process is killed, exactly one other process loads after the lease expires',
+    async (t) => {
+      ask({ key: 'killed', loadMs: 1_000, options: { ttlMs: 60_000 } })
+      const first = await until(() => loads()[0], 'a load starts')
+      const at = applications.findIndex((each) => loadsOf(each).length > 0)
+      const [winner] = applications.splice(at, 1) as [Application]
+      winner.child.kill('SIGKILL')
+      let latestMs = 0
+      await until(async () => {
+        const askedMs = performance.now()
+        await fetch(`${fleet.node(0).url}/livez`)
+        latestMs = Math.max(latestMs, performance.now() - askedMs)
+        return loads().length > 0
+      }, 'another process starts loading')
+      await results()
+      t.equal(loads().length, 1, 'exactly one further load runs')
+      const ms = (loads()[0]?.at ?? Number.NaN) - first.at
+      t.comment(`after ${Math.round(ms)} ms; the slowest answer of a node meanwhile took ${Math.round(latestMs)} ms`)
+      // Widen the bound by the response delays that were observed, to allow for a busy machine.
+      t.ok(ms <= leaseMs + passOnMs + 4 * latestMs, `${ms} ms`)
+    },
+  )
 })

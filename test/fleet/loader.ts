@@ -1,8 +1,8 @@
-/** One application process of get-or-set.test.ts: it tells its parent of each load, and of what its callers got. */
+/** An application process for get-or-set.test.ts. It reports each load and its callers' results to the parent. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LoadOptions, Ringhold } from '@ringhold/sdk'
 
-/** Order is what the parent asks for. */
+/** The parent's instruction to call `getOrSet` concurrently for one key. */
 export interface Order {
   readonly key: string
   readonly callers: number
@@ -10,11 +10,11 @@ export interface Order {
   readonly options: LoadOptions
 }
 
-/** Report is what it is told. */
+/** A message from the application process to its parent. */
 export type Report =
   | { readonly type: 'ready' }
   | { readonly type: 'loading'; readonly key: string }
-  /** The values that there are among those of all callers, and how long the last of them waited. */
+  /** The distinct values that the callers received, and how long the slowest caller waited. */
   | { readonly type: 'done'; readonly values: readonly unknown[]; readonly ms: number }
 
 const tell = (report: Report) => process.send?.(report)
@@ -26,7 +26,7 @@ process.on('message', async ({ key, callers, loadMs, options }: Order) => {
     return `loaded by ${process.pid}`
   }
   const begunMs = performance.now()
-  // A machine that is busy is no reason to do without the cache.
+  // Use a long timeout, so that a busy machine does not make `getOrSet` bypass the cache.
   const call = { timeoutMs: 60_000, ...options }
   const values = await Promise.all(Array.from({ length: callers }, () => cache.getOrSet(key, load, call)))
   tell({ type: 'done', values: [...new Set(values)], ms: performance.now() - begunMs })

@@ -1,6 +1,6 @@
 /**
- * Near caches beside concurrent writers: nobody reads what was overwritten longer ago than the stated bound, also when the node that
- * tells of changes is killed. Writers count, one for each key, so that a value tells by itself how old it is.
+ * Checks the near cache's staleness bound under concurrent writes, including when the node that sends the invalidations
+ * is killed. Each key has one writer that stores an increasing counter, so a value reveals when it was overwritten.
  */
 import { type Test, test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
@@ -9,16 +9,16 @@ import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { patienceMs, until } from '#support/until.js'
 
 const keys = Array.from({ length: 10 }, (_, index) => `key-${index}`)
-/** A run ends when there was as much as this. */
+/** A run continues until it has exceeded these numbers of near-cache hits and writes. */
 const hitsMin = 5_000
 const writesMin = 200
 
-/** Writes and reads for a while, and returns what was read too late. */
+/** Writes and reads concurrently while `meanwhile` runs, and asserts that no read exceeded the staleness bound. */
 async function compare(t: Test, fleet: Fleet, meanwhile: () => Promise<void>): Promise<void> {
   const options = { nodes: fleet.urls, timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
   await using writer = await Ringhold.connect(options)
   await using reader = await Ringhold.connect({ ...options, nearCache: {} })
-  /** By key: when each count was acknowledged. */
+  /** For each key, the time at which each counter value was acknowledged. */
   const written = new Map(keys.map((key) => [key, [] as number[]]))
   let writes = 0
   let isOver = false
@@ -45,13 +45,16 @@ async function compare(t: Test, fleet: Fleet, meanwhile: () => Promise<void>): P
   }
   const work = Promise.all([...keys.map(write), read()])
   await meanwhile()
-  await until(() => writes > writesMin && reader.stats().nearCache.hits > hitsMin, 'there was enough of everything')
+  await until(
+    () => writes > writesMin && reader.stats().nearCache.hits > hitsMin,
+    'there are enough writes and near-cache hits',
+  )
   isOver = true
   await work
   t.strictSame(stale, [])
 }
 
-test('what is read near is never older than the stated bound', { timeout: 5 * patienceMs }, async (t) => {
+test('near-cache reads never exceed the documented staleness bound', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await Fleet.start({ size: 3 })
   t.teardown(() => fleet.end())
   await t.test('with concurrent writers', (t) => compare(t, fleet, async () => {}))

@@ -1,4 +1,4 @@
-/** Three real nodes that are restarted one by one, each time with other settings or as another program. */
+/** A fleet of three real nodes for rolling restarts with different settings or a different version. */
 import type { Test } from 'tap'
 import { freePorts } from '#support/free-ports.js'
 import { type NodeProcess, type NodeProcessOptions, startProcess } from '#support/node-process.js'
@@ -13,7 +13,7 @@ export class RollingFleet {
   readonly #t: Test
   readonly #ports: readonly number[]
 
-  /** Starts all nodes; see whole(). */
+  /** Starts all nodes without waiting for them. Call `whole()` to wait until the fleet is healthy. */
   static async start(t: Test, options: NodeProcessOptions = {}): Promise<RollingFleet> {
     return new RollingFleet(t, await freePorts(2 * size), options)
   }
@@ -27,20 +27,20 @@ export class RollingFleet {
     this.nodes = this.urls.map((_, index) => this.#start(index, options))
   }
 
-  /** replace has a node leave, and starts it anew; resolves when the fleet is whole again. */
+  /** Stops a node gracefully and restarts it with `options`. Resolves when the fleet is healthy again. */
   async replace(index: number, options: NodeProcessOptions = {}): Promise<void> {
     const ending = await (this.nodes[index] as NodeProcess).end('SIGTERM')
-    if (ending !== 0) throw new Error(`node ${index + 1} ended with ${ending}: ${this.nodes[index]?.output}`)
+    if (ending !== 0) throw new Error(`node ${index + 1} exited with ${ending}: ${this.nodes[index]?.output}`)
     const node = this.#start(index, options)
     this.nodes[index] = node
     await node.ready()
     await this.whole()
   }
 
-  /** whole resolves when every node sees all others alive, and two copies of each key. */
+  /** Resolves when every node sees all members alive and no ring token is under-replicated. */
   async whole(): Promise<void> {
     const areWhole = async () => (await Promise.all(this.urls.map(isWhole))).every(Boolean)
-    await until(areWhole, 'all have two copies', { everyMs: 200 })
+    await until(areWhole, 'the fleet is fully replicated', { everyMs: 200 })
   }
 
   #start(index: number, { env, ...options }: NodeProcessOptions): NodeProcess {

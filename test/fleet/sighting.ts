@@ -1,6 +1,6 @@
 /**
- * When real processes see what became of a member, and what that means on this machine: a machine that is busy with
- * something else is late with everything, so each bound has as much added as the answers meanwhile were late.
+ * Measures how long real node processes take to see a member's status change. A busy machine delays everything, so time
+ * bounds are widened by the response delays observed during the measurement.
  */
 import type { NodeStats } from '@ringhold/cache-node'
 import type { Topology } from '@ringhold/sdk/protocol'
@@ -8,19 +8,22 @@ import type { NodeProcess } from '#support/node-process.js'
 import { until } from '#support/until.js'
 
 export interface Sighting {
-  /** Milliseconds until the last one saw it. */
+  /** Milliseconds until the last node saw the change. */
   readonly ms: number
-  /** The slowest answer meanwhile, in milliseconds: how late a process of this machine may be. */
+  /** The slowest response during the measurement in milliseconds, as an estimate of the machine's scheduling delay. */
   readonly latestMs: number
-  /** The most that a node multiplied its timeouts by, since it was late itself. */
+  /** The largest factor by which a node stretched its timeouts because it was short of CPU. */
   readonly stretch: number
 }
 
 const everyMs = 20
-/** Turns of processes from a member's end to the answer that tells of it: its own, a neighbour's, another's, the asker's. */
+/**
+ * The number of processes that must be scheduled in turn before the test sees a change: the member, a neighbour,
+ * another node and the test itself.
+ */
 const turns = 4
 
-/** sighting waits until each of the nodes sees the member in one of the statuses. */
+/** Waits until every node sees the member in one of the given statuses, and returns the timing. */
 export async function sighting(
   nodes: readonly NodeProcess[],
   member: string,
@@ -47,14 +50,14 @@ export async function sighting(
   return { ms, latestMs: Math.round(latestMs), stretch }
 }
 
-/** statusAt asks a node what it thinks of a member. */
+/** Returns a member's status in one node's view. */
 async function statusAt({ url }: NodeProcess, member: string): Promise<string | undefined> {
   const reply = await fetch(`${url}/v1/topology`, { signal: AbortSignal.timeout(2_000) })
   const { members } = (await reply.json()) as Topology
   return members.find(({ name }) => name === member)?.status
 }
 
-/** within is a bound on a machine that answers as late as this one did. */
+/** Widens a time bound by the scheduling delay that was observed during a measurement. */
 export function within(boundMs: number, { latestMs }: Sighting): number {
   return boundMs + turns * latestMs
 }

@@ -43,13 +43,17 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a file with too many access tokens is refused': ['auth/token-list#tokensMax'],
   },
   'node/config/config': {
-    'a wrong variable is named, with its value and what it should be': ['config/caches#memoryShareMax'],
+    'the error for an invalid variable gives its name, its value and the valid values': [
+      'config/caches#memoryShareMax',
+    ],
   },
   'node/observability/event-log': {
-    'a burst of one type leaves the others, and is itself bounded': ['observability/event-log#retainedMax'],
+    'retention is limited per type, so a burst of one type does not push out others': [
+      'observability/event-log#retainedMax',
+    ],
   },
   'node/observability/observer': {
-    'cuts are one event for each cache in a while': ['observability/observer#invalidatedCachesMax'],
+    'invalidations are combined into one event per cache and poll': ['observability/observer#invalidatedCachesMax'],
   },
   'node/fleet/fleet': {
     'a node that stops waits only so long for a request that does not come to its end': ['node#drainMsMax'],
@@ -258,7 +262,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/observability/hot-keys': {
-    'what was hot fades, and the list is bounded': ['observability/hot-keys#hotKeysMax'],
+    'keys that are no longer hot fade out, and the list has a maximum length': ['observability/hot-keys#hotKeysMax'],
   },
   'node/scans/scans': {
     'pages beyond the limit wait, and many scans of one cache do not starve another cache': [

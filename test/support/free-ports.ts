@@ -1,9 +1,9 @@
 /**
- * Free ports of 127.0.0.1, in a row. Tests, benchmarks and chaos may run side by side, and between the look at a port and
- * its use lies the start of a process. So each process takes ports from blocks that are its own: it listens on the first
- * port of a block for as long as it lives, and whoever finds that port taken goes on to the next block.
+ * Allocates consecutive free ports on 127.0.0.1. Tests, benchmarks and chaos runs may run concurrently, and another
+ * process could take a port between the check and its use. Each process therefore reserves blocks of ports by listening
+ * on a block's first port until it exits. Other processes find that port taken and try the next block.
  *
- *      20,000 ─ [claim │ 63 ports] [claim │ 63 ports] … ─ 32,000      below the ports of outgoing connections
+ *      20,000 ─ [claim │ 63 ports] [claim │ 63 ports] … ─ 32,000      below the ephemeral port range
  */
 import { createServer, type Server } from 'node:net'
 
@@ -12,14 +12,17 @@ const portMax = 32_000
 const blockSize = 64
 const blocks = Math.floor((portMax - portMin) / blockSize)
 
-/** Claims of this process, kept so that they are not collected. */
+/** The servers that reserve this process's port blocks, referenced here to prevent garbage collection. */
 const claims: Server[] = []
-/** What is left of the block that was claimed last. */
+/** The range of unused ports in the most recently reserved block. */
 let next = 0
 let end = 0
 let last = Promise.resolve<unknown>(undefined)
 
-/** freePorts returns `count` ports in a row on which nobody listens; nobody else is given them, nor is this process again. */
+/**
+ * Returns `count` consecutive free ports. They are not handed out again, to this process or to any other, while this
+ * process runs.
+ */
 export function freePorts(count: number): Promise<number[]> {
   if (count >= blockSize) throw new TypeError(`at most ${blockSize - 1} ports at a time`)
   const ports = last.then(() => take(count))
@@ -27,7 +30,7 @@ export function freePorts(count: number): Promise<number[]> {
   return ports
 }
 
-/** isFree tells whether nobody listens there. */
+/** Returns whether a port on 127.0.0.1 is free. */
 export async function isFree(port: number): Promise<boolean> {
   const server = await listen(port)
   await new Promise((resolve) => (server === undefined ? resolve(undefined) : server.close(resolve)))
@@ -44,7 +47,7 @@ async function take(count: number): Promise<number[]> {
     next += count
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return ports
   }
-  throw new Error(`found no ${count} free ports in a row`)
+  throw new Error(`could not find ${count} consecutive free ports`)
 }
 
 async function claimBlock(): Promise<void> {
@@ -58,7 +61,7 @@ async function claimBlock(): Promise<void> {
     end = port + blockSize
     return
   }
-  throw new Error(`all of ${blocks} blocks of ports are in use`)
+  throw new Error(`all ${blocks} port blocks are in use`)
 }
 
 function listen(port: number): Promise<Server | undefined> {

@@ -1,4 +1,4 @@
-/** One real node: a process of its own, configured by its environment, ended by its own id and nothing else. */
+/** Runs a real node as a child process, configured by environment variables. Signals go only to that process's ID. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -10,36 +10,36 @@ import { until } from './until.ts'
 const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
 const outputCharsMax = 65_536
 
-// Whoever only compiles would test the program as it was before.
+// Running only `tsc` leaves the bundle stale, and the tests would silently run the old code.
 if (statSync(join(main, '../.tsbuildinfo')).mtimeMs > statSync(main).mtimeMs)
-  throw new Error(`${main} is older than what it is made of: npm run build`)
+  throw new Error(`${main} is older than the compiled sources: run \`npm run build\``)
 
 export interface NodeProcessOptions {
-  /** Variables of the node, and of what is loaded before it. Without ports it takes free ones. */
+  /** Environment variables for the node and its preloaded modules. Ports that are not set default to free ones. */
   readonly env?: Readonly<Record<string, string>>
   readonly args?: readonly string[]
-  /** Modules to load before the node, by URL. */
+  /** The URLs of modules to import before the node starts. */
   readonly preload?: readonly string[]
-  /** Flags of Node.js. */
+  /** Command-line flags for Node.js. */
   readonly flags?: readonly string[]
-  /** What is run. Default: the node of this checkout. */
+  /** The path of the program to run. Default: the node built from this checkout. */
   readonly program?: string | undefined
-  /** The network namespace in which it runs. Default: that of this process. */
+  /** The Linux network namespace to run in. Default: the namespace of this process. */
   readonly namespace?: string | undefined
 }
 
-/** How a process ended: its exit code, or the signal that ended it; undefined: it never ran. */
+/** A process's exit code or terminating signal, or undefined if it could not be spawned. */
 export type Ending = number | NodeJS.Signals | undefined
 
 export class NodeProcess {
   readonly name: string
-  /** Where it was told to listen. */
+  /** The client URL that the node was configured to listen on. */
   readonly url: string
   readonly peerUrl: string
   readonly child: ChildProcess
-  /** Resolves when the process has ended and all that it wrote has been read. */
+  /** Resolves when the process has exited and all its output has been read. */
   readonly ended: Promise<Ending>
-  /** What it wrote last. */
+  /** The most recent output of the process, up to `outputCharsMax` characters per stream. */
   stdout = ''
   stderr = ''
   #isEnded = false
@@ -75,7 +75,7 @@ export class NodeProcess {
     return !this.#isEnded
   }
 
-  /** endedByItself tells whether it is gone and nobody asked it to go. */
+  /** Whether the process exited without a call to `end()`. */
   get endedByItself(): boolean {
     return this.#isEnded && !this.#isAskedToEnd
   }
@@ -84,12 +84,14 @@ export class NodeProcess {
     return this.stdout + this.stderr
   }
 
-  /** ready resolves with the URLs that it advertises once it is a member, which it says from the log level `info` on. */
+  /**
+   * Resolves with the node's advertised URLs once it logs "ready". This needs a log level of `info` or more verbose.
+   */
   async ready(): Promise<{ readonly client: string; readonly peer: string }> {
     const line = () => /^.*"msg":"ready".*$(?=\n)/m.exec(this.stdout)?.[0]
     await until(() => line() ?? !this.isRunning, `the node is ready: ${this.output}`)
     const found = line()
-    if (found === undefined) throw new Error(`the node ended before it was ready: ${this.output}`)
+    if (found === undefined) throw new Error(`the node exited before it was ready: ${this.output}`)
     return JSON.parse(found).urls
   }
 
@@ -97,7 +99,7 @@ export class NodeProcess {
     if (this.isRunning) this.child.kill(signal)
   }
 
-  /** end sends a signal and resolves when the process is gone. */
+  /** Sends a signal, and resolves when the process has exited. */
   end(signal: NodeJS.Signals = 'SIGKILL'): Promise<Ending> {
     this.#isAskedToEnd ||= this.isRunning
     this.signal(signal)
@@ -105,7 +107,7 @@ export class NodeProcess {
   }
 }
 
-/** startProcess starts a node that ends with the test. It does not wait until the node is ready. */
+/** Starts a node that is killed when the test ends. Does not wait until the node is ready. */
 export function startProcess(t: Test, options: NodeProcessOptions = {}): NodeProcess {
   const node = new NodeProcess(options)
   t.teardown(() => node.end())

@@ -1,5 +1,5 @@
 /**
- * `spawn('env', [...plainNode, program])` starts Node.js as users have it. A test runner loads modules of its own into each
- * process that its tests start, and into theirs: that takes longer than a node needs to start.
+ * Arguments for `spawn('env', [...plainNode, program])`, which starts Node.js without NODE_OPTIONS. The test runner
+ * uses that variable to load its own modules into every descendant process, which takes longer than starting a node.
  */
 export const plainNode: readonly string[] = ['-u', 'NODE_OPTIONS', process.execPath]

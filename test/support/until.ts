@@ -1,18 +1,21 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
-/** How long to wait where how soon it comes is not in question, in milliseconds. Only what never comes is to run into it: cores are shared. */
+/**
+ * The timeout in milliseconds for waits whose duration is not under test. It is generous, so that a busy machine does
+ * not reach it.
+ */
 export const patienceMs = 120_000
 
 export interface Patience {
-  /** Default: patienceMs. */
+  /** The timeout in milliseconds. Default: `patienceMs`. */
   readonly withinMs?: number
-  /** Between two questions. Default: 5; more where asking costs what should settle. */
+  /** The polling interval in milliseconds. Default: 5. Raise it if polling would slow down the system under test. */
   readonly everyMs?: number
 }
 
 /**
- * until resolves with the first truthy answer of `condition`. When there was none in time it rejects and says what was
- * waited for; the last answer or error is the cause.
+ * Polls `condition` and resolves with its first truthy result. On timeout it rejects with an error that includes
+ * `what`, and whose cause is the last result or error.
  */
 export async function until<T>(
   condition: () => T | Promise<T>,
@@ -21,7 +24,7 @@ export async function until<T>(
 ): Promise<NonNullable<T>> {
   const end = performance.now() + withinMs
   let last: unknown
-  // A process may have nothing left that keeps it alive while a request waits for its time to be up.
+  // Keep the event loop alive, because the condition may be waiting only for an unreferenced timer.
   const isWaiting = setInterval(() => {}, 1_000)
   try {
     do {
@@ -37,5 +40,5 @@ export async function until<T>(
   } finally {
     clearInterval(isWaiting)
   }
-  throw new Error(`waited ${withinMs} ms in vain until ${what}`, { cause: last })
+  throw new Error(`timed out after ${withinMs} ms waiting until ${what}`, { cause: last })
 }

@@ -1,4 +1,4 @@
-/** What is set for single caches, against a real node and through both of its faces. */
+/** Tests per-cache settings against a real node, through both the SDK and the HTTP API. */
 import { test } from 'tap'
 import { readCaches } from '#node/config/caches.js'
 import { startNode } from '#node/index.js'
@@ -7,7 +7,7 @@ import { patienceMs } from '#support/until.js'
 
 const caches = '{ "pages": { "ttlMs": 60000, "valueBytesMax": 100, "memoryShare": 0.5 } }'
 
-test('what is set for a cache holds for what clients write there', { timeout: patienceMs }, async (t) => {
+test('per-cache settings apply to writes from clients', { timeout: patienceMs }, async (t) => {
   const node = await startNode({ port: 0, peerPort: 0, logLevel: 'silent', caches: readCaches(caches) })
   t.teardown(() => node.cut())
   const client = await Ringhold.connect({ nodes: node.clientUrl, timeoutMs: patienceMs })
@@ -18,13 +18,13 @@ test('what is set for a cache holds for what clients write there', { timeout: pa
   await pages.set('usual', 1)
   t.ok((await ttlMs('usual')) <= 60_000)
   await pages.set('own', 1, { ttlMs: 600_000 })
-  t.ok((await ttlMs('own')) > 60_000, 'what a call says wins')
+  t.ok((await ttlMs('own')) > 60_000, 'an explicit TTL overrides the default')
   await pages.increment('count')
   t.ok((await ttlMs('count')) <= 60_000)
   await pages.touch('own')
   t.ok((await ttlMs('own')) <= 60_000)
   t.equal(await client.getOrSet('elsewhere', () => 1), 1)
-  t.equal((await client.getEntry('elsewhere'))?.ttlMs, undefined, 'other caches are as they were')
+  t.equal((await client.getEntry('elsewhere'))?.ttlMs, undefined, 'other caches are unaffected')
 
   await t.rejects(pages.set('large', 'x'.repeat(101)), {
     code: 'RINGHOLD_VALUE_TOO_LARGE',

@@ -6,7 +6,7 @@ import { configOf, nameOfHost, variables } from '#node/config/config.js'
 import { overheadBytes, refuseSmallContainer, serviceVariables } from '#node/config/container.js'
 import { helpText } from '#node/start-node.js'
 
-test('without any variable a node has a working configuration', async (t) => {
+test('the defaults form a valid configuration', async (t) => {
   t.match(configOf({}), {
     name: String,
     fleet: 'ringhold',
@@ -22,7 +22,7 @@ test('without any variable a node has a working configuration', async (t) => {
   })
 })
 
-test('values are read in their units', async (t) => {
+test('sizes, ports and URLs are parsed and normalized', async (t) => {
   const rows: [variables: Record<string, string>, expected: object][] = [
     [{ RINGHOLD_MEMORY: '33554432' }, { memoryBytesMax: 33_554_432 }],
     [{ RINGHOLD_MEMORY: '16384KiB' }, { memoryBytesMax: 16_777_216 }],
@@ -45,7 +45,7 @@ test('values are read in their units', async (t) => {
   for (const [variables, expected] of rows) t.match(configOf(variables), expected, JSON.stringify(variables))
 })
 
-test('settings of single caches are read from JSON, or from a file with it', async (t) => {
+test('per-cache settings are read from inline JSON or from a JSON file', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'ringhold-'))
   t.teardown(() => rm(folder, { recursive: true }))
   const path = join(folder, 'caches.json')
@@ -63,7 +63,7 @@ test('settings of single caches are read from JSON, or from a file with it', asy
   }
 })
 
-test('a wrong variable is named, with its value and what it should be', async (t) => {
+test('the error for an invalid variable gives its name, its value and the valid values', async (t) => {
   const rows: [variables: Record<string, string>, message: RegExp][] = [
     [{ RINGHOLD_PORT: 'abc' }, /RINGHOLD_PORT=abc must be integer/],
     [{ RINGHOLD_PORT: '65536' }, /RINGHOLD_PORT=65536 must be <= 65535/],
@@ -109,7 +109,7 @@ test('a wrong variable is named, with its value and what it should be', async (t
   }
 })
 
-test('variables that Kubernetes sets for Services, and Docker for links, are not meant for the node', async (t) => {
+test('variables injected for Kubernetes Services and Docker links are ignored', async (t) => {
   const others = {
     RINGHOLD_SERVICE_HOST: '10.96.0.7',
     RINGHOLD_SERVICE_PORT: '7001',
@@ -134,7 +134,7 @@ test('variables that Kubernetes sets for Services, and Docker for links, are not
   }
 })
 
-test('a container that is too small for the node is refused with the figures to set', async (t) => {
+test('a container memory limit that is too low is rejected, with values that would work', async (t) => {
   const mebibyte = 2 ** 20
   const machine = 8_192 * mebibyte
   const needed = 256 * mebibyte + overheadBytes
@@ -146,14 +146,14 @@ test('a container that is too small for the node is refused with the figures to 
   t.throws(refuse(64 * mebibyte), { message: /raise the limit\. / }, 'no memory setting would fit')
 })
 
-test('any host name becomes the name of a node', async (t) => {
+test('any host name is converted to a valid node name', async (t) => {
   t.equal(nameOfHost('cache-1.example'), 'cache-1.example')
   t.equal(nameOfHost('-bad name_é!'), 'bad-name_--')
   t.equal(nameOfHost(''), 'node')
   t.equal(nameOfHost('x'.repeat(100)).length, 64)
 })
 
-test('the help text has every variable', async (t) => {
+test('the help text lists every variable', async (t) => {
   t.match(helpText(), /RINGHOLD_JOIN_TIMEOUT_MS +How long/)
   t.equal(helpText().match(/^ {2}RINGHOLD_/gm)?.length, Object.keys(variables.properties).length)
 })

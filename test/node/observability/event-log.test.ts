@@ -9,11 +9,11 @@ const cut: NodeEvent = { type: 'cut', cache: 'c' }
 
 const newLog = (start = 'a') => new EventLog({ node: 'n', start, time: () => 'noon' })
 
-test('whoever names the last event it heard is told what came later, in order', async (t) => {
+test('since() returns exactly the events after the given ID, in order', async (t) => {
   const batches = fc.array(fc.boolean(), { maxLength: retainedMax })
   holds(
     t,
-    'heard and later are all',
+    'no event is missing or repeated',
     fc.property(batches, batches, (before, later) => {
       const log = newLog()
       for (const isCut of before) log.add(isCut ? cut : ring)
@@ -27,7 +27,7 @@ test('whoever names the last event it heard is told what came later, in order', 
   )
 })
 
-test('a burst of one type leaves the others, and is itself bounded', async (t) => {
+test('retention is limited per type, so a burst of one type does not push out others', async (t) => {
   const log = newLog()
   log.add(ring)
   for (let at = 0; at < 3 * retainedMax; at++) log.add(cut)
@@ -36,7 +36,7 @@ test('a burst of one type leaves the others, and is itself bounded', async (t) =
   t.match(kept[0], { type: 'ring', id: 'a-1', node: 'n', time: 'noon' })
 })
 
-test('an id of another start, or none at all, leads to all that is kept', async (t) => {
+test('a missing, malformed or pre-restart ID returns all retained events', async (t) => {
   const log = newLog('b')
   log.add(ring)
   log.add(cut)

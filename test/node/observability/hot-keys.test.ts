@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { HotKeys, hotKeysMax } from '#node/observability/hot-keys.js'
 import { holds } from '../../property.ts'
 
-/** load sends so many commands a second for some seconds; `keyOf` names the key of each. Returns how many were noted. */
+/** Simulates `perSecond` commands per second for `seconds`, with keys from `keyOf`. Returns how many were sampled. */
 function load(
   hotKeys: HotKeys,
   from: number,
@@ -23,7 +23,7 @@ function load(
   return noted
 }
 
-/** A generator of the same numbers each time (mulberry32). */
+/** Returns a seeded pseudo-random number generator (mulberry32). */
 function randomOf(seed: number): () => number {
   let state = seed
   return () => {
@@ -34,7 +34,7 @@ function randomOf(seed: number): () => number {
   }
 }
 
-test('a key with a large share of the commands is found, with its rate, and no other', async (t) => {
+test('only a key with a large share of the commands is reported, with its approximate rate', async (t) => {
   const runs = fc.record({ seed: fc.integer(), share: fc.integer({ min: 5, max: 90 }) })
   holds(
     t,
@@ -49,12 +49,12 @@ test('a key with a large share of the commands is found, with its rate, and no o
       return hot?.key === 'hot' && others.length === 0 && Math.abs(hot.perSecond - wanted) < 0.35 * wanted
     }),
     20,
-    // The rate is an estimate from samples: among ever new ones, one in some thousands is further off.
+    // The seed is fixed because the rate is estimated from samples: one seed in a few thousand exceeds the tolerance.
     { seed: 1 },
   )
 })
 
-test('few commands are all noted, and many cost no more than some hundreds a second', async (t) => {
+test('every command is sampled at low load, and only a few hundred per second at high load', async (t) => {
   const hotKeys = new HotKeys(randomOf(1), 0)
   t.equal(
     load(hotKeys, 0, 4, 10, () => 'rare'),
@@ -67,11 +67,11 @@ test('few commands are all noted, and many cost no more than some hundreds a sec
   t.equal(
     load(hotKeys, 28_000, 2, 10, () => 'rare'),
     20,
-    'and all again when it is quiet',
+    'every command is sampled again once the load drops',
   )
 })
 
-test('what was hot fades, and the list is bounded', async (t) => {
+test('keys that are no longer hot fade out, and the list has a maximum length', async (t) => {
   const hotKeys = new HotKeys(randomOf(2), 0)
   load(hotKeys, 0, 10, 1_000, () => 'old')
   load(hotKeys, 10_000, 80, 1_000, (at) => `new-${at % 20}`)

@@ -16,7 +16,7 @@ function viewOf(statuses: Record<string, Status>): Map<string, Member> {
   return new Map(Object.entries(statuses).map(([name, status]) => [name, memberOf(name, status)]))
 }
 
-test('a member is told of when its status changes, and when it is forgotten', async (t) => {
+test('a member event is emitted when a status changes and when a member is forgotten', async (t) => {
   const { events, observer } = observed()
   observer.viewChanged(viewOf({ a: 'alive', b: 'joining' }))
   observer.viewChanged(viewOf({ a: 'alive', b: 'alive' }))
@@ -25,7 +25,7 @@ test('a member is told of when its status changes, and when it is forgotten', as
   t.strictSame(told, ['a alive', 'b joining', 'b alive', 'b forgotten'])
 })
 
-test('evictions and moves are two events each, however long they go on', async (t) => {
+test('evictions and rebalancing each emit one start and one end event, however long they last', async (t) => {
   const { events, observer } = observed()
   const quiet = { pulledEntries: 0, isPulling: false, evictions: 0 }
   for (let now = 0; now <= 60_000; now += 500) {
@@ -39,7 +39,7 @@ test('evictions and moves are two events each, however long they go on', async (
   ])
 })
 
-test('cuts are one event for each cache in a while', async (t) => {
+test('invalidations are combined into one event per cache and poll', async (t) => {
   const { events, observer } = observed()
   for (let at = 0; at < 1_000; at++) observer.invalidated('pages', true)
   observer.invalidated('users', false)

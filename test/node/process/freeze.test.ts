@@ -11,7 +11,7 @@ const topology = async (url: string): Promise<Topology> =>
 const statusOf = async (url: string, name: string): Promise<string | undefined> =>
   (await topology(url)).members.find((member) => member.name === name)?.status
 
-test('a frozen node that wakes after it was declared dead never answers with what it held', async (t) => {
+test('a frozen node that resumes after being declared dead never serves stale values', async (t) => {
   const first = await startProcess(t, { env: { RINGHOLD_NAME: 'a' } }).ready()
   const frozen = startProcess(t, { env: { RINGHOLD_NAME: 'b', RINGHOLD_SEEDS: first.peer } })
   const { client } = await frozen.ready()
@@ -19,7 +19,7 @@ test('a frozen node that wakes after it was declared dead never answers with wha
   await until(async () => {
     const views = await Promise.all([first.client, client, third.client].map(topology))
     return views.every(({ ring, members }) => ring === views[0]?.ring && members.length === 3)
-  }, 'the three agree')
+  }, 'the three nodes agree on the ring')
   const ring = ringOf(await topology(first.client))
   const keys = Array.from({ length: 200 }, (_, at) => `k${at}`).filter(
     (key) => ring.coordinator(ring.token(key)) === 'b',
@@ -28,16 +28,16 @@ test('a frozen node that wakes after it was declared dead never answers with wha
   for (const key of keys) t.equal((await put(key, 'old')).status, 201)
 
   frozen.signal('SIGSTOP')
-  await until(async () => (await statusOf(first.client, 'b')) === 'dead', 'the frozen node is dead to a')
+  await until(async () => (await statusOf(first.client, 'b')) === 'dead', 'node a declares the frozen node dead')
   for (const key of keys) {
-    await until(async () => (await put(key, 'new')).status < 300, 'a survivor takes the write')
+    await until(async () => (await put(key, 'new')).status < 300, 'a surviving node accepts the write')
   }
-  // Asked before it runs again, so that its first turn of the event loop finds requests waiting.
+  // Send the reads before the node resumes, so that they are waiting in its first event-loop iteration.
   const asked = keys.slice(0, 20).map((key) => send(client, { path: keyPath('default', key) }))
   frozen.signal('SIGCONT')
   const replies = await Promise.all(asked)
   t.ok(replies.every(({ body }) => body.toString() !== 'old'))
-  await until(async () => (await statusOf(first.client, 'b')) === 'alive', 'it is back')
+  await until(async () => (await statusOf(first.client, 'b')) === 'alive', 'the frozen node is alive again')
   for (const key of keys) {
     for (const url of [first.client, client, third.client]) {
       t.not((await send(url, { path: keyPath('default', key) })).body.toString(), 'old')
@@ -45,7 +45,7 @@ test('a frozen node that wakes after it was declared dead never answers with wha
   }
 })
 
-test('a write or clear whose caller hung up while the node stood still does not take effect', async (t) => {
+test('a write or clear has no effect if its client disconnected while the node was paused', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_NAME: 'a' } })
   const { client } = await node.ready()
   const { hostname, port } = new URL(client)
@@ -70,10 +70,10 @@ test('a write or clear whose caller hung up while the node stood still does not 
     await once(socket, 'finish')
     socket.destroy()
   }
-  // Longer than any pause that a busy machine makes.
+  // Keep the node paused for longer than any scheduling delay on a busy machine.
   await new Promise((resolve) => setTimeout(resolve, 500))
   node.signal('SIGCONT')
-  await until(async () => (await send(client, { path: '/readyz' })).status === 200, 'it serves')
+  await until(async () => (await send(client, { path: '/readyz' })).status === 200, 'the node is ready')
   for (const path of paths) t.equal((await send(client, { path })).status, 404)
   for (const path of kept) t.equal((await send(client, { path })).status, 200, path)
 })

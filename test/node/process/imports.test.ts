@@ -3,7 +3,7 @@ import { statSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
 
-/** Lists what the engine is given to compile while a process imports what a node imports. */
+/** A script that imports the node's modules and prints the files and built-in modules that this loads. */
 const listing = `
   import { Session } from 'node:inspector'
   const urls = []
@@ -29,18 +29,18 @@ function loaded(): { files: string[]; builtIns: string[] } {
   return { files: files.map((url) => fileURLToPath(url)), builtIns }
 }
 
-test('a node loads no more code than it has memory for: each MiB of it takes four', async (t) => {
+test('a node loads only the code that it needs, because each MiB of code takes 4 MiB of memory', async (t) => {
   const { files, builtIns } = loaded()
   const ofPackage = (name: string) => files.filter((file) => file.includes(`/node_modules/${name}/`))
-  t.ok(ofPackage('fastify').length > 0, 'the list is one')
-  t.strictSame(ofPackage('undici'), [], 'an HTTP client is part of Node')
-  t.ok(ofPackage('typebox').length > 0, 'schemas are written with it')
-  t.ok(builtIns.length > 0, 'the list is one')
+  t.ok(ofPackage('fastify').length > 0, 'the list of files is plausible')
+  t.strictSame(ofPackage('undici'), [], 'the undici package is not loaded')
+  t.ok(ofPackage('typebox').length > 0, 'typebox is loaded for the schemas')
+  t.ok(builtIns.length > 0, 'the list of built-in modules is plausible')
   t.strictSame(
     builtIns.filter((name) => name.includes('undici')),
     [],
-    'and it has a client of its own, which nobody needs either',
+    'the undici built into Node.js is not loaded either',
   )
   const { size } = statSync(fileURLToPath(import.meta.resolve('#node/main.js')))
-  t.ok(size < 2_500_000, `the program has ${size} bytes`)
+  t.ok(size < 2_500_000, `the bundle is ${size} bytes`)
 })

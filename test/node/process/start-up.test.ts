@@ -4,7 +4,7 @@ import { freePorts } from '#support/free-ports.js'
 import { type NodeProcess, startProcess } from '#support/node-process.js'
 import { until } from '#support/until.js'
 
-/** takenPort opens a port that accepts connections and never says a word. */
+/** Occupies a port with a server that accepts connections but never responds, and returns the port. */
 async function takenPort(t: Test): Promise<number> {
   const server = createServer(() => {})
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -12,25 +12,25 @@ async function takenPort(t: Test): Promise<number> {
   return (server.address() as { port: number }).port
 }
 
-/** The node ends with this exit code and exactly one line that names the code and says what is wrong. */
+/** Asserts that the node exits with `exitCode` and prints exactly one line on stderr, matching `line`. */
 async function failsWith(t: Test, node: NodeProcess, exitCode: number, line: RegExp): Promise<void> {
   t.equal(await node.ended, exitCode, String(line))
   t.match(node.stderr, line)
   t.equal(node.stderr.trimEnd().split('\n').length, 1, `one line: ${node.stderr}`)
 }
 
-test('a wrong variable is one line on stderr and exit code 2', async (t) => {
+test('an invalid variable causes one line on stderr and exit code 2', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_PORT: 'seven' } })
   await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_PORT=seven must be integer .* --help lists/)
   t.equal(node.stdout, '')
 })
 
-test('an unknown variable with our prefix is a typo, not a wish', async (t) => {
+test('an unknown RINGHOLD_ variable is rejected as a likely typo', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_SEED: 'a:7101' } })
   await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: unknown variable RINGHOLD_SEED\b/)
 })
 
-test('variables of a Service that is called like the node are ignored, and named in the log', async (t) => {
+test('variables of a Kubernetes Service named ringhold are ignored and logged', async (t) => {
   const node = startProcess(t, {
     env: { RINGHOLD_SERVICE_HOST: '10.96.0.7', RINGHOLD_PORT_7001_TCP_ADDR: '10.96.0.7' },
   })
@@ -38,7 +38,7 @@ test('variables of a Service that is called like the node are ignored, and named
   t.match(node.stdout, /"ignored":\["RINGHOLD_SERVICE_HOST","RINGHOLD_PORT_7001_TCP_ADDR"\]/)
 })
 
-test('a node starts where the process may do no more than read files and use the network', async (t) => {
+test('a node starts under the Node.js permission model with only file reads and network access', async (t) => {
   const known = process.allowedNodeEnvironmentFlags
   const permission = known.has('--permission') ? '--permission' : '--experimental-permission'
   const network = known.has('--allow-net') ? ['--allow-net'] : []
@@ -48,19 +48,19 @@ test('a node starts where the process may do no more than read files and use the
   t.equal(await node.ended, 0)
 })
 
-test('a fault in native code ends the process', async (t) => {
+test('a fault in native code terminates the process', async (t) => {
   const node = startProcess(t)
   await node.ready()
   node.child.kill('SIGSEGV')
   t.equal(await node.ended, 'SIGSEGV')
 })
 
-test('an address that is not of this machine is one line and exit code 2', async (t) => {
+test('a listen address of another machine causes one error line and exit code 2', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_HOST: '192.0.2.1', RINGHOLD_INSECURE: '1' } })
   await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: cannot listen on RINGHOLD_HOST 192\.0\.2\.1/)
 })
 
-test('a node that others reach does not start without a secret, and says what to do', async (t) => {
+test('a node on a non-loopback address refuses to start without a secret, and says what to set', async (t) => {
   for (const host of ['0.0.0.0', '192.0.2.1']) {
     const node = startProcess(t, { env: { RINGHOLD_HOST: host } })
     const line =
@@ -69,7 +69,7 @@ test('a node that others reach does not start without a secret, and says what to
   }
 })
 
-test('a file of secrets that cannot be used is one line that names it, and exit code 2', async (t) => {
+test('an unreadable or empty secret file causes one error line and exit code 2', async (t) => {
   const missing = startProcess(t, { env: { RINGHOLD_SECRET_FILE: '/nowhere/secret' } })
   await failsWith(
     t,
@@ -81,7 +81,7 @@ test('a file of secrets that cannot be used is one line that names it, and exit 
   await failsWith(t, empty, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_SECRET_FILE: no secret found/)
 })
 
-test('a port in use is one line that names it, and exit code 1', async (t) => {
+test('a port in use causes one error line that names it, and exit code 1', async (t) => {
   const port = String(await takenPort(t))
   for (const variable of ['RINGHOLD_PORT', 'RINGHOLD_PEER_PORT']) {
     const node = startProcess(t, { env: { [variable]: port } })
@@ -89,17 +89,17 @@ test('a port in use is one line that names it, and exit code 1', async (t) => {
   }
 })
 
-test('a node whose seeds are silent, or lead to nobody, starts the fleet alone and names them', async (t) => {
+test('a node whose seeds are unresponsive or unreachable starts alone and logs them', async (t) => {
   const [closed] = await freePorts(1)
   const seeds = [`127.0.0.1:${closed}`, `127.0.0.1:${await takenPort(t)}`]
   const node = startProcess(t, { env: { RINGHOLD_SEEDS: String(seeds), RINGHOLD_JOIN_TIMEOUT_MS: '700' } })
   const { client } = await node.ready()
-  await until(() => node.stdout.includes('RINGHOLD_SEEDS_UNREACHABLE'), 'it says that it is alone')
+  await until(() => node.stdout.includes('RINGHOLD_SEEDS_UNREACHABLE'), 'the node logs that its seeds are unreachable')
   t.match(node.stdout, `"seeds":["http://${seeds[0]}","http://${seeds[1]}"]`)
   t.equal((await fetch(`${client}/readyz`)).status, 200)
 })
 
-test('a second node of the same name is refused and the first one goes on', async (t) => {
+test('a second node with the same name is rejected, and the first keeps running', async (t) => {
   const first = startProcess(t, { env: { RINGHOLD_NAME: 'twin' } })
   const { peer, client } = await first.ready()
   const second = startProcess(t, { env: { RINGHOLD_NAME: 'twin', RINGHOLD_SEEDS: peer } })
@@ -107,7 +107,7 @@ test('a second node of the same name is refused and the first one goes on', asyn
   t.equal((await fetch(`${client}/readyz`)).status, 200)
 })
 
-test('a node of another fleet is refused', async (t) => {
+test('a node with another fleet name is rejected', async (t) => {
   const { peer } = await startProcess(t, { env: { RINGHOLD_NAME: 'a' } }).ready()
   const other = startProcess(t, { env: { RINGHOLD_NAME: 'b', RINGHOLD_FLEET: 'other', RINGHOLD_SEEDS: peer } })
   await failsWith(t, other, 1, /^ringhold: RINGHOLD_WRONG_FLEET: /)
@@ -120,19 +120,19 @@ test('--help lists the variables on stdout and starts nothing', async (t) => {
   t.equal(node.stderr, '')
 })
 
-test('a node that is told to stop ends with 0, also while it still joins', async (t) => {
+test('a node exits with code 0 on a shutdown signal, even while it is still joining', async (t) => {
   const alone = startProcess(t)
   await alone.ready()
   alone.signal('SIGTERM')
   t.equal(await alone.ended, 0)
   t.equal(alone.stderr, '')
   const joining = startProcess(t, { env: { RINGHOLD_SEEDS: `127.0.0.1:${await takenPort(t)}` } })
-  await until(() => joining.stdout, 'it says something')
+  await until(() => joining.stdout, 'the node logs its first line')
   joining.signal('SIGINT')
   t.equal(await joining.ended, 0)
 })
 
-test('a node whose log nobody reads any more ends as well when it is told to', async (t) => {
+test('a node still shuts down when its stdout and stderr are closed', async (t) => {
   const node = startProcess(t)
   await node.ready()
   node.child.stdout?.destroy()

@@ -5,7 +5,7 @@ import { SharedTimer } from '#node/runtime/shared-timer.js'
 const sliceMs = 4
 const deadlineMs = 10_000
 
-test('upkeep rests three times as long as its slices take, however much there is to do', async (t) => {
+test('maintenance idles three times as long as each slice takes, however much work is pending', async (t) => {
   const begunAt = performance.now()
   let slices = 0
   const isDone = new Promise<void>((resolve) => {
@@ -35,7 +35,7 @@ test('upkeep rests three times as long as its slices take, however much there is
   t.ok(ms >= 9 * 4 * sliceMs, `${slices} slices of ${sliceMs} ms in ${ms.toFixed(0)} ms`)
 })
 
-test('what is left to do goes on before the next look, and ends with compaction', async (t) => {
+test('pending work continues without waiting for the next poll, and compaction comes last', async (t) => {
   const done: string[] = []
   await new Promise<void>((resolve) => {
     const upkeep = new Maintenance(
@@ -59,7 +59,7 @@ test('what is left to do goes on before the next look, and ends with compaction'
   t.same(done, ['sweep', 'sweep', 'settle', 'sweep', 'settle', 'compact'])
 })
 
-test('a look that comes while it rests does nothing', (t) => {
+test('a poll during the idle period does nothing', (t) => {
   let look = () => {}
   let slices = 0
   const timer = {
@@ -84,7 +84,7 @@ test('a look that comes while it rests does nothing', (t) => {
   look()
   const endedAt = performance.now()
   while (slices === 1 && performance.now() < endedAt + deadlineMs) look()
-  t.equal(slices, 2, 'once it has rested it works')
+  t.equal(slices, 2, 'work resumes after the idle period')
   t.ok(performance.now() - endedAt >= 3 * sliceMs)
   t.end()
 })

@@ -1,7 +1,7 @@
 import { type Test, test } from 'tap'
 import { SharedTimer, tickMs } from '#node/runtime/shared-timer.js'
 
-/** A shared timer whose beats the test gives, and the timers that it holds. */
+/** Returns a shared timer that the test ticks manually, along with the intervals that it has registered. */
 function metronomeOf(t: Test) {
   const timers = new Map<object, () => void>()
   t.intercept(globalThis, 'setInterval', {
@@ -19,7 +19,7 @@ function metronomeOf(t: Test) {
   return { timer: new SharedTimer(), timers, beat }
 }
 
-test('what is done now and then shares one timer', async (t) => {
+test('periodic tasks share one timer', async (t) => {
   const { timer, timers, beat } = metronomeOf(t)
   const played: string[] = []
   timer.every(100, () => played.push('often'))
@@ -27,10 +27,10 @@ test('what is done now and then shares one timer', async (t) => {
   t.equal(timers.size, 1)
   beat(10)
   const often = ['often', 'often', 'often', 'often', 'often']
-  t.strictSame(played, [...often, 'rarely', ...often, 'rarely'], 'on a beat that both share, in the order they came in')
+  t.strictSame(played, [...often, 'rarely', ...often, 'rarely'], 'tasks on the same tick run in registration order')
 })
 
-test('a part that comes in late waits no longer than its interval', async (t) => {
+test('a task that is added later first runs within its interval', async (t) => {
   const { timer, beat } = metronomeOf(t)
   timer.every(100, () => {})
   beat(3)
@@ -40,10 +40,10 @@ test('a part that comes in late waits no longer than its interval', async (t) =>
     isPlayed = true
   })
   for (; !isPlayed && beats < 5; beats++) beat()
-  t.ok(isPlayed, `after ${beats} beats`)
+  t.ok(isPlayed, `after ${beats} ticks`)
 })
 
-test('an interval is a whole number of beats, one at least', async (t) => {
+test('an interval is rounded to whole ticks, and is at least one tick', async (t) => {
   const { timer, beat } = metronomeOf(t)
   const played = { 1: 0, 240: 0, 260: 0 }
   timer.every(1, () => played[1]++)
@@ -53,7 +53,7 @@ test('an interval is a whole number of beats, one at least', async (t) => {
   t.strictSame(played, { 1: 6, 240: 3, 260: 2 })
 })
 
-test('there is a timer as long as there is a part, and no longer', async (t) => {
+test('the timer exists only while there are tasks', async (t) => {
   const { timer, timers, beat } = metronomeOf(t)
   t.equal(timers.size, 0)
   let plays = 0
@@ -61,16 +61,16 @@ test('there is a timer as long as there is a part, and no longer', async (t) => 
   const endSecond = timer.every(100, () => endFirst())
   beat()
   beat()
-  t.equal(plays, 1, 'a part may end another in a beat')
+  t.equal(plays, 1, 'a task can cancel another during a tick')
   endSecond()
   t.equal(timers.size, 0)
   endSecond()
   timer.every(100, () => plays++)
   beat()
-  t.strictSame([timers.size, plays], [1, 2], 'and may be begun again')
+  t.strictSame([timers.size, plays], [1, 2], 'the timer restarts for a new task')
 })
 
-test('a beat that comes late tells that the event loop is behind, for some seconds', async (t) => {
+test('a late tick marks the event loop as lagging for a few seconds', async (t) => {
   const { timer, beat } = metronomeOf(t)
   let now = 1_000
   t.intercept(performance, 'now', { value: () => now })

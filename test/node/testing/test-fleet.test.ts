@@ -3,7 +3,9 @@ import { createTestFleet, type TestFleetOptions } from '#node/testing/test-fleet
 import { Ringhold } from '#sdk/index.js'
 import { patienceMs, until } from '#support/until.js'
 
-test('a fleet within a test serves, and loses a node as a real one does', { timeout: 5 * patienceMs }, async (t) => {
+test('a test fleet keeps serving when a node is killed, restarted or frozen', {
+  timeout: 5 * patienceMs,
+}, async (t) => {
   await using fleet = await createTestFleet()
   t.strictSame(Object.keys(fleet.nodes).sort(), ['node-1', 'node-2', 'node-3'])
   await using cache = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: patienceMs })
@@ -27,7 +29,7 @@ test('a fleet within a test serves, and loses a node as a real one does', { time
   t.equal((await asked).status, 200)
 })
 
-test('a fleet that is closed has no threads left, frozen ones neither', { timeout: 5 * patienceMs }, async (t) => {
+test('closing a fleet terminates all threads, including frozen ones', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await createTestFleet({ nodes: 2, env: { RINGHOLD_COPIES: '1' } })
   const { urls } = fleet
   t.match(await (await fetch(`${urls[0]}/v1/topology`)).json(), { copies: 1 })
@@ -37,14 +39,14 @@ test('a fleet that is closed has no threads left, frozen ones neither', { timeou
   await until(async () => {
     const answers = await Promise.allSettled(urls.map((url) => fetch(url)))
     return answers.every(({ status }) => status === 'rejected')
-  }, 'nobody listens')
+  }, 'all ports are closed')
   t.strictSame(
     process.getActiveResourcesInfo().filter((name) => /worker|MessagePort/i.test(name)),
     [],
   )
 })
 
-test('what cannot be is refused, and leaves nothing behind', { timeout: 5 * patienceMs }, async (t) => {
+test('invalid options and node names are rejected', { timeout: 5 * patienceMs }, async (t) => {
   const wrong: TestFleetOptions[] = [{ nodes: 0 }, { nodes: 1.5 }, { nodes: 17 }]
   for (const options of wrong) await t.rejects(createTestFleet(options), { code: 'RINGHOLD_BAD_OPTION' })
   await using fleet = await createTestFleet({ nodes: 1 })

@@ -5,7 +5,7 @@ import { type Test, test } from 'tap'
 import { useSharedReadBuffer } from '#node/runtime/tuning/shared-read-buffer.js'
 import { until } from '#support/until.js'
 
-/** A connection by its accepted end and the one that connected. */
+/** Opens a loopback connection, and returns its server side (`near`) and client side (`far`). */
 async function connection(t: Test): Promise<{ near: Socket; far: Socket }> {
   const server = createServer({ allowHalfOpen: true })
   server.listen(0, '127.0.0.1')
@@ -20,7 +20,7 @@ async function connection(t: Test): Promise<{ near: Socket; far: Socket }> {
   return { near, far }
 }
 
-/** All that comes, by how it came. */
+/** Collects a socket's input, keeping 'data' events apart from reads into the shared buffer. */
 function listen(socket: Socket) {
   const heard = { data: '', lent: '', memory: new Set<ArrayBufferLike>(), isEnded: false }
   socket.on('data', (chunk: Buffer) => {
@@ -36,15 +36,15 @@ function listen(socket: Socket) {
   return { heard, isLent }
 }
 
-test('what accepted sockets read is lent out of one buffer for all of them', async (t) => {
+test('all accepted sockets read into one shared buffer', async (t) => {
   const memory = new Set<ArrayBufferLike>()
   for (const name of ['a', 'b']) {
     const { near, far } = await connection(t)
     const { heard, isLent } = listen(near)
-    t.equal(isLent, true, 'by this version of Node')
+    t.equal(isLent, true, 'this Node.js version supports the shared buffer')
     for (const part of ['1', '2']) {
       far.write(name + part)
-      await until(() => heard.lent.endsWith(part), 'what was sent')
+      await until(() => heard.lent.endsWith(part), 'the data arrives')
     }
     t.match(heard, { lent: `${name}1${name}2`, data: '' })
     for (const each of heard.memory) memory.add(each)
@@ -52,38 +52,38 @@ test('what accepted sockets read is lent out of one buffer for all of them', asy
   t.equal(memory.size, 1)
 })
 
-test('what was read before still comes as data, and nothing is lost or out of order', async (t) => {
+test('bytes read earlier still arrive as data events, and nothing is lost or reordered', async (t) => {
   const { near, far } = await connection(t)
   far.write('before')
   near.read(0)
-  await until(() => near.readableLength === 6, 'a read')
+  await until(() => near.readableLength === 6, 'the first bytes are buffered')
   const { heard } = listen(near)
   far.write('after')
-  await until(() => heard.lent.length === 5, 'what was sent')
+  await until(() => heard.lent.length === 5, 'the later bytes arrive')
   t.match(heard, { data: 'before', lent: 'after' })
 })
 
-test('a socket that is paused lends nothing until it is resumed, and its end comes last', async (t) => {
+test('a paused socket delivers nothing until it is resumed, and its end event comes last', async (t) => {
   const { near, far } = await connection(t)
   const { heard } = listen(near)
   far.write('first')
-  await until(() => heard.lent === 'first', 'what was sent')
+  await until(() => heard.lent === 'first', 'the first bytes arrive')
   near.pause()
   far.end('x'.repeat(100_000))
   const other = await connection(t)
   const { heard: otherHeard } = listen(other.near)
   other.far.write('later')
-  await until(() => otherHeard.lent === 'later', 'what was sent after it, elsewhere')
+  await until(() => otherHeard.lent === 'later', 'later bytes arrive on another connection')
   t.match(heard, { lent: 'first', isEnded: false })
   near.resume()
-  await until(() => heard.isEnded, 'the end')
+  await until(() => heard.isEnded, 'the socket ends')
   t.equal(heard.lent.length, 100_005)
 })
 
-test('what is no socket lends nothing, and its data come as before', async (t) => {
+test('a stream that is not a socket keeps emitting data events', async (t) => {
   const stream = new PassThrough()
   t.equal(
-    useSharedReadBuffer(stream, () => t.fail('nothing is lent')),
+    useSharedReadBuffer(stream, () => t.fail('the shared buffer must not be used')),
     false,
   )
   stream.end('all')

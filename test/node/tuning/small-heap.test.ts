@@ -3,8 +3,9 @@ import { test } from 'tap'
 
 const path = new URL(import.meta.resolve('#node/runtime/tuning/small-heap.js')).href
 /**
- * Keeps enough alive from collection to collection for the young generation to grow as far as it may; prints its largest
- * size after a collection. Between two, Node 24 lets it take more for as long as it marks the old one.
+ * A script that keeps enough objects alive for the young generation to grow to its limit, and prints the largest size
+ * seen after a collection. It measures only then, because Node 24 lets the young generation grow temporarily while it
+ * marks the old generation.
  */
 const filling = `
   import { getHeapSpaceStatistics } from 'node:v8'
@@ -26,13 +27,15 @@ function mostBytes(args: readonly string[]): number {
   return Number(execFileSync(process.execPath, flags, { env: {} }))
 }
 
-test('the young generation of a node stays small without any flag at the start', async (t) => {
+test('the young generation stays small without command-line flags', async (t) => {
   const bytes = mostBytes(['--import', path])
   t.ok(bytes <= 8 * mebibyte)
-  t.ok(mostBytes([]) > 2 * bytes, 'by itself it would not')
+  t.ok(mostBytes([]) > 2 * bytes, 'it grows without the tuning')
 })
 
-/** Has 300,000 things that are old replaced over and over; prints how many bytes of them were dead at most. */
+/**
+ * A script that repeatedly replaces 300,000 old-generation objects, and prints the peak size of the garbage in bytes.
+ */
 const churning = `
   import { getHeapSpaceStatistics } from 'node:v8'
   const oldBytes = () => getHeapSpaceStatistics().find((space) => space.space_name === 'old_space').space_used_size
@@ -52,13 +55,13 @@ function mostDeadBytes(args: readonly string[]): number {
   return Number(execFileSync(process.execPath, flags, { env: {} }))
 }
 
-test('the old generation of a node is collected before as much again is dead', async (t) => {
+test('the old generation is collected before its garbage exceeds its live size', async (t) => {
   const bytes = mostDeadBytes(['--import', path])
   t.ok(bytes <= 16 * mebibyte)
-  t.ok(mostDeadBytes(['--heap-growing-percent=200']) > 1.5 * bytes, 'not where it may be three times as large before')
+  t.ok(mostDeadBytes(['--heap-growing-percent=200']) > 1.5 * bytes, 'more garbage accumulates when the heap may triple')
 })
 
-test('the engine knows every flag, and a node starts without them all the same', async (t) => {
+test('V8 recognizes every flag, and the node also loads without them', async (t) => {
   const load = (address: string) => {
     const flags = ['--input-type=module', '--eval', `await import(${JSON.stringify(address)})`]
     return spawnSync(process.execPath, flags, { env: {}, encoding: 'utf8' })
