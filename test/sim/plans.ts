@@ -1,4 +1,4 @@
-/** Plans of the simulator as tests: see copies/run.ts for their phases, copies/oracle.ts and copies/rest.ts for the rules. */
+/** Plans of the simulator as tests: see copies/run.ts for their phases, copies/oracle.ts and copies/convergence.ts for the rules. */
 import type { Test } from 'tap'
 import { runWorkers } from './copies/worker-pool.ts'
 

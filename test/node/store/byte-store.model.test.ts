@@ -147,7 +147,7 @@ class Machine {
     else if (kind === 'read') this.read(place, known)
     else if (kind === 'remove') this.remove(place, known)
     else if (kind === 'drop') this.drop(key)
-    else if (kind === 'cut') this.cut(place, size)
+    else if (kind === 'cut') this.invalidate(place, size)
     else this.checkShares(place, size, () => this.write(kind, place, { known, size, ttlMs }))
   }
 
@@ -314,10 +314,10 @@ class Machine {
   }
 
   /** Invalidates a tag, sometimes with a version older than the latest write. */
-  cut({ cache }: KeyLocation, size: number): void {
+  invalidate({ cache }: KeyLocation, size: number): void {
     const version = Math.max(0, this.version - (size % 3) * 20)
     this.store.invalidate({ cache, tag: tagHash(encodeTag(tagOf(size))), version }, this.now)
-    this.naive.cut({ cache, tag: tagOf(size), version })
+    this.naive.invalidate({ cache, tag: tagOf(size), version })
   }
 
   write(

@@ -37,7 +37,7 @@ export class NaiveStore {
   }
 
   /** Deletes the entries that have a tag and are at or below a version, including those written later. */
-  cut(invalidate: TagInvalidation): void {
+  invalidate(invalidate: TagInvalidation): void {
     this.#invalidations.push(invalidate)
     for (const { place, change } of this.#known.values())
       if (isInvalidated(place, change, invalidate)) this.delete(place)

@@ -94,7 +94,7 @@ export class History {
 
   /** Returns true if a node process that still takes part in the fleet has ever held this version or a later one. */
   isRemembered(version: number): boolean {
-    for (const [{ isParticipating: isParty }, highest] of this.everHeld) if (isParty && highest >= version) return true
+    for (const [{ isParticipating }, highest] of this.everHeld) if (isParticipating && highest >= version) return true
     return false
   }
 

@@ -245,7 +245,7 @@ export class Oracle {
     }
     // A restarted node may issue a version again if none of the nodes that held that version is still in the fleet.
     const isSame = known?.type === change.type && known.operation === written?.operation
-    const isForgotten = known !== undefined && ![...known.heldBy].some(({ isParticipating: isParty }) => isParty)
+    const isForgotten = known !== undefined && ![...known.heldBy].some(({ isParticipating }) => isParticipating)
     if (known !== undefined && !isSame && !isForgotten) {
       this.breach(`${node.name} has something else under version ${change.version} of ${name} than others have`)
     }
