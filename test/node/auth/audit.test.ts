@@ -24,11 +24,11 @@ test('the first refusal of a kind is logged at once, the others once a minute', 
 test('an access token is held to its rate limit, and the error says when to retry', async (t) => {
   let now = 0
   const quotas = new Quotas(() => now)
-  const pass = { name: 'shop', scope: 'read', caches: new Map(), perSecond: 10 } as const
+  const principal = { name: 'shop', scope: 'read', caches: new Map(), perSecond: 10 } as const
   let taken = 0
   for (; now < 10_000; now += 20) {
     try {
-      quotas.take(pass)
+      quotas.take(principal)
       taken++
     } catch (error) {
       t.match(error, { code: 'RINGHOLD_QUOTA_EXCEEDED', status: 429 })

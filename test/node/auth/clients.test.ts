@@ -14,7 +14,7 @@ import type { Cache, RingholdOptions } from '#sdk/index.js'
 import { Ringhold } from '#sdk/index.js'
 import { framesContentType } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
-import { bytesOf, commands, helloBytes, Listener } from '../session/frames.ts'
+import { bytesOf, commands, FrameRecorder, helloBytes } from '../session/frames.ts'
 
 const silent = pino({ level: 'silent' })
 const alone = { name: 'n1', port: 0, peerPort: 0, logLevel: 'silent', secrets: ['a secret of this very test'] } as const
@@ -135,9 +135,9 @@ test('removing an access token ends its streams, subscriptions and long polls, a
   await stream
   slow.end(bytesOf([commands.get('k')]))
   const [reply] = (await once(slow, 'response')) as [IncomingMessage]
-  const listener = new Listener()
+  const listener = new FrameRecorder()
   for await (const chunk of reply) listener.receive(chunk)
-  t.match(listener.heard, [{ said: /^hello/ }, { said: 'miss' }, { said: 'RINGHOLD_UNAUTHORIZED' }])
+  t.match(listener.frames, [{ said: /^hello/ }, { said: 'miss' }, { said: 'RINGHOLD_UNAUTHORIZED' }])
 
   t.equal(node.feed.waiting, 1)
   node.events.add({ type: 'cut', cache: 'pages' })

@@ -4,9 +4,9 @@ import { acceptingMsMax, lateMsMax, Overload, overloadTickMs, requestsMin } from
 /** Simulates a node's event loop in virtual time. */
 class Node {
   now = 5
-  readonly turns = { iteration: 0 }
-  readonly overload = new Overload({ loop: this.turns, now: () => this.now })
-  #nextBeatAt = this.now + overloadTickMs
+  readonly loop = { iteration: 0 }
+  readonly overload = new Overload({ loop: this.loop, now: () => this.now })
+  #nextTickAt = this.now + overloadTickMs
 
   /**
    * Runs one event-loop iteration with `requests` requests, and returns how many were accepted. An accepted request
@@ -14,15 +14,15 @@ class Node {
    */
   take(requests: number, workMs: number, refusalMs = 0): number {
     let taken = 0
-    this.turns.iteration++
+    this.loop.iteration++
     for (let at = 0; at < requests; at++) {
       const isShed = this.overload.sheds()
       this.now += isShed ? refusalMs : workMs
       if (!isShed) taken++
     }
-    if (this.now >= this.#nextBeatAt) {
+    if (this.now >= this.#nextTickAt) {
       this.overload.tick()
-      this.#nextBeatAt = this.now + overloadTickMs
+      this.#nextTickAt = this.now + overloadTickMs
     }
     return taken
   }
@@ -39,16 +39,16 @@ test('requests are shed once the event loop stays behind, not for one pause', as
     [[late, late, late], false, requestsMin - 1],
     [[late, late, ...Array.from({ length: 10 }, () => overloadTickMs)], false],
   ]
-  for (const [turnsMs, sheds, requests = requestsMin] of rows) {
+  for (const [iterationsMs, sheds, requests = requestsMin] of rows) {
     const node = new Node()
-    for (const ms of turnsMs) node.take(requests, ms / requests)
+    for (const ms of iterationsMs) node.take(requests, ms / requests)
     const taken = node.take(1_000, 1)
-    t.equal(taken, sheds ? acceptingMsMax : 1_000, `${requests} requests in each of ${turnsMs}`)
+    t.equal(taken, sheds ? acceptingMsMax : 1_000, `${requests} requests in each of ${iterationsMs}`)
   }
 })
 
 test('at three times its capacity, a node keeps most of its throughput and answers promptly', async (t) => {
-  const [workMs, refusalMs, durationMs, patienceMs] = [6, 0.5, 60_000, 2_000]
+  const [workMs, refusalMs, durationMs, clientTimeoutMs] = [6, 0.5, 60_000, 2_000]
   const node = new Node()
   let [served, longestMs, arrived] = [0, 0, 0]
   while (node.now < durationMs) {
@@ -59,9 +59,9 @@ test('at three times its capacity, a node keeps most of its throughput and answe
     if (come === 0) node.now++
     // An accepted request waited for the previous iteration and for the requests ahead of it in this one.
     const ms = node.now - begunAt
-    if (ms < patienceMs / 2) served += taken
+    if (ms < clientTimeoutMs / 2) served += taken
     if (begunAt > durationMs / 2) longestMs = Math.max(longestMs, ms)
   }
   t.ok(served > (0.7 * durationMs) / workMs, `${served} of ${durationMs / workMs}`)
-  t.ok(longestMs < patienceMs / 2, `iterations of ${Math.round(longestMs)} ms`)
+  t.ok(longestMs < clientTimeoutMs / 2, `iterations of ${Math.round(longestMs)} ms`)
 })

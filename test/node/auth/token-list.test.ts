@@ -13,8 +13,8 @@ const list = new TokenList(
 )
 
 test('each line grants its permissions, and a per-cache scope overrides the general one', async (t) => {
-  const may = (pass: Principal | undefined, type: AccessRequest['type'], cache: string) =>
-    pass !== undefined && allowed(pass, { type, cache })
+  const may = (principal: Principal | undefined, type: AccessRequest['type'], cache: string) =>
+    principal !== undefined && allowed(principal, { type, cache })
   const rows: [pass: Principal | undefined, cache: string, scope: Scope][] = [
     [list.passOf('token-of-shop'), 'default', 'write'],
     [list.passOf('token-of-shop'), 'stock', 'read'],
@@ -26,10 +26,14 @@ test('each line grants its permissions, and a per-cache scope overrides the gene
     [list.passOf('token-of-nobody'), 'default', 'none'],
     [unrestricted, 'default', 'admin'],
   ]
-  for (const [pass, cache, scope] of rows) {
-    const can = { read: may(pass, 'get', cache), write: may(pass, 'set', cache), admin: may(pass, 'clear', cache) }
+  for (const [principal, cache, scope] of rows) {
+    const can = {
+      read: may(principal, 'get', cache),
+      write: may(principal, 'set', cache),
+      admin: may(principal, 'clear', cache),
+    }
     const expected = { read: scope !== 'none', write: scope === 'write' || scope === 'admin', admin: scope === 'admin' }
-    t.strictSame(can, expected, `${pass?.name} in ${cache}`)
+    t.strictSame(can, expected, `${principal?.name} in ${cache}`)
   }
   t.equal(list.passOf('token-of-reports')?.perSecond, 500)
 })
@@ -38,9 +42,9 @@ test('a principal stays valid across a reload if its line is unchanged', async (
   const [shop, reports] = [lineOf('shop', 's', ['write']), lineOf('reports', 'r', ['read'])]
   const before = new TokenList(`${shop}\n${reports}`)
   const after = new TokenList(`${lineOf('reports', 'r', ['admin'])}\n${shop}`, before)
-  const passes = ['s', 'r'].map((token) => before.passOf(token) as Principal)
+  const principals = ['s', 'r'].map((token) => before.passOf(token) as Principal)
   t.strictSame(
-    passes.map((pass) => after.has(pass)),
+    principals.map((principal) => after.has(principal)),
     [true, false],
   )
 })

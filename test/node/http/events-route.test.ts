@@ -41,17 +41,17 @@ test('the event stream reports changes, and resumes after Last-Event-ID', async 
   const reply = await open(t, first.clientUrl)
   t.match([reply.statusCode, reply.headers['content-type']], [200, /^text\/event-stream/])
   const events = read(reply)
-  const told = (what: Record<string, unknown>) =>
+  const waitForEvent = (what: Record<string, unknown>) =>
     until(
       () => events.find((event) => Object.entries(what).every(([name, value]) => Reflect.get(event, name) === value)),
       `${JSON.stringify(what)} is reported`,
     )
   nodes.push(await addNode(t, nodes, 'n2'))
   await agree(nodes)
-  const joined = await told({ type: 'member', name: 'n2', status: 'alive' })
-  await told({ type: 'ring', ring: first.ring.checksum, members: 2 })
+  const joined = await waitForEvent({ type: 'member', name: 'n2', status: 'alive' })
+  await waitForEvent({ type: 'ring', ring: first.ring.checksum, members: 2 })
   await send(first.clientUrl, { method: 'DELETE', path: '/v1/caches/pages/keys' })
-  const cut = await told({ type: 'cut', cache: 'pages' })
+  const cut = await waitForEvent({ type: 'cut', cache: 'pages' })
 
   const later = read(await open(t, first.clientUrl, { 'last-event-id': joined.id }))
   await until(() => later.some(({ id }) => id === cut.id), 'the later events are replayed')
@@ -93,7 +93,7 @@ test('a subscriber that does not read is disconnected', async (t) => {
   slow.pause()
   const event: LoggedEvent = { id: 'a-1', time: '', node: 'n', type: 'cut', cache: 'c'.repeat(100_000) }
   await until(() => {
-    for (const tell of followers) tell(event)
+    for (const notify of followers) notify(event)
     return followers.size === 0
   }, 'the subscriber is disconnected')
 })

@@ -5,14 +5,14 @@ import { converse, firstReply, send, sendBytes } from './wire.ts'
 
 const pathOf = (key: string): string => `/v1/caches/default/keys/${encodeURIComponent(key)}`
 
-async function loneNode(t: Test): Promise<string> {
+async function singleNode(t: Test): Promise<string> {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => node.cut())
   return node.clientUrl
 }
 
 test('special keys round-trip byte for byte and do not collide', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const keys = [
     ...[
       '.',
@@ -88,7 +88,7 @@ test('special keys round-trip byte for byte and do not collide', async (t) => {
 })
 
 test('dot segments are treated as keys, encoded or not, and never select another route', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   for (const key of ['.', '..', '%2e', '%2E%2e']) {
     const path = `/v1/caches/default/keys/${key}`
     t.ok([201, 204].includes((await send(url, { method: 'PUT', path, body: 'x' })).status), key)
@@ -100,7 +100,7 @@ test('dot segments are treated as keys, encoded or not, and never select another
 })
 
 test('any string of 1 to 512 bytes round-trips as a key', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 100 })
   const property = fc.asyncProperty(key, fc.uint8Array(), async (text, value) => {
     const path = pathOf(text)
@@ -112,7 +112,7 @@ test('any string of 1 to 512 bytes round-trips as a key', async (t) => {
 })
 
 test('a request that HTTP forbids gets a single 400, and the connection is closed', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const chunkedPut = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: '
   const rows: [what: string, bytes: string][] = [
     ['two hosts', 'GET /livez HTTP/1.1\r\nHost: a\r\nhOST: b\r\nConnection: close\r\n\r\n'],
@@ -142,7 +142,7 @@ test('a request that HTTP forbids gets a single 400, and the connection is close
 })
 
 test('a reply to a parser error has a reason phrase, a date and the status that Node.js would send', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const head = `GET /v1/caches/c/keys/${'k'.repeat(20_000)} HTTP/1.1\r\nHost: a\r\n\r\n`
   t.match(
     await sendBytes(url, head),
@@ -152,13 +152,13 @@ test('a reply to a parser error has a reason phrase, a date and the status that 
 })
 
 test('a parser error is reported after the replies to earlier pipelined requests', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const put = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx'
   t.match(await sendBytes(url, `${put}${put}hello\r\n\r\n`), /^HTTP\/1\.1 201 .*HTTP\/1\.1 204 .*HTTP\/1\.1 400 /s)
 })
 
 test('a PUT with Content-Range is rejected', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const headers = { 'content-range': 'bytes 0-0/2' }
   const put = await send(url, { method: 'PUT', path: '/v1/caches/c/keys/k', headers, body: 'x' })
   t.match([put.status, put.body.toString()], [400, /RINGHOLD_BAD_REQUEST.*Content-Range/])
@@ -166,7 +166,7 @@ test('a PUT with Content-Range is rejected', async (t) => {
 })
 
 test('a precondition applies however many headers precede it', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   await send(url, { method: 'PUT', path: '/v1/caches/c/keys/k', body: 'first' })
   const head = `PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\n${'a:\r\n'.repeat(2_500)}`
   const reply = await sendBytes(url, `${head}If-None-Match: *\r\nContent-Length: 1\r\nConnection: close\r\n\r\n2`)
@@ -174,7 +174,7 @@ test('a precondition applies however many headers precede it', async (t) => {
 })
 
 test('an oversized value is rejected by its Content-Length, or as soon as its chunks exceed the limit', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const announced = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: 10000000000\r\n\r\n'
   t.match(await firstReply(url, announced), /^HTTP\/1\.1 413 .*RINGHOLD_VALUE_TOO_LARGE/s)
   const chunk = `80000\r\n${'v'.repeat(0x80000)}\r\n`
@@ -184,7 +184,7 @@ test('an oversized value is rejected by its Content-Length, or as soon as its ch
 })
 
 test('an oversized body is drained, so the client reads the 413 and the connection stays usable', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const put = `PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: ${0x800000}\r\n\r\n${'v'.repeat(0x800000)}`
   const reply = await sendBytes(url, `${put}GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`)
   t.match(reply, /^HTTP\/1\.1 413 .*RINGHOLD_VALUE_TOO_LARGE.*HTTP\/1\.1 200 /s)
@@ -196,7 +196,7 @@ const lastOffer = `GET /livez HTTP/1.1\r\n${h2cOffer.replace('Upgrade,', 'close,
 const statusesIn = (replies: string) => [...replies.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => status)
 
 test('requests that offer an h2c upgrade are served as plain HTTP', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const put = `PUT /v1/caches/c/keys/k HTTP/1.1\r\n${h2cOffer}`
   const whole = `${put}Content-Length: 5\r\n\r\nvalue`
   const chunked = `${put}Transfer-Encoding: chunked\r\n\r\n3\r\nnew\r\n0\r\n\r\n`
@@ -212,7 +212,7 @@ test('requests that offer an h2c upgrade are served as plain HTTP', async (t) =>
 })
 
 test('the body of a request that offers h2c is read, and drained if it is too large', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   for (const [bytes, status] of [
     [900_000, 201],
     [0x800000, 413],
@@ -225,7 +225,7 @@ test('the body of a request that offers h2c is read, and drained if it is too la
 })
 
 test('/v1/stream replies 426 to requests without a valid upgrade', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const get = await send(url, { path: '/v1/stream' })
   t.match(get, { status: 426, headers: { upgrade: 'ringhold/1', connection: 'upgrade' } })
   const old = 'GET /v1/stream HTTP/1.0\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: ringhold/1\r\n\r\n'
@@ -233,7 +233,7 @@ test('/v1/stream replies 426 to requests without a valid upgrade', async (t) => 
 })
 
 test('an upgrade that is pipelined behind other requests waits for their replies', async (t) => {
-  const url = await loneNode(t)
+  const url = await singleNode(t)
   const put = 'PUT /v1/caches/c/keys/k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx'
   const upgrade = (path: string, to: string) =>
     `GET ${path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, close\r\nUpgrade: ${to}\r\n\r\n`

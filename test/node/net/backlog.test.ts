@@ -6,10 +6,10 @@ import { AcceptBacklog, iterationsToRead, waitedMsMin } from '#node/net/load-she
  * Simulates one event-loop iteration per character, each a tenth of `waitedMsMin` long, and returns whether the backlog
  * then counts as long. A `+` accepts a connection.
  */
-async function isLongAfter(turns: string): Promise<boolean> {
+async function isLongAfter(iterations: string): Promise<boolean> {
   let now = 0
   const backlog = new AcceptBacklog(() => now)
-  for (const each of turns) {
+  for (const each of iterations) {
     if (each === '+') backlog.accepted()
     now += waitedMsMin / 10
     await turn()

@@ -11,19 +11,19 @@ import type { HitSink } from '#node/replication/hit-sink.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { Session } from '#node/session/session.js'
 import { defaultLimits, FrameReader, frameTypes } from '#sdk/protocol/index.js'
-import { bytesOf, commands, helloBytes, Listener } from '../session/frames.ts'
-import { loneHandler } from '../session/lone-handler.ts'
+import { bytesOf, commands, FrameRecorder, helloBytes } from '../session/frames.ts'
+import { handlerDefaults } from '../session/handler-defaults.ts'
 
 const large = 1_000_000
 const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
 const created: CommandResult = { outcome: { type: 'created', version: 1, copies: 1 }, by: 'n1' }
-const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
+const nextIteration = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 /**
  * Returns a fake session handler. A get hits with as many bytes as the number in its key, and a set records the sum of
  * its value's bytes.
  */
-function newFace(pools: BufferPools) {
+function fakeHandler(pools: BufferPools) {
   const sums = new Map<string, number>()
   const hit = (key: string, sink: HitSink) => {
     Object.assign(sink, { length: Number(key), contentType: 'text/plain', version: 1, expiresAt: undefined })
@@ -43,7 +43,7 @@ function newFace(pools: BufferPools) {
       return undefined
     },
     ringChecksum: () => 'r1',
-    ...loneHandler,
+    ...handlerDefaults,
     onFault: (error) => {
       throw error
     },
@@ -52,8 +52,8 @@ function newFace(pools: BufferPools) {
 }
 
 /** A session with a fake client, whose output stays unsent while `isReading` is false. */
-class Talk {
-  readonly listener = new Listener()
+class FakeClient {
+  readonly listener = new FrameRecorder()
   readonly session: Session
   isReading = true
   isPaused = false
@@ -108,8 +108,8 @@ class Talk {
 
 test('a large command waits for a buffer that others hold, and small commands do not', async (t) => {
   const pools = new BufferPools(0)
-  const { handler, sums } = newFace(pools)
-  const [first, second, third] = [new Talk(handler), new Talk(handler), new Talk(handler)]
+  const { handler, sums } = fakeHandler(pools)
+  const [first, second, third] = [new FakeClient(handler), new FakeClient(handler), new FakeClient(handler)]
   const held = hold(pools.commands)
   const value = Buffer.alloc(large, 7)
   const [a, b] = [bytesOf([commands.set('a', value)]), bytesOf([commands.set('b', value)])]
@@ -121,7 +121,7 @@ test('a large command waits for a buffer that others hold, and small commands do
   t.equal(third.listener.answers.length, 2)
   first.session.receive(a.slice(500_000))
   t.equal(first.listener.answers.length, 1)
-  await nextTurn()
+  await nextIteration()
   t.notOk(second.isPaused)
   second.session.receive(b.slice(500_000))
   t.equal(second.listener.answers.length, 1)
@@ -131,35 +131,35 @@ test('a large command waits for a buffer that others hold, and small commands do
 
 test('a client that stalls within a large command is disconnected when others wait, and they proceed', async (t) => {
   const pools = new BufferPools(0)
-  const { handler } = newFace(pools)
-  const [slow, other] = [new Talk(handler), new Talk(handler)]
+  const { handler } = fakeHandler(pools)
+  const [slow, other] = [new FakeClient(handler), new FakeClient(handler)]
   const held = hold(pools.commands)
   const bytes = bytesOf([commands.set('a', new Uint8Array(large))])
   slow.session.receive(bytes.slice(0, 10_000))
-  look(pools, 100)
+  tick(pools, 100)
   t.notOk(slow.isDestroyed, 'it may stall while no other session waits')
   slow.session.receive(bytes.slice(10_000, 10_001))
   for (const part of [bytes.slice(0, 10_000), bytes.slice(10_000)]) other.session.receive(part)
-  look(pools, 2)
+  tick(pools, 2)
   t.notOk(slow.isDestroyed)
-  look(pools, 6)
+  tick(pools, 6)
   t.ok(slow.isDestroyed)
-  await nextTurn()
+  await nextIteration()
   t.equal(other.listener.answers.length, 1)
   t.equal(pools.commands.borrowedBytes, held)
 })
 
 test('a frame that only announces a large length borrows no buffer', async (t) => {
   const pools = new BufferPools(0)
-  const { session } = new Talk(newFace(pools).handler)
+  const { session } = new FakeClient(fakeHandler(pools).handler)
   session.receive(bytesOf([commands.set('a', new Uint8Array(large))]).slice(0, 4_096))
   t.equal(pools.commands.borrowedBytes, 0)
 })
 
 test('a large reply waits for a buffer that a slow client holds, small replies do not, and order is kept', async (t) => {
   const pools = new BufferPools(0)
-  const { handler } = newFace(pools)
-  const [slow, other, third] = [new Talk(handler), new Talk(handler), new Talk(handler)]
+  const { handler } = fakeHandler(pools)
+  const [slow, other, third] = [new FakeClient(handler), new FakeClient(handler), new FakeClient(handler)]
   const held = hold(pools.replies)
   slow.isReading = false
   slow.session.receive(bytesOf([commands.get(String(large))]))
@@ -170,7 +170,7 @@ test('a large reply waits for a buffer that a slow client holds, small replies d
   third.session.receive(bytesOf(Array.from({ length: 100 }, () => commands.get('1000'))))
   t.equal(third.listener.answers.length, 100, 'even many small replies do not wait')
   slow.read()
-  await nextTurn()
+  await nextIteration()
   t.strictSame(said(other), ['hit 1', `hit ${large}`, 'hit 2'])
   t.notOk(other.isPaused)
   t.strictSame([pools.replies.borrowedBytes, pools.replies.waiting, pools.unpooledBytes], [held, 0, 0])
@@ -178,22 +178,22 @@ test('a large reply waits for a buffer that a slow client holds, small replies d
 
 test('a client that does not read is disconnected when others wait for its buffer', async (t) => {
   const pools = new BufferPools(0)
-  const { handler } = newFace(pools)
-  const [slow, other] = [new Talk(handler), new Talk(handler)]
+  const { handler } = fakeHandler(pools)
+  const [slow, other] = [new FakeClient(handler), new FakeClient(handler)]
   hold(pools.replies)
   slow.isReading = false
   slow.session.receive(bytesOf([commands.get(String(large))]))
   other.session.receive(bytesOf([commands.get(String(large))]))
-  look(pools, 8)
+  tick(pools, 8)
   t.ok(slow.isDestroyed)
-  await nextTurn()
+  await nextIteration()
   t.strictSame(said(other), [`hit ${large}`])
 })
 
 test('a closed session leaves the wait queue and returns its buffer', async (t) => {
   const pools = new BufferPools(0)
-  const { handler } = newFace(pools)
-  const [holder, waiting, last] = [new Talk(handler), new Talk(handler), new Talk(handler)]
+  const { handler } = fakeHandler(pools)
+  const [holder, waiting, last] = [new FakeClient(handler), new FakeClient(handler), new FakeClient(handler)]
   const held = hold(pools.commands)
   const bytes = bytesOf([commands.set('a', new Uint8Array(large))])
   holder.session.receive(bytes.slice(0, 10_000))
@@ -203,28 +203,28 @@ test('a closed session leaves the wait queue and returns its buffer', async (t) 
   waiting.destroy()
   t.equal(pools.commands.waiting, 1)
   holder.destroy()
-  await nextTurn()
+  await nextIteration()
   t.equal(last.listener.answers.length, 1)
   t.strictSame([pools.commands.borrowedBytes, pools.commands.waiting], [held, 0])
 })
 
 test('the total unsent output stays bounded however many clients do not read', async (t) => {
   const pools = new BufferPools(0)
-  const { handler } = newFace(pools)
-  const talks = Array.from({ length: 200 }, () => new Talk(handler))
-  for (const talk of talks) {
+  const { handler } = fakeHandler(pools)
+  const clients = Array.from({ length: 200 }, () => new FakeClient(handler))
+  for (const talk of clients) {
     talk.isReading = false
     const gets = Array.from({ length: 400 }, () => commands.get('1000'))
     for (let at = 0; at < 20; at++) talk.session.receive(bytesOf(gets.slice(at * 20, at * 20 + 20)))
   }
-  const bytes = talks.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0)
+  const bytes = clients.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0)
   // At the normal high-water mark of 262 kB per session, the total would be 52 MB.
   t.ok(bytes <= 200 * 90_000, `${bytes} bytes`)
   for (let rounds = 0; rounds < 20; rounds++) {
-    for (const talk of talks) talk.read()
-    await nextTurn()
+    for (const talk of clients) talk.read()
+    await nextIteration()
   }
-  t.ok(talks.every(({ listener }) => listener.answers.length === 400))
+  t.ok(clients.every(({ listener }) => listener.answers.length === 400))
   t.strictSame([pools.replies.borrowedBytes, pools.unpooledBytes], [0, 0])
 })
 
@@ -238,9 +238,9 @@ test('with any chunking and read pattern, all commands are answered within the m
   })
   const property = fc.asyncProperty(script, async ({ lists, chunks, turns }) => {
     const pools = new BufferPools(0)
-    const { handler } = newFace(pools)
+    const { handler } = fakeHandler(pools)
     const sides = lists.map((list, side) => ({
-      talk: new Talk(handler),
+      talk: new FakeClient(handler),
       left: bytesOfList(list, side),
       count: list.length,
     }))
@@ -258,7 +258,7 @@ test('with any chunking and read pattern, all commands are answered within the m
       if (isReading) side.talk.read()
       else side.talk.isReading = false
       side.left = say(side)
-      if (who % 3 === 0) await nextTurn()
+      if (who % 3 === 0) await nextIteration()
       if (!areKept()) return false
     }
     const isDone = () => sides.every(({ talk, count }) => talk.listener.answers.length === count)
@@ -267,7 +267,7 @@ test('with any chunking and read pattern, all commands are answered within the m
         side.talk.read()
         if (side.left.length > 0) side.left = say(side)
       }
-      await nextTurn()
+      await nextIteration()
       if (!areKept()) return false
     }
     return isDone() && pools.commands.borrowedBytes + pools.replies.borrowedBytes + pools.unpooledBytes === 0
@@ -309,7 +309,7 @@ test('a frame reader borrows a buffer only for a large partial frame, and return
   t.strictSame(lent, [large.length, -large.length])
 })
 
-function look(pools: BufferPools, times: number): void {
+function tick(pools: BufferPools, times: number): void {
   for (let at = 0; at < times; at++) pools.tick()
 }
 
@@ -319,7 +319,7 @@ function hold(room: BufferPool): number {
   return room.borrowedBytes
 }
 
-function said({ listener }: Talk): string[] {
+function said({ listener }: FakeClient): string[] {
   return listener.answers.map(({ said, value }) => `${said} ${value?.length}`)
 }
 

@@ -9,14 +9,14 @@ import { sendBytes } from '../http/wire.ts'
 /** A reply that is too large for the kernel's socket buffers, so it blocks if the client does not read. */
 const large = Buffer.alloc(32 * 1_048_576)
 
-const patience: ListenerTimeouts = { headMs: 150, requestMs: 300, silenceMs: 60_000, checkMs: 20 }
+const timeouts: ListenerTimeouts = { headMs: 150, requestMs: 300, silenceMs: 60_000, checkMs: 20 }
 
-async function impatient(t: Test, more: Partial<ListenerTimeouts> = {}): Promise<string> {
-  return urlOf(await impatientListener(t, more))
+async function listenerUrl(t: Test, more: Partial<ListenerTimeouts> = {}): Promise<string> {
+  return urlOf(await startListener(t, more))
 }
 
-async function impatientListener(t: Test, more: Partial<ListenerTimeouts>): Promise<FastifyInstance> {
-  const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), timeouts: { ...patience, ...more } })
+async function startListener(t: Test, more: Partial<ListenerTimeouts>): Promise<FastifyInstance> {
+  const app = newListener({ self: 'n1', logger: pino({ level: 'silent' }), timeouts: { ...timeouts, ...more } })
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, parsed) => parsed(null, body))
   app.put('/', async () => 'done')
@@ -37,13 +37,13 @@ function urlOf(app: FastifyInstance): string {
 }
 
 test('a request that arrived in time is answered, even if the process was paused', async (t) => {
-  const app = await impatientListener(t, {})
+  const app = await startListener(t, {})
   const accepted = once(app.server, 'connection')
   const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
   t.teardown(() => socket.destroy())
   await accepted
   socket.write('PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n')
-  const until = performance.now() + 3 * patience.headMs
+  const until = performance.now() + 3 * timeouts.headMs
   while (performance.now() < until);
   const [reply] = await once(socket, 'data')
   t.match(String(reply), /^HTTP\/1.1 200 /)
@@ -52,7 +52,7 @@ test('a request that arrived in time is answered, even if the process was paused
 })
 
 test('a client that sends nothing, or stalls within a request, gets 408 and is disconnected', async (t) => {
-  const url = await impatient(t)
+  const url = await listenerUrl(t)
   const rows: [what: string, bytes: string][] = [
     ['nothing at all', ''],
     ['half a head', 'PUT / HTTP/1.1\r\nHost: x\r\nX-Slow: '],
@@ -65,7 +65,7 @@ test('a client that sends nothing, or stalls within a request, gets 408 and is d
 })
 
 test('replies announce the idle timeout, after which the connection is closed', async (t) => {
-  const url = await impatient(t, { silenceMs: 1_000 })
+  const url = await listenerUrl(t, { silenceMs: 1_000 })
   const asked = 'PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1'
   const begun = performance.now()
   t.match(await sendBytes(url, asked), /^HTTP\/1\.1 200 OK\r\n.*keep-alive: timeout=1\r\n/is)
@@ -75,7 +75,7 @@ test('replies announce the idle timeout, after which the connection is closed', 
 })
 
 test('a client that does not read its reply is disconnected', async (t) => {
-  const app = await impatientListener(t, { silenceMs: 300 })
+  const app = await startListener(t, { silenceMs: 300 })
   const connection = connect((app.server.address() as AddressInfo).port, '127.0.0.1').pause()
   t.teardown(() => connection.destroy())
   connection.on('error', () => {})
@@ -87,7 +87,7 @@ test('a client that does not read its reply is disconnected', async (t) => {
 
 test('a slow reader gets its whole reply, even if that takes several idle timeouts', async (t) => {
   const silenceMs = 1_000
-  const url = new URL(await impatient(t, { silenceMs }))
+  const url = new URL(await listenerUrl(t, { silenceMs }))
   // Pace the reads by time. The kernel reports progress in steps of about 1.5 MiB, and each step must take less than
   // the idle timeout.
   const bytesPerMs = large.length / (5 * silenceMs)
@@ -109,7 +109,7 @@ test('a slow reader gets its whole reply, even if that takes several idle timeou
 })
 
 test('an internal error reveals no details', async (t) => {
-  const url = await impatient(t)
+  const url = await listenerUrl(t)
   const reply = await fetch(`${url}/fails`)
   t.equal(reply.status, 500)
   const body = await reply.text()
@@ -146,7 +146,7 @@ test('connections per address are limited, and closing one frees a slot', async 
 })
 
 test('a connection beyond the limit of the listener is closed, and the open ones are still served', async (t) => {
-  const app = await impatientListener(t, { headMs: 60_000, requestMs: 60_000 })
+  const app = await startListener(t, { headMs: 60_000, requestMs: 60_000 })
   t.equal(app.server.maxConnections, connectionsMax)
   // The real limit would take more file descriptors than many systems allow.
   app.server.maxConnections = 1

@@ -4,16 +4,16 @@ import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
 const mebibyte = 2 ** 20
 
 test('a full pool allocates buffers separately instead of making callers wait', async (t) => {
-  const room = new PeerBufferPool(0)
-  const pieces = Array.from({ length: 10 }, () => room.take(mebibyte))
-  t.equal(room.bytes, 8 * mebibyte)
-  t.equal(room.borrowedBytes, 10 * mebibyte)
+  const pool = new PeerBufferPool(0)
+  const pieces = Array.from({ length: 10 }, () => pool.take(mebibyte))
+  t.equal(pool.bytes, 8 * mebibyte)
+  t.equal(pool.borrowedBytes, 10 * mebibyte)
   t.equal(new Set(pieces.map(({ buffer }) => buffer)).size, 3)
-  for (const piece of pieces) room.give(piece)
-  t.equal(room.borrowedBytes, 0)
+  for (const piece of pieces) pool.give(piece)
+  t.equal(pool.borrowedBytes, 0)
   t.equal(pieces.filter(({ length }) => length === 0).length, 2, 'separately allocated buffers are freed at once')
-  t.throws(() => room.give(pieces[0] as Uint8Array), TypeError)
-  t.throws(() => room.give(new Uint8Array(mebibyte)), TypeError)
+  t.throws(() => pool.give(pieces[0] as Uint8Array), TypeError)
+  t.throws(() => pool.give(new Uint8Array(mebibyte)), TypeError)
 })
 
 test('the pool grows with the memory for entries, up to 64 MiB', async (t) => {
@@ -22,27 +22,27 @@ test('the pool grows with the memory for entries, up to 64 MiB', async (t) => {
 })
 
 test('copies equal their source, and only large ones are pooled', async (t) => {
-  const room = new PeerBufferPool(0)
-  for (const [bytes, lent] of [
+  const pool = new PeerBufferPool(0)
+  for (const [bytes, borrowed] of [
     [0, 0],
     [32_767, 0],
     [32_768, 32_768],
     [100_000, 102_400],
   ] as const) {
     const value = new Uint8Array(bytes).fill(bytes)
-    const copy = room.copy(value)
+    const copy = pool.copy(value)
     t.strictSame(copy, value)
     t.not(copy.buffer, value.buffer)
-    t.equal(room.borrowedBytes, lent)
-    room.release(copy)
-    t.equal(room.borrowedBytes, 0)
+    t.equal(pool.borrowedBytes, borrowed)
+    pool.release(copy)
+    t.equal(pool.borrowedBytes, 0)
   }
 })
 
 test('small copies share memory, and none overwrites another', async (t) => {
-  const room = new PeerBufferPool(0)
+  const pool = new PeerBufferPool(0)
   const values = Array.from({ length: 500 }, (_, at) => new Uint8Array(at).fill(at))
-  const copies = values.map((value) => room.copy(value))
+  const copies = values.map((value) => pool.copy(value))
   t.ok(Buffer.concat(copies).equals(Buffer.concat(values)))
   t.ok(new Set(copies.map(({ buffer }) => buffer)).size < 10)
 })

@@ -24,7 +24,7 @@ const file = (name: string) => join(folder, name)
 await makeCertificates(folder, [['n1'], ['n2'], ['client']])
 tap.teardown(() => rmSync(folder, { recursive: true, force: true }))
 
-const patience = { headMs: 300, requestMs: 2_000, silenceMs: 5_000, checkMs: 20 }
+const timeouts = { headMs: 300, requestMs: 2_000, silenceMs: 5_000, checkMs: 20 }
 
 async function listen(
   t: Test,
@@ -33,7 +33,7 @@ async function listen(
   const certificates =
     options.certificates ?? new Certificates({ cert: file('n1.pem'), key: file('n1-key.pem'), ca: file('ca.pem') })
   const tls = { certificates, isMutual: false, isOptional: false, ...options }
-  const app = newListener({ self: 'n1', logger: silent, timeouts: patience, tls })
+  const app = newListener({ self: 'n1', logger: silent, timeouts, tls })
   upgradeTo(app.server, [], 'n1')
   app.get('/', async () => 'here')
   await app.listen({ host: '127.0.0.1', port: 0 })
@@ -44,7 +44,7 @@ async function listen(
   return { port: (app.server.address() as AddressInfo).port, certificates }
 }
 
-async function ask(port: number, options: RequestOptions = {}): Promise<{ body: string; by: string | undefined }> {
+async function get(port: number, options: RequestOptions = {}): Promise<{ body: string; by: string | undefined }> {
   const request = httpsRequest({ host: '127.0.0.1', port, ca: readFileSync(file('ca.pem')), agent: false, ...options })
   let by: string | undefined
   request.on('socket', (socket) =>
@@ -59,8 +59,8 @@ async function ask(port: number, options: RequestOptions = {}): Promise<{ body: 
 
 test('a client connects only if it trusts the CA', async (t) => {
   const { port } = await listen(t)
-  t.match(await ask(port), { body: 'here', by: 'n1' })
-  await t.rejects(ask(port, { ca: [] }))
+  t.match(await get(port), { body: 'here', by: 'n1' })
+  await t.rejects(get(port, { ca: [] }))
 })
 
 test('a plaintext client gets an explanation, or is served if TLS is optional', async (t) => {
@@ -69,7 +69,7 @@ test('a plaintext client gets an explanation, or is served if TLS is optional', 
   t.match(await sendBytes(`http://127.0.0.1:${port}`, asked), /^HTTP\/1.1 400 .*RINGHOLD_BAD_REQUEST.*https:\/\//s)
   const both = await listen(t, { isOptional: true })
   t.match(await sendBytes(`http://127.0.0.1:${both.port}`, asked), /^HTTP\/1.1 200 .*here$/s)
-  t.match(await ask(both.port), { body: 'here' })
+  t.match(await get(both.port), { body: 'here' })
 })
 
 test('a client that sends nothing, or stalls in the TLS handshake, is disconnected', async (t) => {
@@ -81,8 +81,8 @@ test('a client that sends nothing, or stalls in the TLS handshake, is disconnect
 test('with mutual TLS, a client needs a certificate signed by the CA', async (t) => {
   const { port } = await listen(t, { isMutual: true })
   const own = { cert: readFileSync(file('client.pem')), key: readFileSync(file('client-key.pem')) }
-  t.match(await ask(port, own), { body: 'here' })
-  await t.rejects(ask(port))
+  t.match(await get(port, own), { body: 'here' })
+  await t.rejects(get(port))
 })
 
 test('a declined upgrade over TLS is served as plain HTTP, as are the requests pipelined after it', async (t) => {
@@ -105,10 +105,10 @@ test('a renewed certificate is used once its key has been replaced too', async (
   await certificates.files.reload(logger)
   await certificates.files.reload(logger)
   t.equal(errors.length, 1, 'the mismatch is logged once')
-  t.match(await ask(port), { by: 'n1' })
+  t.match(await get(port), { by: 'n1' })
   copyFileSync(file('n2-key.pem'), files.key)
   await certificates.files.reload(logger)
-  await until(async () => (await ask(port)).by === 'n2', 'the new certificate')
+  await until(async () => (await get(port)).by === 'n2', 'the new certificate')
 })
 
 test('missing or mismatched certificate files are reported at startup', async (t) => {

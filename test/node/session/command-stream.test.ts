@@ -4,7 +4,7 @@ import { BufferPools } from '#node/net/buffer-pools.js'
 import { LoopCounter } from '#node/net/time-slice.js'
 import { CommandStream, outputBytesMax } from '#node/session/command-stream.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
-import { loneHandler } from './lone-handler.ts'
+import { handlerDefaults } from './handler-defaults.ts'
 
 const answer = new Uint8Array(1_000_000)
 
@@ -19,7 +19,7 @@ function slowStream() {
   })
   const clock = { now: 0 }
   const handler = {
-    ...{ self: 'n1', limits: defaultLimits, pools: new BufferPools(0), ...loneHandler },
+    ...{ self: 'n1', limits: defaultLimits, pools: new BufferPools(0), ...handlerDefaults },
     execute: () => ({ outcome: { type: 'miss' as const }, by: 'n1' }),
     ringChecksum: () => 'r1',
     onFault: (error: unknown) => {

@@ -1,15 +1,15 @@
 import { test } from 'tap'
 import { send } from '../http/wire.ts'
-import { bytesOf, commands, helloBytes, Listener } from './frames.ts'
+import { bytesOf, commands, FrameRecorder, helloBytes } from './frames.ts'
 import { streamNode } from './stream-node.ts'
 
 const headers = { 'content-type': 'application/vnd.ringhold.frames' }
 const path = '/v1/commands'
 
 function heardIn(body: Uint8Array) {
-  const listener = new Listener()
+  const listener = new FrameRecorder()
   listener.receive(body)
-  return listener.heard
+  return listener.frames
 }
 
 test('frames in a request body are answered by frames in the reply', async (t) => {

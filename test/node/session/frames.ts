@@ -15,7 +15,7 @@ import {
 } from '#sdk/protocol/index.js'
 
 /** A decoded frame from a node: the reply to the command with this ID, or a notification. */
-export interface Heard {
+export interface DecodedFrame {
   readonly id: number
   /** The outcome type, the error code, or the name of the notification. */
   readonly said: string
@@ -46,21 +46,21 @@ export function bytesOf(list: readonly Command[], { firstId = 1, isDirect = true
 }
 
 /** Decodes and records the frames that a node sends, however they are split into chunks. */
-export class Listener {
-  readonly heard: Heard[] = []
+export class FrameRecorder {
+  readonly frames: DecodedFrame[] = []
   readonly #reader = new FrameReader({ frameBytesMax: 2e7, fault: 'RINGHOLD_BAD_REPLY' })
 
   receive(chunk: Uint8Array): void {
     this.#reader.feed(chunk)
-    while (this.#reader.next()) this.heard.push(this.#read())
+    while (this.#reader.next()) this.frames.push(this.#read())
   }
 
   /** The frames that are replies to commands. */
-  get answers(): Heard[] {
-    return this.heard.filter(({ id }) => id > 0)
+  get answers(): DecodedFrame[] {
+    return this.frames.filter(({ id }) => id > 0)
   }
 
-  #read(): Heard {
+  #read(): DecodedFrame {
     const { id, type } = this.#reader
     if (isAnswer(type)) {
       const answer = readAnswer(this.#reader)

@@ -29,8 +29,8 @@ test('a hit written through the sink equals the encoded outcome', (t) => {
   for (let type = 0; type < 1_024; type++) store.write(at, { ...fields(0), contentType: `t/${type}` }, 10)
   const property = fc.property(entry, fc.nat(0xffff_ffff), fc.nat(20_000), (fields, id, before) => {
     store.write(at, fields, 10)
-    const [straight, usual] = [new FrameWriter(), new FrameWriter()]
-    for (const writer of [straight, usual]) {
+    const [straight, encoded] = [new FrameWriter(), new FrameWriter()]
+    for (const writer of [straight, encoded]) {
       writer.reserve(before)
       writer.skip(before)
     }
@@ -40,8 +40,8 @@ test('a hit written through the sink equals the encoded outcome', (t) => {
     sink.now = 10
     if (hit(store, sink) !== 'hit') return false
     const { value, contentType, version, expiresAt } = fields
-    writeOutcome(usual, id, { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, 10) })
-    return Buffer.compare(straight.bytes, usual.bytes) === 0
+    writeOutcome(encoded, id, { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, 10) })
+    return Buffer.compare(straight.bytes, encoded.bytes) === 0
   })
   holds(t, 'equal frames', property, 300)
   t.end()

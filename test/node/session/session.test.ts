@@ -6,12 +6,12 @@ import type { CommandResult } from '#node/replication/commands/executor.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { checksBetweenFlushes, Session, type SessionOptions, waitingMax } from '#node/session/session.js'
 import { defaultLimits, FrameWriter, RingholdError, writeRing, writeSignal } from '#sdk/protocol/index.js'
-import { bytesOf, commands, helloBytes, Listener } from './frames.ts'
-import { loneHandler } from './lone-handler.ts'
+import { bytesOf, commands, FrameRecorder, helloBytes } from './frames.ts'
+import { handlerDefaults } from './handler-defaults.ts'
 
 type Execute = SessionHandler['execute']
 const miss: CommandResult = { outcome: { type: 'miss' }, by: 'n1' }
-const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))
+const nextIteration = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 /** Returns a deferred result, and adds the function that completes it to `waiting`. */
 function later(waiting: ((executed: CommandResult) => void)[]): DeferredResult {
@@ -27,8 +27,8 @@ function failing(error: RingholdError): DeferredResult {
 }
 
 /** Creates a session with a fake transport that records its calls and decodes its output. */
-function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
-  const listener = new Listener()
+function newSession(execute: Execute, options: Partial<SessionOptions> = {}) {
+  const listener = new FrameRecorder()
   const log: string[] = []
   const faults: unknown[] = []
   const port = {
@@ -52,7 +52,7 @@ function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
     pools,
     execute,
     ringChecksum: () => 'r1',
-    ...loneHandler,
+    ...handlerDefaults,
     onFault: (error) => faults.push(error),
   }
   const session = new Session({ handler, port, loop: new LoopCounter(), now: () => 0, ...options })
@@ -60,7 +60,7 @@ function talk(execute: Execute, options: Partial<SessionOptions> = {}) {
 }
 
 test('all commands of one read are answered in one write', async (t) => {
-  const { session, log, listener } = talk(() => miss)
+  const { session, log, listener } = newSession(() => miss)
   session.receive(Buffer.concat([helloBytes(), bytesOf(Array.from({ length: 50 }, () => commands.get('k')))]))
   t.strictSame(log, ['send'])
   t.strictSame(
@@ -71,28 +71,28 @@ test('all commands of one read are answered in one write', async (t) => {
 
 test('during a large read, early replies are flushed while the remaining commands execute', async (t) => {
   const executed: number[] = []
-  const talked = talk(() => {
-    executed.push(talked.log.length)
+  const fixture = newSession(() => {
+    executed.push(fixture.log.length)
     return miss
   })
-  const { session, log, listener } = talked
+  const { session, log, listener } = fixture
   session.receive(helloBytes())
   session.receive(bytesOf(Array.from({ length: 300 }, () => commands.get('k'))))
-  const portion = checksBetweenFlushes * 32
+  const flushSize = checksBetweenFlushes * 32
   t.strictSame(log, ['send', 'send', 'send'])
-  t.equal(executed.indexOf(1), portion)
-  t.equal(executed.indexOf(2), 2 * portion)
+  t.equal(executed.indexOf(1), flushSize)
+  t.equal(executed.indexOf(2), 2 * flushSize)
   t.strictSame(
     listener.answers.map(({ id }) => id),
     Array.from({ length: 300 }, (_, index) => index + 1),
   )
   log.length = 0
-  session.receive(bytesOf(Array.from({ length: portion + 8 }, () => commands.get('k'))))
+  session.receive(bytesOf(Array.from({ length: flushSize + 8 }, () => commands.get('k'))))
   t.strictSame(log, ['send'], 'no early flush when few commands remain')
 })
 
 test('replies are not flushed early while earlier output is unsent', async (t) => {
-  const { session, log, port } = talk(() => miss)
+  const { session, log, port } = newSession(() => miss)
   session.receive(helloBytes())
   port.isFull = (bytes) => bytes === 0
   session.receive(bytesOf(Array.from({ length: 300 }, () => commands.get('k'))))
@@ -101,7 +101,7 @@ test('replies are not flushed early while earlier output is unsent', async (t) =
 
 test('a deferred command does not block later ones, and deferred replies are batched into one write', async (t) => {
   const waiting: ((executed: CommandResult) => void)[] = []
-  const { session, listener, log } = talk(({ key }) => {
+  const { session, listener, log } = newSession(({ key }) => {
     return key[0] === 0x77 ? later(waiting) : miss
   })
   session.receive(helloBytes())
@@ -112,8 +112,8 @@ test('a deferred command does not block later ones, and deferred replies are bat
   )
   log.length = 0
   for (const resolve of waiting) resolve(miss)
-  await nextTurn()
-  await nextTurn()
+  await nextIteration()
+  await nextIteration()
   t.strictSame(log, ['send'])
   t.strictSame(
     listener.answers.map(({ id }) => id),
@@ -123,7 +123,7 @@ test('a deferred command does not block later ones, and deferred replies are bat
 
 test('a session stops when its time slice is used up, and continues in the next iteration', async (t) => {
   let now = 0
-  const { session, listener, log } = talk(
+  const { session, listener, log } = newSession(
     () => {
       now += 0.1
       return miss
@@ -137,7 +137,7 @@ test('a session stops when its time slice is used up, and continues in the next 
   t.ok(log.includes('pause'), 'reading is paused meanwhile')
   session.receive(bytesOf([commands.get('k')], { firstId: 5_000 }))
   t.equal(listener.answers.length, first, 'another chunk in the same iteration gets no new slice')
-  for (let turns = 0; listener.answers.length < 1_001 && turns < 100; turns++) await nextTurn()
+  for (let iterations = 0; listener.answers.length < 1_001 && iterations < 100; iterations++) await nextIteration()
   t.equal(listener.answers.at(-1)?.id, 5_000, 'in order')
   t.equal(log.at(-1), 'resume')
 })
@@ -145,7 +145,7 @@ test('a session stops when its time slice is used up, and continues in the next 
 test('the rest of a borrowed chunk is preserved when the time slice runs out', async (t) => {
   let now = 0
   const keys: string[] = []
-  const { session } = talk(
+  const { session } = newSession(
     ({ key }) => {
       now += 0.1
       keys.push(Buffer.from(key).toString())
@@ -161,36 +161,36 @@ test('the rest of a borrowed chunk is preserved when the time slice runs out', a
     chunk.fill(0xff)
   }
   t.ok(keys.length < 200, 'not all in one iteration')
-  for (let turns = 0; keys.length < 300 && turns < 100; turns++) await nextTurn()
+  for (let iterations = 0; keys.length < 300 && iterations < 100; iterations++) await nextIteration()
   t.strictSame(keys, sent)
 })
 
 test('commands get their arrival time from a clock that is read once for many of them', async (t) => {
   let now = 0
-  const looks: number[] = []
+  const clockReads: number[] = []
   const heard: number[] = []
-  const execute: Execute = (_command, _origin, _sink, heardAt) => {
-    heard.push(heardAt)
+  const execute: Execute = (_command, _origin, _sink, receivedAt) => {
+    heard.push(receivedAt)
     now += 0.01
     return miss
   }
-  const look = () => {
-    looks.push(now)
+  const readClock = () => {
+    clockReads.push(now)
     return now
   }
-  const { session } = talk(execute, { now: look })
+  const { session } = newSession(execute, { now: readClock })
   session.receive(Buffer.concat([helloBytes(), bytesOf(Array.from({ length: 100 }, () => commands.get('k')))]))
   t.equal(heard.length, 100)
   t.ok(
-    heard.every((at, index) => looks.includes(at) && at <= index * 0.01 + 1e-9 && at >= (heard[index - 1] ?? 0)),
+    heard.every((at, index) => clockReads.includes(at) && at <= index * 0.01 + 1e-9 && at >= (heard[index - 1] ?? 0)),
     'each has the time of the preceding clock read',
   )
-  t.ok(looks.length < 10, `${looks.length} clock reads`)
+  t.ok(clockReads.length < 10, `${clockReads.length} clock reads`)
 })
 
 test('a few large commands use up the time slice, just as many small ones do', async (t) => {
   let now = 0
-  const { session, listener } = talk(
+  const { session, listener } = newSession(
     () => {
       now += 3
       return miss
@@ -204,7 +204,7 @@ test('a few large commands use up the time slice, just as many small ones do', a
 })
 
 test('a session pauses under backpressure, and resumes when the client has read its output', async (t) => {
-  const { session, listener, log, port } = talk(() => miss)
+  const { session, listener, log, port } = newSession(() => miss)
   session.receive(helloBytes())
   port.isFullNow = true
   session.receive(bytesOf([commands.get('a'), commands.get('b')]))
@@ -221,21 +221,22 @@ test('a session pauses under backpressure, and resumes when the client has read 
 
 test('the number of commands in flight is limited', async (t) => {
   const waiting: ((executed: CommandResult) => void)[] = []
-  const { session, listener } = talk(() => later(waiting))
+  const { session, listener } = newSession(() => later(waiting))
   session.receive(helloBytes())
   session.receive(bytesOf(Array.from({ length: waitingMax + 10 }, () => commands.get('k'))))
   t.equal(waiting.length, waitingMax)
   for (const resolve of waiting.splice(0)) resolve(miss)
-  for (let turns = 0; waiting.length < 10 && turns < 10; turns++) await nextTurn()
+  for (let iterations = 0; waiting.length < 10 && iterations < 10; iterations++) await nextIteration()
   t.equal(waiting.length, 10)
   for (const resolve of waiting.splice(0)) resolve(miss)
-  for (let turns = 0; listener.answers.length < waitingMax + 10 && turns < 10; turns++) await nextTurn()
+  for (let iterations = 0; listener.answers.length < waitingMax + 10 && iterations < 10; iterations++)
+    await nextIteration()
   t.equal(listener.answers.length, waitingMax + 10)
 })
 
 test('a failed command is answered with its error code, and an internal error reveals no details', async (t) => {
   let calls = 0
-  const { session, listener, faults } = talk(() => {
+  const { session, listener, faults } = newSession(() => {
     if (++calls === 1) throw new RingholdError('RINGHOLD_WRONG_OWNER', { ring: 'r2', owner: 'n2' })
     if (calls === 2) return failing(new RingholdError('RINGHOLD_OWNER_TIMEOUT'))
     if (calls === 3) throw new Error('secret')
@@ -243,8 +244,8 @@ test('a failed command is answered with its error code, and an internal error re
   })
   session.receive(helloBytes())
   session.receive(bytesOf(Array.from({ length: 4 }, () => commands.get('k'))))
-  await nextTurn()
-  await nextTurn()
+  await nextIteration()
+  await nextIteration()
   t.strictSame(listener.answers.map(({ id, said }) => `${id} ${said}`).sort(), [
     '1 RINGHOLD_WRONG_OWNER',
     '2 RINGHOLD_OWNER_TIMEOUT',
@@ -252,7 +253,7 @@ test('a failed command is answered with its error code, and an internal error re
     '4 miss',
   ])
   t.equal(faults.length, 1)
-  t.notMatch(JSON.stringify(listener.heard), /secret/)
+  t.notMatch(JSON.stringify(listener.frames), /secret/)
 })
 
 test('a malformed frame ends the session with an error frame, and nothing after it is executed', async (t) => {
@@ -272,14 +273,14 @@ test('a malformed frame ends the session with an error frame, and nothing after 
   ]
   for (const [what, bytes] of rows) {
     let executed = 0
-    const { session, listener, log } = talk(() => {
+    const { session, listener, log } = newSession(() => {
       executed++
       return miss
     })
     session.receive(bytes)
     session.receive(command)
     t.equal(executed, 0, what)
-    t.equal(listener.heard.at(-1)?.said, 'RINGHOLD_BAD_REQUEST', what)
+    t.equal(listener.frames.at(-1)?.said, 'RINGHOLD_BAD_REQUEST', what)
     t.equal(log.at(-1), 'end', what)
   }
 })
@@ -289,7 +290,7 @@ test('a value too large for the client is answered with an error', async (t) => 
     outcome: { type: 'hit', value: new Uint8Array(101), contentType: 'a/b', version: 1 },
     by: '',
   }
-  const { session, listener } = talk(() => hit)
+  const { session, listener } = newSession(() => hit)
   session.receive(helloBytes(100))
   session.receive(bytesOf([commands.get('k')]))
   t.match(listener.answers, [{ said: 'RINGHOLD_VALUE_TOO_LARGE', detail: /101 bytes, more than the 100/ }])
@@ -300,34 +301,34 @@ test('a value too large for the client is answered with an error', async (t) => 
 
 test('at the end of input, a session closes after all replies, or with an error if a frame is incomplete', async (t) => {
   const waiting: ((executed: CommandResult) => void)[] = []
-  const whole = talk(() => later(waiting))
+  const whole = newSession(() => later(waiting))
   whole.session.receive(Buffer.concat([helloBytes(), bytesOf([commands.get('k')])]))
   whole.session.finish()
   t.notOk(whole.log.includes('end'))
   waiting[0]?.(miss)
-  await nextTurn()
-  await nextTurn()
+  await nextIteration()
+  await nextIteration()
   t.equal(whole.log.at(-1), 'end')
   t.equal(whole.listener.answers.length, 1)
 
-  const cut = talk(() => miss)
+  const cut = newSession(() => miss)
   cut.session.receive(Buffer.concat([helloBytes(), bytesOf([commands.get('k')]).subarray(0, 9)]))
   cut.session.finish()
-  t.equal(cut.listener.heard.at(-1)?.said, 'RINGHOLD_BAD_REQUEST')
+  t.equal(cut.listener.frames.at(-1)?.said, 'RINGHOLD_BAD_REQUEST')
   t.equal(cut.log.at(-1), 'end')
 })
 
 test('pings are answered, and notifications are sent with the next write', async (t) => {
-  const { session, listener } = talk(() => miss)
+  const { session, listener } = newSession(() => miss)
   session.sendHello()
   const ping = new FrameWriter()
   writeSignal(ping, 'ping')
   session.receive(Buffer.concat([helloBytes(), ping.take()]))
   session.notifyRingChange('r2')
   session.sendGoodbye()
-  await nextTurn()
+  await nextIteration()
   t.strictSame(
-    listener.heard.map(({ said }) => said),
+    listener.frames.map(({ said }) => said),
     ['hello r1', 'pong', 'ring r2', 'goodbye'],
   )
 })

@@ -16,8 +16,8 @@ import { commandsOffer, upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
 import { restApp } from '../http/rest-app.ts'
-import { helloBytes, Listener } from './frames.ts'
-import { loneHandler } from './lone-handler.ts'
+import { FrameRecorder, helloBytes } from './frames.ts'
+import { handlerDefaults } from './handler-defaults.ts'
 
 export async function streamNode(
   t: Test,
@@ -31,7 +31,7 @@ export async function streamNode(
     pools,
     execute: (command, origin, sink, heardAt) => rest.execute(command, origin, sink, heardAt),
     ringChecksum: () => rest.ring.checksum,
-    ...loneHandler,
+    ...handlerDefaults,
     onFault: (error) => t.fail(String(error)),
   }
   const streams = new Streams({ ...(timeouts && { timeouts }) })
@@ -56,13 +56,13 @@ export const upgradeRequest =
 
 export interface RawStream {
   readonly socket: Socket
-  readonly listener: Listener
+  readonly listener: FrameRecorder
   readonly isClosed: () => boolean
 }
 
 /** Opens a connection and upgrades it without the SDK. With `greet: false`, it sends no hello frame. */
 export async function openStream(t: Test, port: number, { greet = true } = {}): Promise<RawStream> {
-  const listener = new Listener()
+  const listener = new FrameRecorder()
   const socket = connect(port, '127.0.0.1')
   let isClosed = false
   let head = ''
@@ -79,6 +79,6 @@ export async function openStream(t: Test, port: number, { greet = true } = {}): 
   t.teardown(() => socket.destroy())
   socket.write(upgradeRequest)
   if (greet) socket.write(helloBytes())
-  await until(() => listener.heard.length > 0 || isClosed, 'the hello frame of the node')
+  await until(() => listener.frames.length > 0 || isClosed, 'the hello frame of the node')
   return { socket, listener, isClosed: () => isClosed }
 }

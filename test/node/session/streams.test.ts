@@ -11,7 +11,7 @@ import { openStream, streamNode, upgradeRequest } from './stream-node.ts'
 test('an upgraded connection completes the handshake and answers commands', async (t) => {
   const { port, streams, rest } = await streamNode(t)
   const { socket, listener } = await openStream(t, port)
-  t.equal(listener.heard[0]?.said, `hello ${rest.ring.checksum}`)
+  t.equal(listener.frames[0]?.said, `hello ${rest.ring.checksum}`)
   socket.write(
     bytesOf([commands.get('a'), commands.set('a', 'v'), commands.get('a'), commands.remove('a'), commands.get('')]),
   )
@@ -73,8 +73,8 @@ test('a request to upgrade to an unknown protocol is served as plain HTTP', asyn
 })
 
 test('a stream is closed after the handshake timeout or the idle timeout', async (t) => {
-  const patience = { ...defaultStreamTimeouts, handshakeMs: 50, silenceMs: 300, checkMs: 10 }
-  const { port, streams } = await streamNode(t, { timeouts: patience })
+  const timeouts = { ...defaultStreamTimeouts, handshakeMs: 50, silenceMs: 300, checkMs: 10 }
+  const { port, streams } = await streamNode(t, { timeouts })
   const mute = await openStream(t, port, { greet: false })
   const greeted = await openStream(t, port)
   await until(mute.isClosed, 'the stream without a handshake to close')
@@ -84,8 +84,8 @@ test('a stream is closed after the handshake timeout or the idle timeout', async
 })
 
 test('a client that does not read is paused and then disconnected, and its replies do not pile up', async (t) => {
-  const patience = { ...defaultStreamTimeouts, stuckMs: 300, checkMs: 10 }
-  const { port, streams, pools } = await streamNode(t, { timeouts: patience })
+  const timeouts = { ...defaultStreamTimeouts, stuckMs: 300, checkMs: 10 }
+  const { port, streams, pools } = await streamNode(t, { timeouts })
   const other = await openStream(t, port)
   const slow = await openStream(t, port)
   slow.socket.write(bytesOf([commands.set('large', new Uint8Array(1_000_000))]))
@@ -112,7 +112,7 @@ test('on shutdown the node sends goodbye and answers commands in flight, and the
   const { port, streams } = await streamNode(t)
   const { socket, listener, isClosed } = await openStream(t, port)
   streams.sendGoodbye()
-  await until(() => listener.heard.at(-1)?.said === 'goodbye', 'goodbye')
+  await until(() => listener.frames.at(-1)?.said === 'goodbye', 'goodbye')
   socket.write(bytesOf([commands.get('late')]))
   await until(() => listener.answers.length === 1, 'the reply to a command that crossed the goodbye')
   socket.end()
@@ -124,7 +124,7 @@ test('a ring change is announced on every stream', async (t) => {
   const all = await Promise.all(Array.from({ length: 10 }, () => openStream(t, port)))
   streams.notifyRingChange('0123456789abcdef')
   await until(
-    () => all.every(({ listener }) => listener.heard.at(-1)?.said === 'ring 0123456789abcdef'),
+    () => all.every(({ listener }) => listener.frames.at(-1)?.said === 'ring 0123456789abcdef'),
     'the ring notification',
   )
 })

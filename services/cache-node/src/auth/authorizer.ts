@@ -52,7 +52,7 @@ export class Authorizer {
   readonly #quotas = new Quotas()
   readonly #overload = new Overload({ loop: new LoopCounter(), now: () => performance.now() })
   /** The callbacks to run when a principal is revoked. */
-  readonly #ends = new Map<() => void, Principal>()
+  readonly #revocationCallbacks = new Map<() => void, Principal>()
   #list: TokenList | undefined
 
   /** Throws RINGHOLD_BAD_CONFIG if the access token file cannot be read. */
@@ -64,9 +64,9 @@ export class Authorizer {
       paths: { RINGHOLD_TOKENS: tokens },
       use: ({ RINGHOLD_TOKENS: text = '' }) => {
         this.#list = new TokenList(text, this.#list)
-        for (const [end, principal] of this.#ends) {
+        for (const [end, principal] of this.#revocationCallbacks) {
           if (this.#list.has(principal)) continue
-          this.#ends.delete(end)
+          this.#revocationCallbacks.delete(end)
           end()
         }
       },
@@ -90,14 +90,14 @@ export class Authorizer {
    */
   whenRevoked(request: IncomingMessage, end: () => void): () => void {
     const principal = this.principalOf(request)
-    if (principal !== unrestricted) this.#ends.set(end, principal)
-    return () => this.#ends.delete(end)
+    if (principal !== unrestricted) this.#revocationCallbacks.set(end, principal)
+    return () => this.#revocationCallbacks.delete(end)
   }
 
   /** Returns the error that rejects a request before routing (overload, Host, Origin or access token), or undefined. */
   refusal(request: IncomingMessage): RingholdError | undefined {
     try {
-      if (isForEntries(request) && this.#overload.sheds()) throw overloaded
+      if (isCacheRequest(request) && this.#overload.sheds()) throw overloaded
       this.#checkNames(request)
       this.principalOf(request)
       return undefined
@@ -168,7 +168,7 @@ export class Authorizer {
 /**
  * Only HTTP cache requests are shed. Streams have backpressure: a node reads from them only as fast as it can execute.
  */
-function isForEntries({ url = '' }: IncomingMessage): boolean {
+function isCacheRequest({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/v1/caches/')
 }
 

@@ -59,8 +59,8 @@ export class BufferPool {
   /** The wait queue, with the newest user last. */
   readonly #waiting: PoolWaiter[] = []
 
-  constructor({ bytes, spareBytes = 0, idleTicksMax: looksMax }: BufferPoolOptions) {
-    this.#idleTicksMax = looksMax
+  constructor({ bytes, spareBytes = 0, idleTicksMax }: BufferPoolOptions) {
+    this.#idleTicksMax = idleTicksMax
     this.#spareBytes = spareBytes
     this.#memory = new ArrayBuffer(roundedUp(bytes))
     this.#free = [{ at: 0, bytes: this.bytes }]

@@ -66,9 +66,9 @@ export class CommandBuffers implements FrameRoom {
   /** The buffer borrowed for a command that has only partly arrived. */
   borrowed: Uint8Array | undefined
 
-  constructor({ commands }: BufferPools, { onAvailable: onRoom, evicted }: PoolUser) {
+  constructor({ commands }: BufferPools, { onAvailable, evicted }: PoolUser) {
     this.#pool = commands
-    this.#user = { onAvailable: onRoom, evicted }
+    this.#user = { onAvailable, evicted }
   }
 
   take(bytes: number): Uint8Array | undefined {
@@ -96,9 +96,9 @@ export class ReplyBuffers implements WriterMemory {
   readonly #pools: BufferPools
   readonly #user: PoolUser
 
-  constructor(pools: BufferPools, { onAvailable: onRoom, evicted }: PoolUser) {
+  constructor(pools: BufferPools, { onAvailable, evicted }: PoolUser) {
     this.#pools = pools
-    this.#user = { onAvailable: onRoom, evicted }
+    this.#user = { onAvailable, evicted }
   }
 
   take(bytes: number): Uint8Array {

@@ -121,13 +121,13 @@ export function newListener(options: ListenerOptions): FastifyInstance {
 }
 
 function newServer(routes: RequestListener, options: ListenerOptions): Server {
-  const { timeouts: patience = defaultListenerTimeouts, shortcut, tls, self, refusal, addressLimit, logger } = options
+  const { timeouts = defaultListenerTimeouts, shortcut, tls, self, refusal, addressLimit, logger } = options
   const log = requestLog(logger)
   const settings = {
-    headersTimeout: patience.headMs,
-    requestTimeout: patience.requestMs,
-    keepAliveTimeout: patience.silenceMs,
-    connectionsCheckingInterval: patience.checkMs,
+    headersTimeout: timeouts.headMs,
+    requestTimeout: timeouts.requestMs,
+    keepAliveTimeout: timeouts.silenceMs,
+    connectionsCheckingInterval: timeouts.checkMs,
     // Node.js would reject a missing Host header itself, without a problem details body. `checkHead` does it instead.
     requireHostHeader: false,
   }
@@ -143,10 +143,10 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
   const server =
     tls === undefined
       ? createServer(settings, listener)
-      : newTlsServer({ ...tls, self, settings, handshakeMs: patience.headMs }, listener)
+      : newTlsServer({ ...tls, self, settings, handshakeMs: timeouts.headMs }, listener)
   server.maxConnections = connectionsMax
   if (addressLimit !== undefined) limitAddresses(server, addressLimit)
-  server.setTimeout(patience.silenceMs)
+  server.setTimeout(timeouts.silenceMs)
   // Node.js would silently drop headers after the first 2,000, which could lose an If-Match. The 16 KiB header limit
   // still bounds their number.
   server.maxHeadersCount = 0
@@ -219,9 +219,9 @@ export class TimedOutRequests {
     const until = performance.now() + sliceMs
     let ended = 0
     do {
-      const { socket, hasRequest: hasCome } = this.#waiting[ended++] as TimedOutConnection
+      const { socket, hasRequest } = this.#waiting[ended++] as TimedOutConnection
       // Destroy the socket after the reply, because a silent client may never close its side.
-      if (socket.writable && !hasCome()) socket.end(reply, () => socket.destroy())
+      if (socket.writable && !hasRequest()) socket.end(reply, () => socket.destroy())
     } while (ended < this.#waiting.length && performance.now() < until)
     this.#waiting = this.#waiting.slice(ended)
     if (this.#waiting.length > 0) setImmediate(() => this.#endSome())

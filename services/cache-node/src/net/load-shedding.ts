@@ -38,8 +38,8 @@ export class Overload {
   #iteration = -1
   #iterationStartedAt = 0
 
-  constructor({ loop: turns, now }: OverloadOptions) {
-    this.#loop = turns
+  constructor({ loop, now }: OverloadOptions) {
+    this.#loop = loop
     this.#now = now
     this.#tickAt = now()
   }

@@ -18,8 +18,8 @@ export class TimeSlice {
   #iteration = -1
   #usedMs = 0
 
-  constructor({ loop: turns, now }: TimeSliceOptions) {
-    this.#loop = turns
+  constructor({ loop, now }: TimeSliceOptions) {
+    this.#loop = loop
     this.#now = now
   }
 

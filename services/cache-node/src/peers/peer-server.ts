@@ -70,7 +70,7 @@ export class PeerServer<Request, Reply> {
   /** The protocol upgrade to register with the peer listener. */
   get offer(): UpgradeOffer {
     const { name, path } = this.#options.protocol
-    return { protocol: name, path, welcome: (request) => this.#welcome(request) }
+    return { protocol: name, path, accept: (request) => this.#welcome(request) }
   }
 
   /** Sends the reply to a request, unless its connection has closed. */

@@ -36,13 +36,13 @@ export class CommandStream implements SessionTransport {
   #drainedBytes = 0
 
   /** `head` holds any bytes that arrived after the upgrade request. */
-  constructor({ socket, handler, loop: turns, now }: CommandStreamOptions, head: Uint8Array) {
+  constructor({ socket, handler, loop, now }: CommandStreamOptions, head: Uint8Array) {
     this.#socket = socket
     this.handler = handler
     this.#now = now
     this.openedMs = now()
     this.#receivedMs = this.openedMs
-    this.session = new Session({ handler, port: this, loop: turns, now })
+    this.session = new Session({ handler, port: this, loop, now })
     socket.on('data', (chunk: Uint8Array) => {
       this.#receivedMs = this.#now()
       this.session.receive(chunk)

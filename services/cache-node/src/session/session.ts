@@ -247,8 +247,8 @@ export class Session {
   }
 
   #mayGoOn(): boolean {
-    const { unpooledBytes: ownBytes, unpooledBytesMax: ownBytesMax } = this.#options.handler.pools
-    const bytes = ownBytes > ownBytesMax ? outputBytesTight : outputBytes
+    const { unpooledBytes, unpooledBytesMax } = this.#options.handler.pools
+    const bytes = unpooledBytes > unpooledBytesMax ? outputBytesTight : outputBytes
     if (this.#writer.length >= bytes) this.#flush()
     if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.port.isFull(bytes)) return true
     // A session under backpressure leaves the buffer pools' wait queues.

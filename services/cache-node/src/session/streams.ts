@@ -43,8 +43,8 @@ export class Streams {
   #checkTimer: NodeJS.Timeout | undefined
   #isClosing = false
 
-  constructor({ timeouts: patience = defaultStreamTimeouts, now = () => performance.now() }: StreamsOptions = {}) {
-    this.#timeouts = patience
+  constructor({ timeouts = defaultStreamTimeouts, now = () => performance.now() }: StreamsOptions = {}) {
+    this.#timeouts = timeouts
     this.#now = now
   }
 
@@ -102,9 +102,9 @@ export class Streams {
 
   #checkTimeouts(): void {
     const now = this.#now()
-    const { handshakeMs: greetingMs, silenceMs, stuckMs } = this.#timeouts
+    const { handshakeMs, silenceMs, stuckMs } = this.#timeouts
     for (const stream of this.#open) {
-      const isHandshakeOverdue = stream.session.client === undefined && now - stream.openedMs > greetingMs
+      const isHandshakeOverdue = stream.session.client === undefined && now - stream.openedMs > handshakeMs
       if (isHandshakeOverdue || stream.silentMs(now) > silenceMs || stream.stuckMs(now) > stuckMs) stream.destroy()
     }
   }

@@ -26,7 +26,7 @@ export interface UpgradeOffer {
   /** The only path at which the upgrade is available. */
   readonly path: string
   /** Accepts an upgrade request, or returns the error with which to reject it. */
-  readonly welcome: (request: IncomingMessage) => AcceptedUpgrade | RingholdError
+  readonly accept: (request: IncomingMessage) => AcceptedUpgrade | RingholdError
 }
 
 /** Describes how to complete an accepted upgrade. */
@@ -52,13 +52,13 @@ export interface CommandsOfferOptions {
 
 /** Returns the upgrade offer for the client command protocol at /v1/stream. */
 export function commandsOffer({ streams, refusal, handlerOf }: CommandsOfferOptions): UpgradeOffer {
-  const welcome: UpgradeOffer['welcome'] = (request) => {
+  const accept: UpgradeOffer['accept'] = (request) => {
     const error = refusal(request)
     if (error !== undefined) return error
     const handler = handlerOf(request)
     return { open: (socket, head) => streams.add(socket, head, handler) }
   }
-  return { protocol: upgradeProtocol, path: '/v1/stream', welcome }
+  return { protocol: upgradeProtocol, path: '/v1/stream', accept }
 }
 
 /** Makes a server handle upgrade requests for the offered protocols. `self` is the node's name, for error replies. */
@@ -85,14 +85,14 @@ export function upgradeTo(server: Server, offers: readonly UpgradeOffer[], self:
       const detail = `the upgrade to ${protocol} is available only at GET ${path}`
       return socket.end(rawProblem(new RingholdError('RINGHOLD_BAD_REQUEST', { detail }), self))
     }
-    const welcome = offer.welcome(request)
-    if (welcome instanceof RingholdError) return socket.end(rawProblem(welcome, self))
+    const accepted = offer.accept(request)
+    if (accepted instanceof RingholdError) return socket.end(rawProblem(accepted, self))
     socket.setTimeout(0)
     socket.setNoDelay(true)
-    const fields = Object.entries({ Connection: 'Upgrade', Upgrade: protocol, ...welcome.headers })
+    const fields = Object.entries({ Connection: 'Upgrade', Upgrade: protocol, ...accepted.headers })
     const lines = fields.map(([name, value]) => `${name}: ${value}\r\n`)
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('')}\r\n`)
-    welcome.open(socket, head)
+    accepted.open(socket, head)
   })
 }
 

@@ -53,13 +53,9 @@ class BodyReader implements PoolUser {
   #isEnded = false
   #isDone = false
 
-  constructor(
-    { request, pool: room, bytesMax }: BodyOptions,
-    resolve: (body: Body) => void,
-    reject: (error: Error) => void,
-  ) {
+  constructor({ request, pool, bytesMax }: BodyOptions, resolve: (body: Body) => void, reject: (error: Error) => void) {
     this.#request = request
-    this.#pool = room
+    this.#pool = pool
     this.#bytesMax = bytesMax
     this.#resolve = resolve
     this.#reject = reject

@@ -4,7 +4,7 @@ import { Watches } from '#node/replication/commands/watches.js'
 import type { SessionHandler } from '#node/session/handler.js'
 import { KeysAhead } from '#sdk/protocol/index.js'
 
-export const loneHandler = {
+export const handlerDefaults = {
   ahead: { keysAhead: new KeysAhead(), prepare: () => {} },
   watches: new Watches(0),
   isServing: () => true,
