@@ -2,6 +2,47 @@
 import type { Plan } from './plan.ts'
 
 export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; readonly plan: Plan }>> = {
+  'nodes restart on both sides of a partition and form two fleets, and one drops a tag invalidation that the other lacks':
+    {
+      breach: /is back, it was invalidated/,
+      plan: {
+        seed: 20004915,
+        nodes: 3,
+        seedsKnown: 1,
+        copies: 3,
+        keys: 20,
+        clients: 3,
+        gapMs: 10,
+        latencyMs: [0.5, 3],
+        ordered: true,
+        duplicates: 0,
+        expiring: 0,
+        tombstoneGraceMs: 24000,
+        hasTickets: true,
+        limits: {
+          bytesMax: 524288,
+          budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 176 },
+          settings: {
+            hintMs: 100,
+            writesMax: 2,
+            waitingMax: 2,
+            extraDeletesMax: 4,
+            pullsMax: 1,
+            dedupWritesMax: 64,
+            dedupValueBytesMax: 4000,
+          },
+        },
+        chaosMs: 16000,
+        faults: [
+          { type: 'leave', at: 700, node: 1, ms: 60000 },
+          { type: 'split', at: 3000, side: [2], ways: 'both', ms: 13000 },
+          { type: 'crash', at: 6187, node: 2, ms: 7978 },
+          { type: 'crash', at: 6343, node: 1, ms: 1696 },
+          { type: 'crash', at: 6818, node: 2, ms: 257 },
+          { type: 'crash', at: 6902, node: 3, ms: 287 },
+        ],
+      },
+    },
   'a replica misses an increment, gets the next one, which includes it, and takes over before the first is answered': {
     breach: /count-\d is \d+ after \d+ increments/,
     plan: {

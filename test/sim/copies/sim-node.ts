@@ -422,6 +422,7 @@ export class SimNode implements Server {
 
   #dropEverything(): void {
     this.isDroppingAll = true
+    this.#world.deleting.rejoinedEmpty()
     this.#perform(this.copies.dropEverything(this.#moment))
     this.isDroppingAll = false
   }

@@ -67,9 +67,17 @@ export class Deleting {
     this.#isOn = false
   }
 
-  ended({ isLeaving, ring, copies }: SimNode): void {
-    const isHandedOver = isLeaving && ring.members.length >= this.#world.plan.copies && copies.status.strayTokens === 0
+  ended({ membership, ring, copies }: SimNode): void {
+    const isHandedOver =
+      membership.self.status === 'left' &&
+      ring.members.length >= this.#world.plan.copies &&
+      copies.status.strayTokens === 0
     if (!isHandedOver) this.#losses++
+  }
+
+  /** A node that was away for more than half of the grace period drops all its data, as if it had crashed. */
+  rejoinedEmpty(): void {
+    this.#losses++
   }
 
   /** Reads every key that was written. */
@@ -162,7 +170,10 @@ export class Deleting {
    * had copies.
    */
   #isOwed({ copies, lossesBefore }: Promised): boolean {
-    return this.#losses - lossesBefore < Math.min(copies, this.#world.plan.copies)
+    const { running, plan } = this.#world
+    // A node drops its entries before it exits. They have one copy less from then on if no other node can replace it.
+    const leaving = running.filter(({ isLeaving, ring }) => isLeaving && ring.members.length < plan.copies).length
+    return this.#losses + leaving - lossesBefore < Math.min(copies, this.#world.plan.copies)
   }
 
   #call(key: SimKey, command: ByteCommand, end: (ending: Ending) => void): void {
