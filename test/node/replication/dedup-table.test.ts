@@ -29,7 +29,7 @@ test('the deduplication table returns the outcome of every recent write', async 
       const versions = new Map<string, number>()
       for (const [version, identity] of identities.entries()) {
         versions.set(`${identity.client}/${identity.sequence}`, version + 1)
-        outcomes.complete(outcomes.add(identity, 7, version + 1, 'under way'), 'replaced')
+        outcomes.complete(outcomes.add(identity, 7, version + 1, 'in-flight'), 'replaced')
       }
       for (const identity of identities) {
         const number = outcomes.find(identity)
@@ -58,8 +58,8 @@ test('the deduplication table drops entries when they get old or when it is full
 
 test('failed and unfinished writes are not exported, and importing an entry twice stores it once', async (t) => {
   const [first, second] = [new DedupTable(), new DedupTable()]
-  first.complete(first.add({ client: 1, sequence: 1 }, 7, 10, 'under way'), undefined)
-  first.add({ client: 1, sequence: 2 }, 7, 20, 'under way')
+  first.complete(first.add({ client: 1, sequence: 1 }, 7, 10, 'in-flight'), undefined)
+  first.add({ client: 1, sequence: 2 }, 7, 20, 'in-flight')
   first.add({ client: 1, sequence: 3 }, 7, 30, 'deleted')
   first.add({ client: 1, sequence: 4 }, 8, 40, 'created')
   const known = first.exportFor(TokenSet.of([7]))

@@ -54,8 +54,8 @@ export class LocalExecution {
   readonly #counters: Counters
   readonly #copyingSink = new CopyingSink()
 
-  constructor({ context: core, writes, retries, waiting, counters }: LocalExecutionOptions) {
-    this.#context = core
+  constructor({ context, writes, retries, waiting, counters }: LocalExecutionOptions) {
+    this.#context = context
     this.#writes = writes
     this.#retries = retries
     this.#waiting = waiting
@@ -112,9 +112,9 @@ export class LocalExecution {
       leases.release(command, lease)
       return { outcome: leaseOutcomes.given, by }
     }
-    const onResult = (answer: LeaseResult) => done.succeed({ outcome: leaseOutcomes[answer], by })
-    const answer = leases.request(command, { lease, ttlMs, waitMs, now, client }, onResult)
-    return answer === undefined ? undefined : { outcome: leaseOutcomes[answer], by }
+    const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
+    const result = leases.request(command, { lease, ttlMs, waitMs, now, client }, onResult)
+    return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
   }
 
   #read(command: CommandView, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {

@@ -45,11 +45,11 @@ export interface HintedHandoffOptions {
 /** Returns the idempotency key of a write if the key's present record is that write, or a counter that includes it. */
 export function idempotencyKeyIn(
   change: Change,
-  { version, idempotencyKey: identity }: Omit<Hint, 'place' | 'at'>,
+  { version, idempotencyKey }: Omit<Hint, 'place' | 'at'>,
 ): IdempotencyKey | undefined {
   const isIncluded =
-    change.version === version || (change.version > version && identity?.savedReply?.type === 'counted')
-  return isIncluded ? identity : undefined
+    change.version === version || (change.version > version && idempotencyKey?.savedReply?.type === 'counted')
+  return isIncluded ? idempotencyKey : undefined
 }
 
 export class HintedHandoff {
@@ -57,10 +57,10 @@ export class HintedHandoff {
   readonly #repair: Pick<Repair, 'ownerMissed'>
   readonly #backlogs = new Map<string, HintBacklog>()
   #size = 0
-  #tryAt = 0
+  #retryAt = 0
 
-  constructor({ context: core, repair }: HintedHandoffOptions) {
-    this.#context = core
+  constructor({ context, repair }: HintedHandoffOptions) {
+    this.#context = context
     this.#repair = repair
   }
 
@@ -140,8 +140,8 @@ export class HintedHandoff {
   /** Drops expired hints and periodically retries the owners that still have a backlog. */
   tick(): void {
     const { now, settings } = this.#context
-    if (now < this.#tryAt || this.#size === 0) return
-    this.#tryAt = now + settings.replicaTimeoutMs
+    if (now < this.#retryAt || this.#size === 0) return
+    this.#retryAt = now + settings.replicaTimeoutMs
     for (const [owner, backlog] of this.#backlogs) {
       if (backlog.inFlight === 0) this.#expire(owner, backlog)
       this.replay(owner)
@@ -185,12 +185,12 @@ export class HintedHandoff {
     if (backlog.hints.length === 0) this.#backlogs.delete(owner)
   }
 
-  #recordFor({ place, version, idempotencyKey: identity }: Hint): ReplicatedRecord | undefined {
+  #recordFor({ place, version, idempotencyKey }: Hint): ReplicatedRecord | undefined {
     const { store, now } = this.#context
     const change = store.change(place, now)
     // The owner may hold an older version of a key that has been deleted, expired or evicted here since.
     if (change === undefined) return this.#context.floors.tombstoneFor(place)
-    return recordOf(place, change, now, idempotencyKeyIn(change, { version, idempotencyKey: identity }))
+    return recordOf(place, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
   }
 
   #backlog(owner: string): HintBacklog {

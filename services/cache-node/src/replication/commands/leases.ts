@@ -225,17 +225,17 @@ export class Leases {
   #drop(hash: number, { waiters }: Lease, result: LeaseResult): void {
     this.#remove(hash)
     this.#waiting -= waiters.length
-    for (const { onResult: tell } of waiters) tell(result)
+    for (const { onResult } of waiters) onResult(result)
   }
 
   #timeOutWaiters(lease: Lease, now: number): void {
     const { waiters, until } = lease
     for (let at = waiters.length - 1; at >= 0; at--) {
-      const { dueAt, onResult: tell } = waiters[at] as Waiter
+      const { dueAt, onResult } = waiters[at] as Waiter
       if (dueAt <= now) {
         waiters.splice(at, 1)
         this.#waiting--
-        tell('held')
+        onResult('held')
       } else this.#dueAt = Math.min(this.#dueAt, dueAt)
     }
     this.#dueAt = Math.min(this.#dueAt, until)

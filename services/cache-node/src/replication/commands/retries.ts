@@ -37,7 +37,7 @@ export class Retries {
   firstOutcome(number: number, command: CommandView): Outcome | undefined {
     const { dedup } = this.#context
     const type = dedup.typeOf(number)
-    if (type === 'under way' || type === 'floor') return undefined
+    if (type === 'in-flight' || type === 'floor') return undefined
     if (command.ack === 'none') return { type: 'accepted' }
     const version = dedup.versionOf(number)
     const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : dedup.savedReplyOf(number)

@@ -88,7 +88,7 @@ export class Routing {
   }
 
   #route(pending: PendingCommand): CommandResult | undefined {
-    const { waiting, ownership, answers, execution, invalidator: cuts } = this.#options
+    const { waiting, ownership, answers, execution, invalidator } = this.#options
     const { self, ring, now } = this.#context
     const { token, origin } = pending
     const owners = ring.owners(token)
@@ -98,7 +98,7 @@ export class Routing {
     if (decision.type !== 'pass-on') pending.rank = 0
     if (decision.type === 'here') {
       if (!this.#fetch(pending)) return undefined
-      if (cuts.isSupportedByAll(pending.command)) return execution.run(pending)
+      if (invalidator.isSupportedByAll(pending.command)) return execution.run(pending)
       pending.waitReason = 'not all members have confirmed that they support its tags or value size'
       waiting.backOff(pending)
       return undefined

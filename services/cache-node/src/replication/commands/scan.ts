@@ -62,8 +62,8 @@ export class Scan {
 
   /** Fetches the next page of keys from all coordinators. `done` is called once, possibly synchronously. */
   page({ cache, prefix, from, keysMax }: ScanRequest, done: ScanCallback): void {
-    const { context: core } = this.#options
-    const { ring, self } = core
+    const { context } = this.#options
+    const { ring, self } = context
     const share = Math.min(keysMax, shareMin + Math.ceil((keysMax * shareFactor) / ring.members.length))
     const request: ShareRequest = { type: 'scan', ring: ring.checksum, cache, prefix, from, keysMax: share }
     const shares: ScanShare[] = []
@@ -79,14 +79,14 @@ export class Scan {
         if (shares.length === ring.members.length) done(error ?? pageOf(ring, shares, { from, keysMax }))
       }
       if (name === self) onResult({ type: 'reply', reply: this.serve(request) })
-      else core.sendRequest(name, request, onResult)
+      else context.sendRequest(name, request, onResult)
     }
   }
 
   /** Returns this node's share of a scan page, taken from the tokens that it coordinates. */
   serve({ ring: theirs, cache, prefix, from, keysMax }: ShareRequest): PeerReply {
-    const { context: core, isReady: isAtHand } = this.#options
-    const { ring, store, now, self } = core
+    const { context, isReady } = this.#options
+    const { ring, store, now, self } = context
     if (theirs !== ring.checksum) return { type: 'other-ring', ring: ring.checksum }
     const index = ring.members.findIndex(({ name }) => name === self)
     const keys: Uint8Array[] = []
@@ -96,7 +96,7 @@ export class Scan {
       token < tokenCount;
       token = nextTokenOf(ring, index, token + 1)
     ) {
-      if (!isAtHand(token) || entries >= entriesMax) return { type: 'scanned', keys, to: token }
+      if (!isReady(token) || entries >= entriesMax) return { type: 'scanned', keys, to: token }
       const here = store.digest(token).entries - store.tombstones(token)
       if (here === 0) continue
       const after = token === from.token ? from.after : undefined

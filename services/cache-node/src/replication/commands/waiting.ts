@@ -106,11 +106,11 @@ export class WaitingCommands {
     const { now } = this.#context
     const taken: PendingCommand[] = []
     const kept: ParkedCommand[] = []
-    for (const park of this.#parked) {
-      const { pending, until } = park
+    for (const parked of this.#parked) {
+      const { pending, until } = parked
       const hasChanged = changed === 'everything' || changed.has(pending.token)
       if (hasChanged || pending.dueAt <= now || (until !== undefined && until <= now)) taken.push(pending)
-      else kept.push(park)
+      else kept.push(parked)
     }
     if (taken.length > 0) this.#parked = kept
     return taken

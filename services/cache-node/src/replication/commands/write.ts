@@ -60,9 +60,9 @@ export class Write {
   /** The write's value, if it was allocated from ValueMemory and must be released when the write ends. */
   readonly borrowedValue: Uint8Array | undefined
 
-  constructor({ place, keySlot, change, epoch, onReplicaResult: settled, borrowedValue: lent }: WriteOptions) {
-    this.borrowedValue = lent
-    this.onReplicaResult = settled
+  constructor({ place, keySlot, change, epoch, onReplicaResult, borrowedValue }: WriteOptions) {
+    this.borrowedValue = borrowedValue
+    this.onReplicaResult = onReplicaResult
     this.place = place
     this.keySlot = keySlot
     this.change = change

@@ -241,7 +241,7 @@ export class Writes {
     if (client !== 0) write.clientSlot = clientSlotOf(keySlot, client)
     if (isDeduplicated(command)) {
       write.idempotencyKey = { client, sequence, savedReply: savedReplyOf(derived, change.version) }
-      write.dedupNumber = this.#context.dedup.add(write.idempotencyKey, token, change.version, 'under way')
+      write.dedupNumber = this.#context.dedup.add(write.idempotencyKey, token, change.version, 'in-flight')
     }
     return write
   }
@@ -375,8 +375,8 @@ export class Writes {
   #noteApplied(write: Write): void {
     if (this.#size === 0) return
     const slot = write.keySlot
-    const replicas = (this.#inFlight[slot] as number) - (write.slot >= 0 ? 1 : 0)
-    if (replicas > 0 && !this.#hasNewerApplied(slot, write)) this.#applied.set(slot, write)
+    const otherWrites = (this.#inFlight[slot] as number) - (write.slot >= 0 ? 1 : 0)
+    if (otherWrites > 0 && !this.#hasNewerApplied(slot, write)) this.#applied.set(slot, write)
   }
 
   /** Returns whether a newer version of the write's key was applied while the write was in flight. */

@@ -29,7 +29,7 @@ const checkpointIntervalMs = 1_000
  * The outcome types, indexed by their number on the wire. 'in-flight' is a write whose outcome is not known yet, and
  * 'floor' carries a client's sequence floor to the next coordinator.
  */
-export const outcomeTypes = ['under way', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
+export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
 
 /** Identifies a write across retries, whichever node they arrive through. */
@@ -114,15 +114,10 @@ export class DedupTable {
   }
 
   /** Records a write and returns its entry number. Returns 0 if the write has no idempotency key. */
-  add(
-    { client, sequence, savedReply: answer }: IdempotencyKey,
-    token: number,
-    version: Version,
-    type: OutcomeType,
-  ): number {
+  add({ client, sequence, savedReply }: IdempotencyKey, token: number, version: Version, type: OutcomeType): number {
     if (sequence === 0) return 0
     const number = ++this.#last
-    if (answer !== undefined) this.#replies.save(number, answer)
+    if (savedReply !== undefined) this.#replies.save(number, savedReply)
     if (this.#size < this.#sizeMax && number - this.#size > this.#lastOld) this.#grow()
     if (number - this.#size > this.#lastRetired) this.#retireNext()
     const at = number & (this.#size - 1)
@@ -132,7 +127,7 @@ export class DedupTable {
     this.#clients[at] = client
     this.#sequences[at] = sequence
     // An increment can arrive with the record of a later increment, so use the version in its own reply.
-    this.#versions[at] = answer?.type === 'counted' ? answer.version : version
+    this.#versions[at] = savedReply?.type === 'counted' ? savedReply.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)
     return number
@@ -173,7 +168,7 @@ export class DedupTable {
       const version = this.#versions[at] as number
       const sequence = this.#sequences[at] as number
       const type = this.typeOf(number)
-      if (sequence === 0 || type === 'under way') continue
+      if (sequence === 0 || type === 'in-flight') continue
       const client = this.#clients[at] as number
       if (counts[token] === this.#settings.dedupHandoverMax) {
         leftOut.raise(client, sequence)

@@ -37,7 +37,7 @@ export class Broadcasts {
 
   /**
    * Sends invalidations to all members. Each must confirm under this node's ring, because a member with another ring
-   * may have handed entries to a node that this one has not heard of yet.
+   * may have handed entries to a node that this one does not know yet.
    */
   toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
     this.#begin({ invalidations, requiredCapabilities: 0, isToAll: true, done }, this.#context.peers)

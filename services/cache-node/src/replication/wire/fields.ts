@@ -64,9 +64,9 @@ export function writeEnvelope(writer: FrameWriter, { from, incarnation, clock }:
 
 /** Returns an upper bound on the encoded size of an idempotency key's saved reply. */
 export function savedReplyBytes(idempotencyKey: IdempotencyKey | undefined): number {
-  const answer = idempotencyKey?.savedReply
-  if (answer === undefined) return 0
-  return replyHeadBytesMax + (answer.type === 'hit' ? answer.value.length : 0)
+  const savedReply = idempotencyKey?.savedReply
+  if (savedReply === undefined) return 0
+  return replyHeadBytesMax + (savedReply.type === 'hit' ? savedReply.value.length : 0)
 }
 
 export function recordBytes(record: ReplicatedRecord): number {
@@ -119,8 +119,8 @@ function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: Idempote
 /** A scratch writer for the nested frame of a saved reply. */
 const inner = new FrameWriter()
 
-function writeSavedReply(writer: FrameWriter, answer: Outcome): void {
-  writeOutcome(inner, 0, answer)
+function writeSavedReply(writer: FrameWriter, savedReply: Outcome): void {
+  writeOutcome(inner, 0, savedReply)
   writer.u32(inner.length)
   writer.raw(inner.bytes)
   inner.clear()
@@ -280,8 +280,8 @@ export class FieldReader {
       const type = outcomeTypes[number & ~savedReplyBit]
       if (type === undefined || token >= tokenCount)
         throw this.#reader.bad(`a deduplication entry has an invalid type (${number}) or ring token (${token})`)
-      const answer = number < savedReplyBit ? undefined : this.#savedReply()
-      dedupEntries.push({ client, sequence, version, token, type, savedReply: answer })
+      const savedReply = number < savedReplyBit ? undefined : this.#savedReply()
+      dedupEntries.push({ client, sequence, version, token, type, savedReply })
     }
     return dedupEntries
   }
@@ -293,9 +293,9 @@ export class FieldReader {
   #savedReply(): Outcome {
     // Copy the bytes, because the saved reply outlives the receive buffer.
     const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
-    const answer = parseSavedReply(bytes)
-    if (answer instanceof RingholdError) throw this.#reader.bad('a saved reply is not a valid outcome')
-    return answer
+    const savedReply = parseSavedReply(bytes)
+    if (savedReply instanceof RingholdError) throw this.#reader.bad('a saved reply is not a valid outcome')
+    return savedReply
   }
 
   keyVersion(): KeyVersion {
