@@ -87,13 +87,13 @@ async function repeat<T>(context: CacheContext, round: Round<T>, call: CallSetti
 const conflict = Symbol('write conflict')
 
 async function tryOnce<T>(
-  { engine, target, decoders: readings }: CacheContext,
+  { engine, target, decoders }: CacheContext,
   round: Round<T>,
   call: CallSettings,
 ): Promise<T | undefined | typeof conflict> {
   call.signal?.throwIfAborted()
   const { key, compute, options } = round
-  const { entry, version } = await engine.run(getWithTagsCommand(target, key), call, readings.present)
+  const { entry, version } = await engine.run(getWithTagsCommand(target, key), call, decoders.present)
   round.isComputing = true
   const value = await compute(entry?.value as T | undefined)
   round.isComputing = false
@@ -117,12 +117,12 @@ export class KeyedMutex {
   /** Runs `work` after all earlier tasks with the same ID have finished. */
   async take<T>(id: string, work: () => Promise<T>): Promise<T> {
     const result = (this.#last.get(id) ?? Promise.resolve()).then(work)
-    const over = result.catch(() => {})
-    this.#last.set(id, over)
+    const finished = result.catch(() => {})
+    this.#last.set(id, finished)
     try {
       return await result
     } finally {
-      if (this.#last.get(id) === over) this.#last.delete(id)
+      if (this.#last.get(id) === finished) this.#last.delete(id)
     }
   }
 }

@@ -15,7 +15,7 @@ export interface FakeStreamOptions {
 }
 
 /** Returns a stream over a fake socket, with functions that inject replies and inspect what was written. */
-export function fakeStream({ callsInFlight, onWrite: whenTaken = (done) => done() }: FakeStreamOptions) {
+export function fakeStream({ callsInFlight, onWrite = (done) => done() }: FakeStreamOptions) {
   const chunks: Buffer[] = []
   const socket = new Duplex({
     read() {},
@@ -24,7 +24,7 @@ export function fakeStream({ callsInFlight, onWrite: whenTaken = (done) => done(
       const isHandshake = chunks.length === 0
       chunks.push(Buffer.from(chunk))
       if (isHandshake) done()
-      else whenTaken(done)
+      else onWrite(done)
     },
   })
   let gone = 0

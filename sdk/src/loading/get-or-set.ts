@@ -148,11 +148,11 @@ interface LoadRequest<T> {
  * value itself.
  */
 async function readOrLoad<T>(request: LoadRequest<T>, untilMs: number): Promise<T | typeof readAgain> {
-  const { context: place, command, settings } = request
-  const { loads } = place.engine
+  const { context, command, settings } = request
+  const { loads } = context.engine
   const reader = loads.enter(command)
   try {
-    const cached = await read(place, command, settings.call)
+    const cached = await read(context, command, settings.call)
     const value = cached === 'unreachable' ? undefined : cached?.value
     const freshMs = (cached as CachedValue | undefined)?.freshMs ?? 0
     if (value !== undefined && freshMs > 0) return value.is as T
@@ -162,7 +162,7 @@ async function readOrLoad<T>(request: LoadRequest<T>, untilMs: number): Promise<
     if (value !== undefined && freshMs > -settings.staleMs) return value.is as T
     try {
       const loaded = await untilAborted(result, settings.call.signal)
-      return loaded === readAgain ? readAgain : ((loaded && copyOfEncoded(loaded, place.target.codec)) as T)
+      return loaded === readAgain ? readAgain : ((loaded && copyOfEncoded(loaded, context.target.codec)) as T)
     } catch (error) {
       const isServed = value !== undefined && freshMs > -settings.staleIfErrorMs
       if (!isServed || settings.call.signal?.aborted) throw error
@@ -185,22 +185,23 @@ interface LoadStart {
  * Acquires a lease, loads the value and stores it, on behalf of all callers in this process that are waiting for it.
  */
 async function loadOnce<T>(
-  { context: place, key, command, load, settings }: LoadRequest<T>,
-  { cached: held, canServeStale, progress, untilMs }: LoadStart,
+  { context, key, command, load, settings }: LoadRequest<T>,
+  { cached, canServeStale, progress, untilMs }: LoadStart,
 ): Promise<Encoded | undefined | typeof readAgain> {
-  const { engine } = place
-  const seen: Condition = held instanceof Object ? { type: 'version', versions: [held.version] } : { type: 'absent' }
+  const { engine } = context
+  const seen: Condition =
+    cached instanceof Object ? { type: 'version', versions: [cached.version] } : { type: 'absent' }
   const lease =
-    held === 'unreachable'
+    cached === 'unreachable'
       ? 'none'
       : await Lease.acquire(engine, { command, seen, timeoutMs: settings.call.timeoutMs }, untilMs)
   if (lease === 'changed') return readAgain
   const own = lease === 'none' ? undefined : lease
   let isStored = false
   try {
-    const loaded = encodedOf(await loadInTime(engine, load, settings.loadTimeoutMs), place.target.codec)
-    if (held !== 'unreachable' && !progress.isSuperseded) {
-      isStored = await store(place, { command, loaded, cached: held, settings, condition: own?.condition ?? seen })
+    const loaded = encodedOf(await loadInTime(engine, load, settings.loadTimeoutMs), context.target.codec)
+    if (cached !== 'unreachable' && !progress.isSuperseded) {
+      isStored = await store(context, { command, loaded, cached, settings, condition: own?.condition ?? seen })
     }
     return loaded
   } catch (cause) {
@@ -217,11 +218,11 @@ async function loadOnce<T>(
  * can still be loaded from its source.
  */
 async function read(
-  { engine, near, decoders: readings }: CacheContext,
+  { engine, near, decoders }: CacheContext,
   command: GetCommand,
   call: CallSettings,
 ): Promise<CachedValue | undefined | 'unreachable'> {
-  const decoder = cachedValueDecoder(readings)
+  const decoder = cachedValueDecoder(decoders)
   try {
     return await (near?.read(engine, command, call, decoder) ?? engine.run(command, call, decoder))
   } catch (error) {
@@ -263,7 +264,7 @@ interface StoreRequest {
  */
 async function store(
   { engine, target }: CacheContext,
-  { command, loaded, cached: held, settings, condition }: StoreRequest,
+  { command, loaded, cached, settings, condition }: StoreRequest,
 ): Promise<boolean> {
   const { cache, key } = command
   const call: CallSettings = { ...settings.call, signal: undefined }
@@ -274,7 +275,7 @@ async function store(
   try {
     if (loaded !== undefined) checkSize(loaded, target.limits)
     if (loaded === undefined && settings.missingTtlMs === undefined) {
-      return held !== undefined && (await engine.run({ type: 'delete', cache, key, condition }, call, deleteDecoder))
+      return cached !== undefined && (await engine.run({ type: 'delete', cache, key, condition }, call, deleteDecoder))
     }
     const { value, contentType } = loaded ?? { value: 'null', contentType: missingType }
     const tags = settings.tags && packTags(settings.tags)

@@ -246,15 +246,11 @@ export class NearEntry implements Hit {
   }
 
   /** Records that the value was current when it was requested, and had the given TTL. */
-  renew(
-    { requestedMs: askedMs, order, stream: feed }: FetchOrigin,
-    ttlMs = Number.POSITIVE_INFINITY,
-    checkAfterMs = ttlMs,
-  ): void {
-    this.expiresMs = askedMs + ttlMs
-    this.checkMs = askedMs + Math.min(ttlMs, checkAfterMs)
+  renew({ requestedMs, order, stream }: FetchOrigin, ttlMs = Number.POSITIVE_INFINITY, checkAfterMs = ttlMs): void {
+    this.expiresMs = requestedMs + ttlMs
+    this.checkMs = requestedMs + Math.min(ttlMs, checkAfterMs)
     this.order = order
-    this.stream = feed
+    this.stream = stream
   }
 }
 
