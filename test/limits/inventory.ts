@@ -56,18 +56,18 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'invalidations are combined into one event per cache and poll': ['observability/observer#invalidatedCachesMax'],
   },
   'node/fleet/fleet': {
-    'a node that stops waits only so long for a request that does not come to its end': ['node#drainMsMax'],
+    'a stopping node waits only a limited time for an incomplete request': ['node#drainMsMax'],
   },
   'node/fleet/http-leases': {
-    'of all who miss a key over HTTP or the SDK one loads it, and what is overtaken is refused': [
+    'one lease is granted among HTTP and SDK clients that miss a key, and a later write or delete voids it': [
       'http/keys/leases#leaseMsMax',
     ],
   },
   'node/fleet/keys': {
-    'a page that cannot be is refused': ['scans/scans#keysMax'],
+    'an invalid page limit or cursor is rejected': ['scans/scans#keysMax'],
   },
   'node/fleet/large-values': {
-    'a cache that is set to takes values of up to 8 MiB, and others take what they did': [
+    'a configured cache accepts values of up to 8 MiB, while other caches keep the default limit': [
       'protocol/limits#valueBytesMax',
     ],
   },
@@ -79,7 +79,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'metrics have series for the largest caches only': ['http/admin/metrics-route#cachesMax'],
   },
   'node/fleet/tags': {
-    'tags that cannot be are refused': ['protocol/limits#tagsMax', 'protocol/limits#tagBytesMax'],
+    'invalid tags are rejected': ['protocol/limits#tagsMax', 'protocol/limits#tagBytesMax'],
   },
   'node/http/bad-input': {
     'bad input gets a 4xx with an error code, and changes nothing': [

@@ -1,4 +1,4 @@
-/** Each benchmark starts and comes to its end. Its figures count only on a machine that has nothing else to do. */
+/** Checks that each benchmark runs to completion. Its results are not checked, because they need an idle machine. */
 import { execFile } from 'node:child_process'
 import { devNull } from 'node:os'
 import { resolve } from 'node:path'
@@ -23,7 +23,7 @@ const benchmarks = {
 }
 
 for (const [name, words] of Object.entries(benchmarks)) {
-  test(`npm run bench:${name} prints figures`, { timeout }, async (t) => {
+  test(`npm run bench:${name} prints measurements`, { timeout }, async (t) => {
     const { stdout } = await run('env', [...plainNode, ...words], { cwd: root })
     t.match(stdout, /\d/)
   })

@@ -1,10 +1,10 @@
 /**
- * The classic exercise: fill five nodes, kill one, restart it, refill, add a sixth, kill two; count after each step.
+ * The classic consistent-hashing exercise: fill five nodes, kill one, restart it, add a sixth, kill two and refill,
+ * counting the entries after each step.
  *
- * Where every key has one place, each step loses what the fallen node held and leaves behind what the ring moved away.
- * With two copies the total is 5,000 after every step, and where each key lies is computed, never guessed: at its
- * coordinator and at its replica by the present ring, and nowhere else. Until nodes have put that right, every key can
- * be read all the same.
+ * Without replication, each step would lose the dead node's keys and leave moved keys behind. With two copies, the
+ * total must be 5,000 after every step. The test computes each key's coordinator and replica from the current ring, and
+ * checks that no other node holds it. Every key must also be readable during rebalancing.
  */
 import { Ringhold } from '@ringhold/sdk'
 import { Ring, seedOfFleet } from '@ringhold/sdk/ring'
@@ -21,7 +21,7 @@ interface Holdings {
   readonly strays: number
 }
 
-/** holdingsOf computes how many keys each node coordinates, and of how many it holds a replica. */
+/** Computes from the ring how many keys each node should hold as coordinator and as replica. */
 function holdingsOf(ring: Ring): Map<string, Holdings> {
   const counts = new Map(ring.members.map(({ name }) => [name, { coordinated: 0, replicas: 0, strays: 0 }]))
   for (const key of keys) {
@@ -40,9 +40,9 @@ interface Stats {
   readonly total: { readonly entries: number }
 }
 
-/** countsAgree waits until nothing moves any more and compares a fleet with the ring of these names: every key, at every owner. */
+/** Waits for rebalancing to finish, and asserts that each node's entry counts match the ring of the given nodes. */
 async function countsAgree(t: Test, fleet: FleetUnderTest, names: readonly string[]): Promise<void> {
-  t.equal(await readable(fleet), entries, 'every key can be read, while copies are made')
+  t.equal(await readable(fleet), entries, 'every key is readable during rebalancing')
   const ring = ringOf(names)
   const wanted = holdingsOf(ring)
   const since = performance.now()
@@ -51,14 +51,14 @@ async function countsAgree(t: Test, fleet: FleetUnderTest, names: readonly strin
     const isSame = names.every((name) => JSON.stringify(held.get(name)) === JSON.stringify(wanted.get(name)))
     return isSame ? held : undefined
   }
-  const held = await until(same, 'each key lies at its two owners', { everyMs: 100 }).catch(() => heldBy(fleet))
+  const held = await until(same, 'each key is on its two owners', { everyMs: 100 }).catch(() => heldBy(fleet))
   t.comment(`after ${Math.round(performance.now() - since)} ms: ${JSON.stringify(Object.fromEntries(held))}`)
-  t.same(held, wanted, 'each key lies at its coordinator and at its replica, and nowhere else')
+  t.same(held, wanted, 'each key is on its coordinator and its replica, and nowhere else')
   const [audit, { total }] = await Promise.all([
     fleet.json<{ ring: string; faults: string[] }>(['ring'], [0, 4]),
     fleet.json<Stats>(['stats'], [0, 4]),
   ])
-  t.match(audit, { ring: ring.checksum, faults: [] }, 'one ring, the one computed here')
+  t.match(audit, { ring: ring.checksum, faults: [] }, 'all nodes have the expected ring')
   t.equal(total.entries, entries, `total ${entries}`)
   t.equal(await readable(fleet), entries, 'every key can be read')
 }

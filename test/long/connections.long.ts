@@ -5,7 +5,7 @@ import { test } from 'tap'
 
 const root = join(dirname(createRequire(import.meta.url).resolve('@ringhold/cache-node/main')), '../../..')
 
-test('thousands of connections from several processes: none is refused or lost, every answer is right, nothing is left', async (t) => {
+test('with thousands of connections from several processes, none is refused, dropped or leaked, and every reply is correct', async (t) => {
   const options = ['--connections', '3000', '--rounds', '4']
   const run = spawn(process.execPath, [join(root, 'bench/connections/main.js'), ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],

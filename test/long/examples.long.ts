@@ -18,7 +18,10 @@ const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
 const blocks = /<!-- runs (as printed|with a client) -->\n```(\w+)\n(.*?)```/gs
 
-/** With exit code 4 the command says that the fleet is not whole, as it is after `kill`. Any other failure ends a script. */
+/**
+ * Makes a shell example stop at its first failure. Exit code 4 is allowed: the CLI uses it to report a degraded fleet,
+ * which is expected after `kill`.
+ */
 const untilFailure = `trap 'status=$?; [ $status = 4 ] || exit $status' ERR\n`
 
 interface Example {
@@ -48,7 +51,7 @@ function commandFor(language: string, code: string, file: string): string[] {
   return ['-u', 'NODE_OPTIONS', 'bash', '-c', `${untilFailure}${code}`]
 }
 
-test('the examples of the documents run as printed', { timeout: 5 * patienceMs }, async (t) => {
+test('the examples in the docs run as printed', { timeout: 5 * patienceMs }, async (t) => {
   const ofPackages = ['sdk', 'services/cache-node', 'cli'].map((folder) => `${folder}/README.md`)
   const pages = (await readdir(join(root, 'docs'))).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))
   const examples = (await Promise.all(['README.md', ...ofPackages, ...pages].map(examplesOf))).flat()
@@ -56,7 +59,7 @@ test('the examples of the documents run as printed', { timeout: 5 * patienceMs }
   const fleet = await startFleet(t)
   const port = Number(new URL(fleet.node('node-1').url).port)
   const env = { ...process.env, RINGHOLD_STATE_DIR: fleet.folder, NO_COLOR: '1' }
-  // In here a program finds the SDK as it does in an application that has installed it.
+  // A program in this folder resolves the SDK in the same way as an application that has installed it.
   const folder = join(root, 'test/dist/examples')
   await mkdir(folder, { recursive: true })
   t.teardown(() => rm(folder, { recursive: true, force: true }))

@@ -1,4 +1,7 @@
-/** A cache of a million keys in a fleet of three processes: what takes a moment however large it is, and how long the rest takes. */
+/**
+ * Tests a cache of a million keys on three node processes. Clearing and tag invalidation must take constant time, and
+ * listing must finish within its time limit.
+ */
 import { Ringhold } from '@ringhold/sdk'
 import { test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
@@ -12,7 +15,7 @@ const momentMs = 50
 const listingMs = 10_000
 const timeoutMs = patienceMs
 
-test('a million keys are listed within 10 s and cleared within 50 ms, and none comes back', {
+test('a million keys are listed within 10 s and cleared within 50 ms, and none reappears', {
   timeout: 10 * patienceMs,
 }, async (t) => {
   const fleet = await Fleet.start({ size: 3, memory: '1GiB' })
@@ -23,7 +26,7 @@ test('a million keys are listed within 10 s and cleared within 50 ms, and none c
     for (let from = 0; from < count; from += portion)
       await client.setMany(Array.from({ length: portion }, (_, at) => [keyOf(from + at), at, options] as const))
   }
-  /** How many of some keys, from all over the cache, the nodes answer with a value. */
+  /** Reads 20 evenly spaced keys through every node, and returns the number of hits. */
   const found = async (count: number) => {
     const keys = Array.from({ length: 20 }, (_, at) => keyOf(Math.floor((at * count) / 20)))
     const asked = fleet.urls.flatMap((url) => keys.map((key) => fetch(`${url}/v1/caches/default/keys/${key}`)))

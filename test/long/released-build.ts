@@ -21,7 +21,7 @@ export async function releasedBuild(t: Test, release: string = releases.first): 
   const cwd = await mkdtemp(join(tmpdir(), 'ringhold-released-'))
   t.teardown(() => rm(cwd, { recursive: true, force: true }))
   const git = (...words: string[]) => run('git', words, { cwd: root })
-  // A clone of the last commit alone does not have it.
+  // A shallow clone lacks the release commit, so fetch it if necessary.
   await git('cat-file', '-e', release).catch(() => git('fetch', '--depth=1', 'origin', release))
   const archive = join(cwd, 'release.tar')
   await git('archive', `--output=${archive}`, release)

@@ -1,4 +1,4 @@
-/** A running fleet gets a secret, and another one, while an application uses it. */
+/** Adds a shared secret to a running fleet and then rotates it, while an application uses the fleet. */
 import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,10 +12,10 @@ import { keyringOf } from '../node/peers/peer-listener.ts'
 
 const [first, second] = ['the-first-secret-of-the-fleet', 'the-second-secret-of-the-fleet']
 const entries = Array.from({ length: 500 }, (_, at) => [`key-${at}`, { at }] as const)
-/** Cores are shared: it is not in question how soon an answer comes. */
+/** The test does not measure latency, and cores may be shared. */
 const timeoutMs = 30_000
 
-test('a fleet gets a secret in three rounds, and another one without a restart: nothing is lost, nothing fails', async (t) => {
+test('a fleet adopts a secret in three rounds and rotates it without a restart, with no lost data or failed calls', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'ringhold-'))
   t.teardown(() => rm(folder, { recursive: true }))
   const file = join(folder, 'secret')
@@ -38,15 +38,19 @@ test('a fleet gets a secret in three rounds, and another one without a restart: 
     const { ask } = asker(t, { keyring: keyringOf(secrets) })
     return (await ask(fleet.peerUrls[0] as string)) !== 'failed'
   }
-  t.strictSame([await isHeard(), await isHeard(first)], [false, true], 'who has no secret is refused')
+  t.strictSame([await isHeard(), await isHeard(first)], [false, true], 'a peer without a secret is rejected')
 
   for (const [round, secrets] of [[second, first], [second]].entries()) {
     await write(...secrets)
     const haveRead = () => fleet.nodes.every(({ stdout }) => stdout.split('RINGHOLD_SECRET_FILE').length === round + 2)
-    await until(haveRead, 'all nodes have read the file again')
+    await until(haveRead, 'all nodes have reloaded the secret file')
     await fleet.whole()
   }
-  t.strictSame([await isHeard(first), await isHeard(second)], [false, true], 'and who has only the old one')
+  t.strictSame(
+    [await isHeard(first), await isHeard(second)],
+    [false, true],
+    'a peer with only the old secret is rejected',
+  )
 
   await application.stop()
   t.strictSame(application.faults, [], `${application.calls} calls`)

@@ -5,10 +5,10 @@ import { startProcess } from '#support/node-process.js'
 import { patienceMs } from '#support/until.js'
 
 const slowCount = 5_000
-/** The node gives them eight seconds and looks every second; a busy machine takes longer to close so many. */
+/** The node allows 8 s for a complete request and checks once per second. The rest is margin for a busy machine. */
 const cutWithinMs = 12_000
 
-test('5,000 connections without a whole request are cut within 12 s, while the calls of others go on', {
+test('5,000 connections that never complete a request are closed within 12 s, while other clients are served', {
   timeout: 3 * patienceMs,
 }, async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_NAME: 'n1' } })
@@ -30,7 +30,7 @@ test('5,000 connections without a whole request are cut within 12 s, while the c
     socket.resume()
     socket.once('connect', () => {
       const begunAt = performance.now()
-      // Half of them say nothing at all.
+      // Half of the clients send an incomplete request, and the other half send nothing.
       if (at % 2 === 0) socket.write('GET /v1/stats HTTP/1.1\r\nhost: localhost\r\nx-slow: ')
       socket.once('close', () => livesMs.push(performance.now() - begunAt))
     })
@@ -43,6 +43,8 @@ test('5,000 connections without a whole request are cut within 12 s, while the c
   }
   t.equal(livesMs.length, slowCount)
   const longestMs = Math.round(Math.max(...livesMs))
-  t.ok(longestMs <= cutWithinMs, `the last was cut after ${longestMs} ms`)
-  t.comment(`${calls} calls meanwhile, none failed; cut after ${Math.round(Math.min(...livesMs))} to ${longestMs} ms`)
+  t.ok(longestMs <= cutWithinMs, `the last connection was closed after ${longestMs} ms`)
+  t.comment(
+    `${calls} concurrent calls, none failed; closed after ${Math.round(Math.min(...livesMs))} to ${longestMs} ms`,
+  )
 })

@@ -43,7 +43,7 @@ test('a rolling upgrade under load with tags and deletes fails no call, and neit
 
   const indexes = Array.from({ length: keyCount }, (_, index) => index)
   await cache.set(oldCaller, indexes.map(writeOf))
-  // Only the deletion records of old nodes say that these are gone.
+  // After the upgrade starts, only the old nodes' tombstones and tag invalidations record that these keys are gone.
   await cache.delete(oldCaller, indexes.slice(-200).map(keyOf))
   await cache.invalidate(oldCaller, indexes.slice(-400, -200).map(rowTagOf))
 

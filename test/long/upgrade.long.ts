@@ -1,4 +1,4 @@
-/** An upgrade, node by node, while applications with the SDK of either release use the fleet. */
+/** Tests a rolling upgrade while applications with the old and the current SDK use the fleet. */
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
@@ -10,10 +10,10 @@ import { releasedBuild } from './released-build.ts'
 
 const entries = Array.from({ length: 3_000 }, (_, at) => [`key-${at}`, { at, text: 'x'.repeat(at % 300) }] as const)
 const portion = 500
-/** Cores are shared: it is not in question how soon an answer comes. */
+/** The test does not measure latency, and cores may be shared. */
 const timeoutMs = 30_000
 
-test('node by node a fleet of the first release becomes one of today: nothing is lost, nothing fails', {
+test('a rolling upgrade from the first release loses no data and fails no call', {
   timeout: 10 * patienceMs,
 }, async (t) => {
   const released = await releasedBuild(t)
@@ -29,12 +29,12 @@ test('node by node a fleet of the first release becomes one of today: nothing is
     await until(filled, 'the fleet is filled: nodes that have just started may still be slow')
   }
   const uses = [new Application(before, 'before', entries), new Application(today, 'today', entries)]
-  // RELEASED may name a later release, which has nothing to refuse.
+  // RELEASED may name a later version, which already supports the newer commands.
   const isFirst = !('increment' in old.Ringhold.prototype)
   if (isFirst) for (const client of [today, byPost]) await refusesWhatIsNew(t, client)
   for (const at of nodes.keys()) {
     if (isFirst) await refusesWhatAllMustKnow(t, today)
-    // Each has a secret already, and takes nodes of the release, which have none.
+    // Upgraded nodes have a secret, and RINGHOLD_INSECURE lets them accept the old nodes, which have none.
     await fleet.replace(at, { env: { RINGHOLD_SECRET: 'the-secret-of-the-fleet', RINGHOLD_INSECURE: '1' } })
     for (const client of [before, today]) {
       const read = await client.getMany(entries.map(([key]) => key).slice(0, 1_000))
@@ -50,7 +50,7 @@ test('node by node a fleet of the first release becomes one of today: nothing is
     read,
     entries.map(([, value]) => value),
   )
-  t.match(await today.increment('count'), { value: 1 }, 'the whole fleet knows what is new')
+  t.match(await today.increment('count'), { value: 1 }, 'the upgraded fleet supports the new commands')
   t.match(await byPost.increment('count'), { value: 2 })
   await before.close()
 })
@@ -69,7 +69,7 @@ async function refusesWhatIsNew(t: Test, client: Ringhold): Promise<void> {
   await client.delete('loaded')
 }
 
-/** As long as one node of the release is left. */
+/** Asserts that commands that need support from every node are rejected while an old node remains. */
 async function refusesWhatAllMustKnow(t: Test, client: Ringhold): Promise<void> {
   await t.rejects(client.clear(), unsupported, 'clear')
   await t.rejects(client.clear({ prefix: 'key' }), unsupported, 'clear with a prefix')

@@ -1,36 +1,42 @@
-/** One list of cases for all who bring commands: what the SDK does over streams and posts, and what plain HTTP does. */
+/** Runs one table of cases through every interface: the SDK's stream and POST transports, and plain HTTP. */
 import { type Test, test } from 'tap'
 import { type Cache, Ringhold } from '#sdk/index.js'
 import { settle, startFleet } from './in-process-fleet.ts'
 
 interface Case {
   readonly what: string
-  /** What the key has before; undefined: nothing. */
+  /** The key's initial value. If undefined, the key is absent. */
   readonly before?: unknown
   readonly call: (cache: Cache, key: string) => Promise<unknown>
   readonly request: readonly [method: string, path?: string, body?: object]
-  /** What the key has afterwards, or the code of the error, after which it has what it had. */
+  /** The key's expected value afterwards, or the expected error code, in which case the value must be unchanged. */
   readonly after: unknown
 }
 
 const cases: readonly Case[] = [
-  { what: 'a new number', call: (c, k) => c.increment(k), request: ['POST', '/increment'], after: 1 },
-  { what: 'a sum', before: 5, call: (c, k) => c.increment(k, 3), request: ['POST', '/increment', { by: 3 }], after: 8 },
+  { what: 'incrementing a missing key', call: (c, k) => c.increment(k), request: ['POST', '/increment'], after: 1 },
   {
-    what: 'a new number that does not begin with 0',
+    what: 'incrementing an existing number',
+    before: 5,
+    call: (c, k) => c.increment(k, 3),
+    request: ['POST', '/increment', { by: 3 }],
+    after: 8,
+  },
+  {
+    what: 'incrementing a missing key with an initial value',
     call: (c, k) => c.increment(k, -1, { initial: 10 }),
     request: ['POST', '/increment', { by: -1, initial: 10 }],
     after: 9,
   },
   {
-    what: 'a number below its least',
+    what: 'decrementing below the minimum',
     before: 1,
     call: (c, k) => c.decrement(k, 2, { min: 0 }),
     request: ['POST', '/increment', { by: -2, min: 0 }],
     after: 'RINGHOLD_OUT_OF_RANGE',
   },
   {
-    what: 'counting a text',
+    what: 'incrementing a string',
     before: 'five',
     call: (c, k) => c.increment(k),
     request: ['POST', '/increment'],
@@ -38,14 +44,14 @@ const cases: readonly Case[] = [
   },
   { what: 'taking a value', before: [1], call: (c, k) => c.take(k), request: ['POST', '/take'], after: undefined },
   {
-    what: 'a time to live of nothing',
+    what: 'touching with a TTL of 0',
     before: 'a',
     call: (c, k) => c.touch(k, { ttlMs: 0 }),
     request: ['PATCH', '', { ttlMs: 0 }],
     after: 'RINGHOLD_BAD_TTL',
   },
   {
-    what: 'another time to live',
+    what: 'touching with a new TTL',
     before: 'a',
     call: (c, k) => c.touch(k, { ttlMs: 60_000 }),
     request: ['PATCH', '', { ttlMs: 60_000 }],
@@ -53,14 +59,14 @@ const cases: readonly Case[] = [
   },
 ]
 
-test('the SDK and plain HTTP do the same', async (t) => {
+test('the SDK and plain HTTP give the same results', async (t) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const timeoutMs = 30_000
   await using stream = await Ringhold.connect({ nodes: urls, timeoutMs })
   await using post = await Ringhold.connect({ nodes: urls, timeoutMs, transport: 'post' })
-  /** By its name, what runs a case, and returns the code of its error. */
+  /** For each interface, a function that runs a case and returns its error code, if any. */
   const faces: Record<string, (key: string, each: Case) => Promise<string | undefined>> = {
     http: async (key, { request: [method, path = '', body] }) => {
       const headers = body && { 'content-type': 'application/json' }

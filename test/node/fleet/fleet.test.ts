@@ -18,7 +18,7 @@ const keys = Array.from({ length: 300 }, (_, at) => `key-${at}`)
 const fill = (node: CacheNode) =>
   Promise.all(keys.map((key) => send(node.clientUrl, { method: 'PUT', path: keyPath('default', key), body: key })))
 
-test('any node answers for any key, and each key lies on its owners alone', async (t) => {
+test('any node serves any key, and only the owners store it', async (t) => {
   const nodes = await startFleet(t, 3)
   const [first, second, third] = nodes as [CacheNode, CacheNode, CacheNode]
   const ring = ringOf(await json<Topology>(first, '/v1/topology'))
@@ -49,7 +49,7 @@ test('any node answers for any key, and each key lies on its owners alone', asyn
   )
 })
 
-test('every node explains a key alike', async (t) => {
+test('every node gives the same explanation for a key', async (t) => {
   const nodes = await startFleet(t, 3)
   for (const key of ['user:42', '..', 'a/b%2F💥']) {
     const path = `/v1/explain/default/${encodeURIComponent(key)}`
@@ -64,7 +64,7 @@ test('every node explains a key alike', async (t) => {
   }
 })
 
-test('when a node joins, everything is there at every moment, and ends on its owners alone', async (t) => {
+test('when a node joins, all keys stay readable and end up only on their owners', async (t) => {
   const nodes = await startFleet(t, 3)
   await fill(nodes[0] as CacheNode)
   const four = [...nodes, await addNode(t, nodes, 'n4')]
@@ -79,7 +79,7 @@ test('when a node joins, everything is there at every moment, and ends on its ow
   t.equal(await entriesOf(four), keys.length, 'a refill counts no key twice')
 })
 
-test('a planned leave is known everywhere before the node is gone, and its tokens pass on', async (t) => {
+test('a graceful leave reaches all nodes before the node stops, and its ring tokens are handed over', async (t) => {
   const nodes = await startFleet(t, 3)
   await fill(nodes[0] as CacheNode)
   const [leaving, ...rest] = nodes as [CacheNode, CacheNode, CacheNode]
@@ -93,7 +93,7 @@ test('a planned leave is known everywhere before the node is gone, and its token
   t.equal(await entriesOf(rest), keys.length)
 })
 
-test('after a crash nothing is lost, and commands for the keys of the dead node go on at once', async (t) => {
+test('after a crash no data is lost, and commands for the keys of the dead node fail over immediately', async (t) => {
   const nodes = await startFleet(t, 3)
   const [dead, ...rest] = nodes as [CacheNode, CacheNode, CacheNode]
   const { ring } = dead
@@ -111,7 +111,7 @@ test('after a crash nothing is lost, and commands for the keys of the dead node 
     t.equal((await send((rest[1] as CacheNode).clientUrl, { path: keyPath('default', key) })).body.toString(), key)
 })
 
-test('who waits for the topology to change is answered when it does', async (t) => {
+test('a long poll for the topology is answered when the topology changes', async (t) => {
   const nodes = await startFleet(t, 1)
   const [node] = nodes as [CacheNode]
   const { headers } = await send(node.clientUrl, { path: '/v1/topology' })
@@ -131,13 +131,13 @@ test('who waits for the topology to change is answered when it does', async (t) 
     path: '/v1/topology',
     headers: { 'if-none-match': settled, prefer: 'wait=30' },
   })
-  await until(() => second.feed.waiting > 0, 'the request waits')
+  await until(() => second.feed.waiting > 0, 'the long poll is waiting')
   await second.stop()
   t.ok([200, 304].includes((await parked).status))
-  t.ok(tookMs() < 10_000, 'a stop does not wait for those who wait')
+  t.ok(tookMs() < 10_000, 'shutdown does not wait for long polls')
 })
 
-test('readiness ends with the leave, liveness does not', async (t) => {
+test('a leaving node fails its readiness check but passes its liveness check', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   t.equal((await send(node.clientUrl, { path: '/readyz' })).status, 200)
   t.equal((await send(node.clientUrl, { path: '/livez' })).status, 200)
@@ -148,7 +148,7 @@ test('readiness ends with the leave, liveness does not', async (t) => {
   t.equal((await send(node.clientUrl, { path: '/livez' })).status, 200)
 })
 
-test('a node that stops finishes the requests that are under way, also one whose body still comes', async (t) => {
+test('a stopping node finishes in-flight requests, even one whose body is still arriving', async (t) => {
   const [stopping, other] = (await startFleet(t, 2)) as [CacheNode, CacheNode]
   const { hostname, port } = new URL(stopping.clientUrl)
   const socket = connect({ host: hostname, port: Number(port) })
@@ -162,17 +162,17 @@ test('a node that stops finishes the requests that are under way, also one whose
   socket.write('PUT /v1/caches/default/keys/k HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nha')
   await connection
   const stopped = stopping.stop()
-  await until(() => !stopping.clientServer.listening, 'the node takes no new connections')
+  await until(() => !stopping.clientServer.listening, 'the node stops accepting connections')
   socket.write('lf')
   await closed
   t.match(reply, /^HTTP\/1\.1 201 .*connection: close/is)
   await stopped
   await agree([other])
   const kept = await send(other.clientUrl, { path: keyPath('default', 'k') })
-  t.equal(kept.body.toString(), 'half', 'the leaving node passed it on')
+  t.equal(kept.body.toString(), 'half', 'the leaving node forwarded the write')
 })
 
-test('a node that stops waits only so long for a request that does not come to its end', async (t) => {
+test('a stopping node waits only a limited time for an incomplete request', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const { hostname, port } = new URL(node.clientUrl)
   const socket = connect({ host: hostname, port: Number(port) })

@@ -1,9 +1,9 @@
-/** Leases over plain HTTP, on a fleet in this process. */
+/** Tests leases over plain HTTP against an in-process fleet. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { settle, startFleet } from './in-process-fleet.ts'
 
-test('of all who miss a key over HTTP or the SDK one loads it, and what is overtaken is refused', async (t) => {
+test('one lease is granted among HTTP and SDK clients that miss a key, and a later write or delete voids it', async (t) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
@@ -23,7 +23,7 @@ test('of all who miss a key over HTTP or the SDK one loads it, and what is overt
   const others = [ask('page'), ask('page'), client.getOrSet('page', () => 'loaded by another')]
   t.match(await fill('page', lease), { status: 201 })
   t.match(await Promise.all(others), [{ status: 200, text: 'loaded' }, { status: 200, text: 'loaded' }, 'loaded'])
-  t.match(await fill('page', lease), { status: 412 }, 'a lease is good for one value')
+  t.match(await fill('page', lease), { status: 412 }, 'a lease can be used only once')
 
   for (const [what, overtake] of Object.entries({
     set: () => client.set('a', 1),
@@ -39,7 +39,7 @@ test('of all who miss a key over HTTP or the SDK one loads it, and what is overt
   const { lease: unused } = await ask('nothing')
   const waits = ask('nothing')
   t.match(await send('nothing', 'DELETE', { 'ringhold-lease': unused }), { status: 202 })
-  t.match(await waits, { status: 404 }, 'nobody waits for what is given up')
+  t.match(await waits, { status: 404 }, 'releasing a lease wakes the waiting client')
 
   for (const lease of ['0', '60001', 'long', '-1']) {
     t.match(await send('a', 'GET', { 'ringhold-lease': lease }), { status: 400, text: /RINGHOLD_BAD_REQUEST/ })

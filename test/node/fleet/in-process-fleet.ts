@@ -2,7 +2,7 @@ import type { Test } from 'tap'
 import { type CacheNode, type NodeConfig, startNode } from '#node/index.js'
 import { until } from '#support/until.js'
 
-/** startFleet starts nodes `n1`, `n2`, … in this process and resolves when they agree on one ring of all of them. */
+/** Starts nodes `n1`, `n2`, … in this process, and resolves when they agree on a ring that contains all of them. */
 export async function startFleet(t: Test, count: number): Promise<CacheNode[]> {
   const nodes: CacheNode[] = []
   for (let at = 1; at <= count; at++) nodes.push(await addNode(t, nodes, `n${at}`))
@@ -10,7 +10,7 @@ export async function startFleet(t: Test, count: number): Promise<CacheNode[]> {
   return nodes
 }
 
-/** addNode starts one more node; it is cut when the test ends. */
+/** Starts one more node, which is stopped abruptly when the test ends. */
 export async function addNode(
   t: Test,
   others: readonly CacheNode[],
@@ -23,7 +23,7 @@ export async function addNode(
   return node
 }
 
-/** agree resolves when exactly these nodes are on the ring of each of them. */
+/** Resolves when every given node has the same ring, made of exactly these nodes. */
 export async function agree(nodes: readonly CacheNode[]): Promise<void> {
   const names = nodes.map(({ config }) => config.name).sort()
   const isAgreed = (): boolean =>
@@ -32,10 +32,10 @@ export async function agree(nodes: readonly CacheNode[]): Promise<void> {
   await until(isAgreed, `${names} agree on one ring`)
 }
 
-/** settle resolves when these nodes, which agree, have moved all that is to be moved, and know it. */
+/** Resolves when the nodes have finished claiming and rebalancing. They must already agree on the ring. */
 export async function settle(nodes: readonly CacheNode[]): Promise<void> {
   const isSettled = ({ tokens, entries, ...rest }: CacheNode['copies']): boolean =>
     tokens.claiming + tokens.provisional + entries.strays + rest.strayTokens + rest.syncingTokens === 0 &&
     rest.underReplicatedTokens === 0
-  await until(() => nodes.every((node) => isSettled(node.copies)), 'all is moved')
+  await until(() => nodes.every((node) => isSettled(node.copies)), 'rebalancing has finished')
 }

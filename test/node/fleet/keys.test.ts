@@ -1,4 +1,4 @@
-/** What people do with all that is in a cache, over the SDK and over HTTP, on a fleet in this process. */
+/** Tests listing, counting and clearing the keys of a cache, through the SDK and HTTP, against an in-process fleet. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { addNode, settle, startFleet } from './in-process-fleet.ts'
@@ -41,7 +41,7 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
   await space.clear({ prefix: 'user:1' })
   t.equal(await space.count(), 191)
 
-  await t.test('what was not meant to clear everything clears nothing', async (t) => {
+  await t.test('an empty or misspelled prefix is rejected instead of clearing the whole cache', async (t) => {
     const nothing = process.env.NO_SUCH_VARIABLE
     await t.rejects(space.clear({ prefix: nothing }), { code: 'RINGHOLD_BAD_OPTION' })
     await t.rejects(space.clear({ prefix: '' }), { code: 'RINGHOLD_BAD_OPTION' })
@@ -57,14 +57,14 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
     t.equal(await space.count(), 191)
   })
 
-  await t.test('a page that cannot be is refused', async (t) => {
+  await t.test('an invalid page limit or cursor is rejected', async (t) => {
     for (const query of ['limit=0', 'limit=10001', 'limit=x', 'cursor=nowhere', 'cursor=99999']) {
       const reply = await fetch(`${base}/keys?${query}`)
       t.match([reply.status, await reply.json()], [400, { code: 'RINGHOLD_BAD_REQUEST' }], query)
     }
   })
 
-  await t.test('a node tells what it holds of a key itself', async (t) => {
+  await t.test('getEntry with a node name returns the local copy on that node', async (t) => {
     const held = await Promise.all(['n1', 'n2', 'n3'].map((node) => space.getEntry('user:2', { node })))
     t.strictSame(held.map((entry) => entry?.role).sort(), ['coordinator', 'replica', undefined])
     for (const entry of held) if (entry) t.match(entry, { ...(await space.getEntry('user:2')) })
@@ -76,7 +76,7 @@ test('keys are listed, counted and cleared for the whole fleet, from any node', 
   t.equal(await client.get('elsewhere'), 1)
 })
 
-test('what expired while the machine slept is not listed', async (t) => {
+test('entries that expired while the machine was suspended are not listed', async (t) => {
   const node = await addNode(t, [], 'n1')
   await using client = await Ringhold.connect({ nodes: [node.clientUrl], timeoutMs: 30_000 })
   await client.set('stays', 1)

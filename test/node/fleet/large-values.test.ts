@@ -1,4 +1,4 @@
-/** Values above 1 MiB, where a cache is set to take them, over every way into a fleet in this process. */
+/** Tests values above 1 MiB in a cache configured for them, through every transport of an in-process fleet. */
 import { randomFillSync } from 'node:crypto'
 import { test } from 'tap'
 import { readCaches } from '#node/config/caches.js'
@@ -14,7 +14,7 @@ const patience = { timeoutMs: patienceMs, connectTimeoutMs: patienceMs }
 const largest = randomFillSync(new Uint8Array(valueBytesMax))
 const isLargest = (value: unknown): boolean => value instanceof Uint8Array && Buffer.compare(value, largest) === 0
 
-test('a cache that is set to takes values of up to 8 MiB, and others take what they did', async (t) => {
+test('a configured cache accepts values of up to 8 MiB, while other caches keep the default limit', async (t) => {
   const nodes: CacheNode[] = []
   for (const name of ['n1', 'n2']) nodes.push(await addNode(t, nodes, name, { caches }))
   await agree(nodes)
@@ -25,10 +25,10 @@ test('a cache that is set to takes values of up to 8 MiB, and others take what t
       await using client = await Ringhold.connect({ nodes: urls, transport, valueBytesMax, ...patience })
       const pages = client.cache('pages')
       const keys = ['a', 'b', 'c']
-      t.match(await pages.set('a', largest), { stored: true }, 'also as the very first call')
+      t.match(await pages.set('a', largest), { stored: true }, 'a large write works as the first call')
       const [, last] = [pages.set('a', largest), pages.set('a', 'small')]
       await last
-      t.equal(await pages.get('a'), 'small', 'and what comes behind it stays behind it')
+      t.equal(await pages.get('a'), 'small', 'a later small write is not reordered before the large one')
       await pages.setMany(keys.map((key) => [key, largest]))
       t.ok((await pages.getMany(keys)).every(isLargest))
       t.ok(isLargest(await pages.getOrSet('d', () => largest)))
@@ -43,8 +43,8 @@ test('a cache that is set to takes values of up to 8 MiB, and others take what t
 
       await using usual = await Ringhold.connect({ nodes: urls, transport, ...patience })
       const error = { code: 'RINGHOLD_VALUE_TOO_LARGE', message: /1048576/ }
-      await t.rejects(usual.cache('pages').get('a'), error, 'who reads no such values is told so')
-      t.equal(await usual.get('b'), undefined, 'and goes on')
+      await t.rejects(usual.cache('pages').get('a'), error, 'a client with the default limit gets an error')
+      t.equal(await usual.get('b'), undefined, 'that client remains usable')
     })
   }
 
@@ -60,7 +60,7 @@ test('a cache that is set to takes values of up to 8 MiB, and others take what t
   })
 
   await t.test(
-    'a node that joins takes its share, also where it is not set yet; nothing is lost with another',
+    'a joining node without the setting still receives large values, so none is lost when another node leaves',
     async (t) => {
       await using client = await Ringhold.connect({ nodes: urls, valueBytesMax, ...patience })
       const pages = client.cache('pages')

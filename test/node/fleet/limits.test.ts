@@ -1,4 +1,4 @@
-/** What a running fleet does with requests that exceed its limits. */
+/** Tests how a running fleet handles requests that exceed its limits. */
 import { test } from 'tap'
 import { conditionOf } from '#node/http/keys/preconditions.js'
 import type { CacheNode } from '#node/node.js'

@@ -1,4 +1,4 @@
-/** A reply says what happened, and is the same through every node. */
+/** Tests that a reply reports what actually happened, and is the same whichever node receives the request. */
 import {
   conditionVersionsMax,
   defaultLimits,

@@ -1,10 +1,10 @@
-/** Values that are kept beyond their time, as others see them. */
+/** Tests how values that are kept for stale-while-revalidate appear to commands other than `getOrSet`. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { settle, startFleet } from './in-process-fleet.ts'
 
-test('a stale value is there for getOrSet alone', async (t) => {
+test('only getOrSet serves a stale value', async (t) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
@@ -25,7 +25,7 @@ test('a stale value is there for getOrSet alone', async (t) => {
   t.match(await client.set('a', 'new', { ifAbsent: true }), { stored: true })
   t.match(await http('b', { method: 'PUT', body: 'new', headers: { 'if-match': '*' } }), { status: 412 })
   t.equal(await client.getOrSet('b', () => 'new', options), 'b of old')
-  await until(async () => (await client.getOrSet('b', () => 'new', options)) === 'new', 'the value is loaded anew')
+  await until(async () => (await client.getOrSet('b', () => 'new', options)) === 'new', 'the value is refreshed')
   t.equal(await client.delete('c'), false)
-  t.equal(await client.getOrSet('c', () => 'new', options), 'new', 'what is deleted is not served')
+  t.equal(await client.getOrSet('c', () => 'new', options), 'new', 'a deleted stale value is not served')
 })

@@ -1,9 +1,9 @@
-/** Tags over the SDK and over HTTP, on a fleet in this process. */
+/** Tests tags through the SDK and HTTP against an in-process fleet. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { settle, startFleet } from './in-process-fleet.ts'
 
-test('whatever stores a value gives it tags, and one call deletes all that has one', async (t) => {
+test('every kind of write can set tags, and one call deletes all entries with a tag', async (t) => {
   const nodes = await startFleet(t, 3)
   await settle(nodes)
   const client = await Ringhold.connect({ nodes: nodes.map(({ clientUrl }) => clientUrl), timeoutMs: 30_000 })
@@ -57,7 +57,7 @@ test('whatever stores a value gives it tags, and one call deletes all that has o
   t.match(await pages.lookup('set'), { found: false, reason: 'deleted' })
   t.equal(await pages.count(), 2)
 
-  await t.test('tags that cannot be are refused', async (t) => {
+  await t.test('invalid tags are rejected', async (t) => {
     const many = Array.from({ length: 129 }, (_, at) => `tag-${at}`)
     for (const tags of ['product:1', [''], [1], ['é'.repeat(129)], ['\ud800'], many] as string[][]) {
       await t.rejects(pages.set('key', 1, { tags }), { code: 'RINGHOLD_BAD_OPTION' })
@@ -72,7 +72,7 @@ test('whatever stores a value gives it tags, and one call deletes all that has o
   })
 })
 
-test('what is loaded while its tag is invalidated is not stored', async (t) => {
+test('a value is not stored if its tag is invalidated while it loads', async (t) => {
   const nodes = await startFleet(t, 2)
   await settle(nodes)
   const clients = [0, 1].map((at) => new Ringhold({ nodes: [nodes[at]?.clientUrl as string], timeoutMs: 30_000 }))

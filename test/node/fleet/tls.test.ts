@@ -20,7 +20,7 @@ const tlsOf = (name: string, { authority = 'ours', isOptional = false } = {}) =>
   },
 })
 
-test('nodes talk to each other over TLS, and to nobody with a certificate of another authority', async (t) => {
+test('nodes connect over TLS, and reject a node with a certificate from another CA', async (t) => {
   const first = await addNode(t, [], 'n1', tlsOf('n1'))
   t.match(first.peerUrl, /^https:/)
   const second = await addNode(t, [first], 'n2', tlsOf('n2'))
@@ -30,7 +30,7 @@ test('nodes talk to each other over TLS, and to nobody with a certificate of ano
   t.strictSame([...first.view.keys()].sort(), ['n1', 'n2'])
 })
 
-test('while a fleet changes over to TLS, nodes without it, with both and with TLS alone are one fleet', async (t) => {
+test('during a TLS migration, a node with optional TLS works with both plaintext and TLS-only nodes', async (t) => {
   const first = await addNode(t, [], 'n1', tlsOf('n1', { isOptional: true }))
   const plain = await addNode(t, [first], 'plain')
   await agree([first, plain])
