@@ -95,7 +95,7 @@ export class Network {
   }
 
   /** Partitions two groups of nodes by dropping all packets between them, in both directions. */
-  async cut(side: readonly number[], otherSide: readonly number[]): Promise<void> {
+  async partition(side: readonly number[], otherSide: readonly number[]): Promise<void> {
     await Promise.all([this.#block(side, otherSide), this.#block(otherSide, side)])
   }
 

@@ -7,7 +7,7 @@
  */
 import { sleep } from 'k6'
 import { Counter, Trend } from 'k6/metrics'
-import { fill, optionsOf, type Send, steadily, summarize, turn } from './load.ts'
+import { constantRate, fill, optionsOf, readOrWrite, type Send, summarize } from './load.ts'
 import type { Plan } from './route.ts'
 import type { SummaryData } from './summary.ts'
 
@@ -18,7 +18,7 @@ const retried = new Counter('ringhold_retried')
 /** Time from a request's first, failed attempt until a retry is answered. */
 const outageMs = new Trend('ringhold_outage_ms', true)
 
-export const options = optionsOf(steadily(), {
+export const options = optionsOf(constantRate(), {
   ringhold_failures: ['count==0'],
   ringhold_hits: ['rate>0.999'],
   ringhold_outage_ms: [`max<${waitMsMax}`],
@@ -44,7 +44,7 @@ function isUnanswered(status: number): boolean {
 export const setup = () => fill(send)
 
 export default function failover(plan: Plan): void {
-  turn(plan, undefined, send)
+  readOrWrite(plan, undefined, send)
 }
 
 export const handleSummary = (data: SummaryData) => summarize('failover', data)

@@ -4,19 +4,19 @@
  *
  *       npm run k6 -- hot-key -e HOT_PERCENT=90
  */
-import { fill, keyOf, optionsOf, steadily, summarize, turn } from './load.ts'
+import { constantRate, fill, keyOf, optionsOf, readOrWrite, summarize } from './load.ts'
 import type { Plan } from './route.ts'
-import { wholeNumber } from './settings.ts'
+import { positiveInteger } from './settings.ts'
 import type { SummaryData } from './summary.ts'
 
-const hotPercent = wholeNumber('HOT_PERCENT', 50)
+const hotPercent = positiveInteger('HOT_PERCENT', 50)
 
-export const options = optionsOf(steadily())
+export const options = optionsOf(constantRate())
 
 export const setup = () => fill()
 
 export default function hotKey(plan: Plan): void {
-  turn(plan, Math.random() * 100 < hotPercent ? keyOf(0) : undefined)
+  readOrWrite(plan, Math.random() * 100 < hotPercent ? keyOf(0) : undefined)
 }
 
 export const handleSummary = (data: SummaryData) => summarize('hot-key', data)

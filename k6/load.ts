@@ -9,16 +9,16 @@ import http from 'k6/http'
 import { Counter, Rate, Trend } from 'k6/metrics'
 import type { Options, Scenario } from 'k6/options'
 import { type Call, type Plan, planOf, type Reply, Route } from './route.ts'
-import { oneOf, text, wholeNumber } from './settings.ts'
+import { oneOf, positiveInteger, text } from './settings.ts'
 import { type SummaryData, summaryText } from './summary.ts'
 import { fetchTopology } from './topology.ts'
 import { zipf } from './zipf.ts'
 
-export const rate = wholeNumber('RATE', 500)
-const keys = wholeNumber('KEYS', 10_000)
-const valueBytes = wholeNumber('VALUE_BYTES', 100)
-const p99Ms = wholeNumber('P99_MS', 100)
-const vusMax = wholeNumber('VUS_MAX', 200)
+export const rate = positiveInteger('RATE', 500)
+const keys = positiveInteger('KEYS', 10_000)
+const valueBytes = positiveInteger('VALUE_BYTES', 100)
+const p99Ms = positiveInteger('P99_MS', 100)
+const vusMax = positiveInteger('VUS_MAX', 200)
 const mode = oneOf('MODE', ['owner', 'any'])
 
 const readShare = 0.8
@@ -34,13 +34,13 @@ http.setResponseCallback(http.expectedStatuses(200, 201, 204, 304, 404))
 export const virtualUsers = { preAllocatedVUs: Math.min(50, vusMax), maxVUs: vusMax }
 
 /** Returns a k6 scenario with a constant rate of RATE requests per second. */
-export function steadily(byDefault = '30s'): Scenario {
-  const duration = text('DURATION', byDefault)
+export function constantRate(defaultValue = '30s'): Scenario {
+  const duration = text('DURATION', defaultValue)
   return { executor: 'constant-arrival-rate', rate, timeUnit: '1s', duration, ...virtualUsers }
 }
 
 /** The latency, error and hit-ratio thresholds that a healthy fleet must meet. */
-export const quickAndWhole = {
+export const healthyThresholds = {
   'http_req_failed{op:get}': ['rate<0.001'],
   'http_req_failed{op:set}': ['rate<0.001'],
   'http_req_duration{op:get}': [`p(99)<${p99Ms}`],
@@ -50,7 +50,10 @@ export const quickAndWhole = {
 }
 
 /** Returns the k6 options for a script with a single scenario. */
-export function optionsOf(scenario: Scenario, thresholds: NonNullable<Options['thresholds']> = quickAndWhole): Options {
+export function optionsOf(
+  scenario: Scenario,
+  thresholds: NonNullable<Options['thresholds']> = healthyThresholds,
+): Options {
   return {
     setupTimeout: '5m',
     scenarios: { load: scenario },
@@ -82,14 +85,14 @@ export function fill(send: Send = (route, call) => route.send(call, 'owner')): P
 let route: Route | undefined
 
 /** Reads or writes one key. The default key is drawn from the Zipf distribution. */
-export function turn(plan: Plan, key = keyOf(rankOf(Math.random())), send: Send = sendOnce): void {
+export function readOrWrite(plan: Plan, key = keyOf(rankOf(Math.random())), send: Send = sendOnce): void {
   route ??= new Route(plan)
   if (Math.random() < readShare) get(route, key, send)
   else set(route, key, send)
 }
 
 /** Cache-aside access: reads a key and, on a miss, writes it with the given TTL. */
-export function askThrough(plan: Plan, ttlMs: number): void {
+export function cacheAside(plan: Plan, ttlMs: number): void {
   route ??= new Route(plan)
   const key = keyOf(rankOf(Math.random()))
   if (get(route, key, sendOnce) === 404) set(route, key, sendOnce, { 'ttl-ms': String(ttlMs) })

@@ -55,7 +55,7 @@ const opOf = { GET: 'get', PUT: 'set', DELETE: 'delete' } as const
 /** Routes and sends the requests of one virtual user. */
 export class Route {
   #plan: Plan
-  #turn = 0
+  #nextNode = 0
 
   constructor(plan: Plan) {
     this.#plan = plan
@@ -64,7 +64,7 @@ export class Route {
   /** Sends a request. In `owner` mode, it retries once after a 421 response. */
   send(call: Call, mode: Mode): Reply {
     const { urls } = this.#plan
-    if (mode === 'any') return request(urls[this.#turn++ % urls.length] as string, call)
+    if (mode === 'any') return request(urls[this.#nextNode++ % urls.length] as string, call)
     const reply = this.#sendToOwner(call)
     if (reply.status !== 421) return reply
     wrongOwner.add(1)

@@ -6,13 +6,13 @@ export const nodes: readonly string[] = text('NODES', 'http://127.0.0.1:7001')
   .map((url) => url.trim().replace(/\/+$/, ''))
 
 /** Reads a string setting. An empty value counts as unset. */
-export function text(name: string, byDefault: string): string {
-  return __ENV[name] || byDefault
+export function text(name: string, defaultValue: string): string {
+  return __ENV[name] || defaultValue
 }
 
 /** Reads a setting that must be a positive integer. */
-export function wholeNumber(name: string, byDefault: number): number {
-  const value = Number(text(name, String(byDefault)))
+export function positiveInteger(name: string, defaultValue: number): number {
+  const value = Number(text(name, String(defaultValue)))
   if (!Number.isSafeInteger(value) || value < 1) throw new Error(`${name} must be an integer of at least 1`)
   return value
 }

@@ -67,7 +67,7 @@ export default function smoke(plan: Plan): void {
   const cache = `smoke-${iteration}`
   for (const mode of ['owner', 'any'] as const) {
     group(mode === 'owner' ? 'straight to the owner' : 'through any node', () => {
-      liveOf({ route: route as Route, mode, cache, key: name + suffix })
+      checkKeyLifecycle({ route: route as Route, mode, cache, key: name + suffix })
     })
   }
 }
@@ -80,7 +80,7 @@ interface Place {
   readonly key: string
 }
 
-function liveOf({ route, mode, cache, key }: Place): void {
+function checkKeyLifecycle({ route, mode, cache, key }: Place): void {
   const send = (
     method: 'GET' | 'PUT' | 'DELETE',
     more: { body?: string; headers?: Record<string, string> } = {},

@@ -7,9 +7,9 @@
  */
 import { check } from 'k6'
 import http from 'k6/http'
-import { askThrough, fill, optionsOf, quickAndWhole, steadily, summarize } from './load.ts'
+import { cacheAside, constantRate, fill, healthyThresholds, optionsOf, summarize } from './load.ts'
 import type { Plan } from './route.ts'
-import { wholeNumber } from './settings.ts'
+import { positiveInteger } from './settings.ts'
 import type { SummaryData } from './summary.ts'
 
 interface SoakPlan extends Plan {
@@ -21,11 +21,11 @@ interface Memory {
   readonly storeBytes: number
 }
 
-const ttlMs = wholeNumber('TTL_MS', 60_000)
+const ttlMs = positiveInteger('TTL_MS', 60_000)
 const growthBytesMax = 67_108_864
 
-const { ringhold_hits: _misses, ...quick } = quickAndWhole
-export const options = optionsOf(steadily('1h'), { ...quick, checks: ['rate==1'] })
+const { ringhold_hits: _misses, ...quick } = healthyThresholds
+export const options = optionsOf(constantRate('1h'), { ...quick, checks: ['rate==1'] })
 
 export function setup(): SoakPlan {
   const plan = fill()
@@ -33,7 +33,7 @@ export function setup(): SoakPlan {
 }
 
 export default function soak(plan: SoakPlan): void {
-  askThrough(plan, ttlMs)
+  cacheAside(plan, ttlMs)
 }
 
 export function teardown({ urls, memory }: SoakPlan): void {

@@ -5,13 +5,13 @@
  *
  *       npm run k6 -- spike -e RATE=200 -e FACTOR=20
  */
-import { fill, optionsOf, quickAndWhole, rate, summarize, turn, virtualUsers } from './load.ts'
+import { fill, healthyThresholds, optionsOf, rate, readOrWrite, summarize, virtualUsers } from './load.ts'
 import type { Plan } from './route.ts'
-import { wholeNumber } from './settings.ts'
+import { positiveInteger } from './settings.ts'
 import type { SummaryData } from './summary.ts'
 
-const holdSeconds = wholeNumber('HOLD_SECONDS', 10)
-const high = rate * wholeNumber('FACTOR', 10)
+const holdSeconds = positiveInteger('HOLD_SECONDS', 10)
+const high = rate * positiveInteger('FACTOR', 10)
 const hold = `${holdSeconds}s`
 
 export const options = optionsOf(
@@ -28,13 +28,13 @@ export const options = optionsOf(
     ],
     ...virtualUsers,
   },
-  quickAndWhole,
+  healthyThresholds,
 )
 
 export const setup = () => fill()
 
 export default function spike(plan: Plan): void {
-  turn(plan)
+  readOrWrite(plan)
 }
 
 export const handleSummary = (data: SummaryData) => summarize('spike', data)

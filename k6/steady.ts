@@ -5,16 +5,16 @@
  *       npm run k6 -- steady -e RATE=2000 -e MODE=any              higher rate, sent through any node
  *       k6 run -e NODES=http://127.0.0.1:7001 k6/steady.ts         uses a running fleet
  */
-import { fill, optionsOf, steadily, summarize, turn } from './load.ts'
+import { constantRate, fill, optionsOf, readOrWrite, summarize } from './load.ts'
 import type { Plan } from './route.ts'
 import type { SummaryData } from './summary.ts'
 
-export const options = optionsOf(steadily())
+export const options = optionsOf(constantRate())
 
 export const setup = () => fill()
 
 export default function steady(plan: Plan): void {
-  turn(plan)
+  readOrWrite(plan)
 }
 
 export const handleSummary = (data: SummaryData) => summarize('steady', data)

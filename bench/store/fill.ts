@@ -27,23 +27,23 @@ const orders: Record<Order, () => number> = {
   /** Fills the store and returns the resident bytes per entry. */
   fill: () => {
     for (let key = 0; key < count; key++) {
-      request.ask(key)
+      request.setKey(key)
       store.set(request, value)
     }
     return (residentBytes() - before) / count
   },
   /** Returns the nanoseconds needed just to build a request, which are subtracted from the other results. */
-  idle: () => round((key) => request.ask(key)),
+  idle: () => round((key) => request.setKey(key)),
   get: () =>
     round((key) => {
-      request.ask(key)
+      request.setKey(key)
       if (!store.get(request, response)) throw new Error(`${name} is missing key ${key}`)
     }),
   /** Returns the nanoseconds per get when requests are prefetched in batches. */
   batch: () => {
     let asked = 0
     return round((key) => {
-      batch[asked++]?.ask(key)
+      batch[asked++]?.setKey(key)
       if (asked < batchRequests) return
       asked = 0
       store.prepare?.(batch)
@@ -52,7 +52,7 @@ const orders: Record<Order, () => number> = {
   },
   set: () =>
     round((key) => {
-      request.ask(key)
+      request.setKey(key)
       store.set(request, value)
     }),
   /** Returns the duration of a full garbage collection in milliseconds. */

@@ -29,14 +29,14 @@ export function flood(keys: number): FloodResult {
     const store = new ByteStore({ bytesMax, secret: [11, 12], now: 0 })
     const place = () => ({ token: tokenOf(), cache: 'default', key: request.key })
     for (let key = 0; key < keys; key++) {
-      request.ask(key)
+      request.setKey(key)
       store.write(place(), { value, contentType: 'a/b', version: key + 1, expiresAt: undefined }, 0)
     }
     let readNs = Number.POSITIVE_INFINITY
     for (let round = 0; round < rounds; round++) {
       const started = performance.now()
       for (let key = 0; key < keys; key++) {
-        request.ask(key)
+        request.setKey(key)
         if (store.read(place(), 0) === undefined) throw new Error(`key ${key} is lost`)
       }
       readNs = Math.min(readNs, ((performance.now() - started) * 1e6) / keys)

@@ -38,7 +38,7 @@ export async function pauses({ entries, forMs }: { entries: number; forMs: numbe
   const next = random(9)
   let version = 0
   const write = (key: number, now: number): void => {
-    request.ask(key)
+    request.setKey(key)
     const place = { token: request.token, cache: 'default', key: request.key }
     // A tenth of the keys get a TTL, to exercise the expiry timing wheel.
     const expiresAt = key % 10 === 0 ? now + 30_000 + (key % 60_000) : undefined
@@ -58,7 +58,7 @@ export async function pauses({ entries, forMs }: { entries: number; forMs: numbe
     for (let turn = 0; turn < turnOperations; turn++) {
       const key = Math.floor(next() ** 2 * keys)
       if (next() < readShare) {
-        request.ask(key)
+        request.setKey(key)
         store.read({ token: request.token, cache: 'default', key: request.key }, now)
       } else write(next() < 0.5 ? key : keys + operations, now)
       operations++

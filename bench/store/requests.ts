@@ -24,7 +24,7 @@ export class Request {
   ticket = -1
 
   /** Overwrites the buffer with the key and token for the given key number. */
-  ask(number: number): void {
+  setKey(number: number): void {
     this.ticket = -1
     let rest = number
     for (let at = headBytes + keyBytes - 1; at > headBytes + 10; at--) {

@@ -31,7 +31,7 @@ export function roleChange({ bytesMax }: { bytesMax: number }): RoleChangeResult
   const keys = Math.floor((bytesMax / entryBytes) * 1.6)
   // Squaring the random number makes some keys hot. Overwriting them leaves gaps between entries of all ages.
   for (let version = 1; version <= keys * 2.5; version++) {
-    request.ask(Math.floor(next() ** 2 * keys))
+    request.setKey(Math.floor(next() ** 2 * keys))
     const place = { token: request.token, cache: request.cache, key: request.key }
     const bytes = value.subarray(0, Math.floor(next() * valueBytesMax))
     store.write(place, { value: bytes, contentType: 'a/b', version, expiresAt: undefined }, 0)

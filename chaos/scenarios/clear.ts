@@ -21,7 +21,7 @@ export const clearThroughSplit: Scenario = {
       await sdk.setMany(cleared.slice(at, at + batchSize).map((key) => [key, 1] as const))
     await sdk.cache('kept').setMany(kept.map((key) => [key, 1] as const))
 
-    await network.cut([0, 1], [2])
+    await network.partition([0, 1], [2])
     const isPartitioned = async () => {
       const dead = (await fleet.topologies()).map(({ members }) => members.filter(({ status }) => status === 'dead'))
       return dead.map(({ length }) => length).join() === '1,1,2'

@@ -33,7 +33,7 @@ async function runDeletes(stage: Parameters<Scenario['play']>[0], network: Netwo
     () => fleet.kill(victim),
     // Wait for the node to exit before restarting it. A graceful leave lasts until other nodes have copied its entries.
     () => fleet.node(leaver).ended.then(() => fleet.spawn(leaver)),
-    ...(network ? [() => network.cut([4], [0, 2, 5]), () => network.heal()] : []),
+    ...(network ? [() => network.partition([4], [0, 2, 5]), () => network.heal()] : []),
   ]
   const keysPerStep = Math.ceil(gone.length / (faults.length + 1))
   const busy: Promise<unknown>[] = []

@@ -33,7 +33,7 @@ export const split: Scenario = {
     const filler = await stage.client(fleet.urls)
     const history = [...(await stage.fill(filler, keys))]
 
-    await network.cut(sides[0], sides[1])
+    await network.partition(sides[0], sides[1])
     await waitForPartition(fleet)
     await wait(stage, 0, 10)
     const clients = await Promise.all(sides.map((side) => clientOf(stage, { fleet, network, side })))

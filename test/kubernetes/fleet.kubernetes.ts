@@ -65,7 +65,7 @@ async function scale(space: Namespace, nodes: number): Promise<void> {
 async function oneFleet(space: Namespace, nodes: number): Promise<void> {
   const pods = Array.from({ length: nodes }, (_, index) => `ringhold-${index}`)
   const agree = async () => {
-    const views = await Promise.all(pods.map((pod) => space.ask<Topology>(pod, '/v1/topology')))
+    const views = await Promise.all(pods.map((pod) => space.getJson<Topology>(pod, '/v1/topology')))
     const namesOf = ({ members }: Topology) => members.filter(({ status }) => isOnRing(status)).map(({ name }) => name)
     return views.every((view) => String(namesOf(view)) === String(pods))
   }

@@ -35,7 +35,7 @@ export class Namespace {
   }
 
   /** Sends a GET request to a node through the API server's proxy, which avoids starting a process in the pod. */
-  async ask<T>(pod: string, path: string): Promise<T> {
+  async getJson<T>(pod: string, path: string): Promise<T> {
     return JSON.parse(await run(['get', '--raw', `/api/v1/namespaces/${this.name}/pods/${pod}:7001/proxy${path}`])) as T
   }
 }
