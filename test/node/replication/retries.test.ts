@@ -31,7 +31,13 @@ function fleet(names: string[], options: SmallNetOptions = {}) {
 }
 
 test('a retry reports the copies that exist, before and after a failover', async (t) => {
-  for (const fields of [set, increment, { type: 'touch' }, { type: 'delete' }] satisfies Fields[]) {
+  for (const fields of [
+    set,
+    increment,
+    { type: 'touch' },
+    { type: 'delete' },
+    { type: 'take', reportsCopies: true },
+  ] satisfies Fields[]) {
     const { net, send, a, b } = fleet(['a', 'b', 'c'])
     send(a, set, 1)
     const first = send(a, fields, 2)

@@ -16,7 +16,12 @@ export interface ProblemReply {
 }
 
 /** Builds the HTTP reply for an error. `self` is the name of this node. */
-export function problemReply(error: RingholdError, self: string): ProblemReply {
+export function problemReply(thrown: RingholdError, self: string): ProblemReply {
+  // RINGHOLD_TIMEOUT has no HTTP status. A coordinator reports it when a forwarded command arrives too late.
+  const isLate = thrown.code === 'RINGHOLD_TIMEOUT'
+  const error = isLate
+    ? new RingholdError('RINGHOLD_OWNER_TIMEOUT', { ...thrown.facts, executed: thrown.executed })
+    : thrown
   const { ring, version, retryAfterMs } = error.facts
   const body = Buffer.from(JSON.stringify(problemOf(error, self)))
   const headers = {

@@ -594,7 +594,7 @@ function newPendingCommand(
     mayBeExecuted: false,
     reserved: 0,
     timeoutCode: 'RINGHOLD_RING_UNSETTLED',
-    waitReason: '',
+    waitReason: 'an earlier write of this key is still being replicated',
   }
 }
 

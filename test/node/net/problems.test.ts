@@ -1,0 +1,9 @@
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { test } from 'tap'
+import { problemReply } from '#node/net/problems.js'
+
+test('a command that reached its coordinator too late gets status 504, and is reported as not executed', async (t) => {
+  const { status, body } = problemReply(new RingholdError('RINGHOLD_TIMEOUT', { executed: 'no' }), 'node-1')
+  t.equal(status, 504)
+  t.match(JSON.parse(body.toString()), { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'no' })
+})
