@@ -9,7 +9,7 @@ import { send } from './wire.ts'
 /** Matches a Prometheus sample line: a metric name, optional labels and a value. */
 const sample = /^([a-z_]+)(\{(?:[a-z]+="(?:[^"\\\n]|\\["\\n])*",?)+\})? (-?[\d.e+-]+)$/
 
-test('metrics use the Prometheus format, with help texts and base units, and contain no keys', async (t) => {
+test('metrics use the Prometheus format, with descriptions and base units, and contain no keys', async (t) => {
   const [node] = (await startFleet(t, 1)) as [CacheNode]
   const path = '/v1/caches/users/keys/secret-key'
   await send(node.clientUrl, { method: 'PUT', path, body: 'value' })

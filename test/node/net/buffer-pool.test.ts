@@ -38,7 +38,7 @@ test('buffers stay within the pool and never overlap, and the newest waiting use
       }
       // A notified user borrows at once. Only the newest waiting user may be notified.
       for (
-        let notified = users.find(({ isNotified: isTold }) => isTold);
+        let notified = users.find(({ isNotified }) => isNotified);
         notified !== undefined;
         notified = users.find((each) => each.isNotified)
       ) {

@@ -5,9 +5,9 @@ import { FrameReader, FrameWriter } from '#sdk/protocol/index.js'
 import { holds } from '../../property.ts'
 
 /** Encodes one frame per string, with the string as its body and IDs counting from 1. */
-function framesOf(texts: readonly string[]): Uint8Array {
+function framesOf(bodies: readonly string[]): Uint8Array {
   const writer = new FrameWriter()
-  for (const [at, text] of texts.entries()) {
+  for (const [at, text] of bodies.entries()) {
     writer.begin(1, at + 1, 0, text.length)
     writer.latin1(text)
     writer.end()
@@ -16,7 +16,7 @@ function framesOf(texts: readonly string[]): Uint8Array {
 }
 
 const step = fc.record({ bytes: fc.integer({ min: 1, max: 400 }), isLent: fc.boolean(), frames: fc.nat({ max: 12 }) })
-const texts = fc.array(fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 120 }), {
+const bodies = fc.array(fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 120 }), {
   minLength: 1,
   maxLength: 60,
 })
@@ -25,7 +25,7 @@ test('frames are read intact however owned and borrowed chunks are split, and wh
   holds(
     t,
     'borrowed chunks are overwritten as soon as they are returned',
-    fc.property(texts, fc.array(step, { minLength: 1, maxLength: 20 }), (sent, steps) => {
+    fc.property(bodies, fc.array(step, { minLength: 1, maxLength: 20 }), (sent, steps) => {
       const reader = new FrameReader({ frameBytesMax: 1_000, fault: 'RINGHOLD_BAD_REQUEST' })
       const frameBuffer = new FrameBuffer(reader)
       const read: string[] = []
@@ -36,10 +36,10 @@ test('frames are read intact however owned and borrowed chunks are split, and wh
       }
       const all = framesOf(sent)
       for (let at = 0, turn = 0; at < all.length; turn++) {
-        const { bytes, isLent, frames } = steps[turn % steps.length] as (typeof steps)[0]
+        const { bytes, isLent: isBorrowed, frames } = steps[turn % steps.length] as (typeof steps)[0]
         const chunk = all.slice(at, at + bytes)
         at += bytes
-        if (!isLent) {
+        if (!isBorrowed) {
           frameBuffer.receive(chunk)
           readSome(frames)
           continue
