@@ -182,12 +182,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a full pool allocates buffers separately instead of making callers wait': ['net/peer-buffer-pool#bytesMax'],
   },
   'node/peers/gossip-server': {
-    'who does not read its answers is not answered any more, and again when it does': [
+    'the server stops handling requests while a peer does not read its replies, and resumes when it does': [
       'peers/connection#unreadBytesMax',
     ],
   },
   'node/peers/keyring': {
-    'secrets are read from lines and lists; what is wrong with one is said without it': [
+    'secrets are parsed from lines or comma-separated lists, and errors never contain a secret': [
       'peers/keyring#secretsMax',
       'peers/keyring#secretCharsMax',
     ],
@@ -198,11 +198,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'a node refuses requests of peers while too many await their replies': ['peers/peer-server#pendingMax'],
   },
   'node/peers/peer-link': {
-    'what is asked beyond the bytes that may wait fails, and nothing else does': ['peers/peer-link#queueBytesMax'],
-    'a peer that owes replies and says nothing any more is cut off': ['peers/peer-link#silentLooksMax'],
+    'only the requests that exceed the send queue limit fail': ['peers/peer-link#queueBytesMax'],
+    'the connection is closed when a peer that owes replies goes silent': ['peers/peer-link#silentLooksMax'],
   },
   'node/peers/seal': {
-    'a length that no write has is refused before anything is kept for it': ['peers/seal#sealedBytesMax'],
+    'an invalid segment length is rejected before a buffer is allocated for it': ['peers/seal#sealedBytesMax'],
   },
   'node/replication/derive': {
     'a retried take whose saved value was dropped fails, and does not take the new value': [

@@ -9,7 +9,7 @@ import { PeerWriter } from '#node/replication/wire/peer-writer.js'
 
 const envelope = { from: 'node-2', incarnation: 1, clock: 1 }
 
-/** So many messages, the last of which carries a value of so many bytes. */
+/** Encodes `count` replies. The last one carries a value of `valueBytes` bytes. */
 function messages(count: number, valueBytes = 0): Uint8Array {
   const writer = new PeerWriter()
   for (let id = 1; id < count; id++) writer.reply(id, { envelope, reply: { type: 'noted' } })
@@ -48,7 +48,7 @@ function read(take: () => void = () => {}): Reading {
   return { connection, socket, taken, errors }
 }
 
-/** Takes half a slice, of the processor's time. */
+/** Burns half a time slice of CPU time. */
 function work(): void {
   const begun = process.cpuUsage()
   while (process.cpuUsage(begun).user < (sliceMs / 2) * 1_000);
@@ -57,10 +57,10 @@ function work(): void {
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
 const all = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
 
-test('what came in one read and takes long is taken in several turns, and nothing is read meanwhile', async (t) => {
+test('a read with a lot of work is handled over several event-loop iterations, while the socket is paused', async (t) => {
   const { connection, socket, taken } = read(work)
   connection.receive(messages(10))
-  t.ok(taken.length > 0 && taken.length < 10, `${taken.length} in the first turn`)
+  t.ok(taken.length > 0 && taken.length < 10, `${taken.length} in the first time slice`)
   t.ok(socket.isPaused())
   for (let turns = 0; turns < 10 && taken.length < 10; turns++) await turn()
   t.same(taken, all)
@@ -68,7 +68,7 @@ test('what came in one read and takes long is taken in several turns, and nothin
   t.notOk(socket.isPaused())
 })
 
-test('nothing is taken while it is held, also when a slice ends', async (t) => {
+test('a held connection handles no messages, even when its next time slice is due', async (t) => {
   const { connection, socket, taken } = read(work)
   connection.receive(messages(10))
   connection.hold()
@@ -83,7 +83,7 @@ test('nothing is taken while it is held, also when a slice ends', async (t) => {
   t.notOk(socket.isPaused())
 })
 
-test('what is left when the connection closes is taken at once', async (t) => {
+test('buffered messages are handled immediately when the connection closes', async (t) => {
   const { connection, socket, taken } = read(work)
   connection.receive(messages(10))
   connection.hold()
@@ -94,14 +94,14 @@ test('what is left when the connection closes is taken at once', async (t) => {
   t.same(taken, all)
 })
 
-test('the memory of a read goes back when nothing of it is needed any more', async (t) => {
+test('a read buffer is freed once all its messages are handled', async (t) => {
   const large = 40_000
   const copies = messages(1, large)
   read().connection.receive(copies)
-  t.equal(copies.buffer.byteLength, 0, 'copies are in the store')
+  t.equal(copies.buffer.byteLength, 0, 'the buffer is detached after its records were read')
 })
 
-test('of a read that is lent, what has to wait is copied', async (t) => {
+test('unhandled bytes of a borrowed read buffer are copied', async (t) => {
   const { connection, taken, errors } = read(() => connection.hold())
   const bytes = messages(10)
   const lent = new Uint8Array(100)
@@ -119,7 +119,7 @@ test('of a read that is lent, what has to wait is copied', async (t) => {
   t.same({ taken, errors }, { taken: all, errors: [] })
 })
 
-test('of a message in several reads, each read goes back', async (t) => {
+test('when a message spans several reads, every read buffer is freed', async (t) => {
   const { connection, taken } = read()
   const bytes = messages(1, 100_000)
   const reads = [bytes.slice(0, 50_000), bytes.slice(50_000)]
@@ -131,7 +131,7 @@ test('of a message in several reads, each read goes back', async (t) => {
   )
 })
 
-test('what cannot be read ends it, once', async (t) => {
+test('malformed input fails the connection exactly once', async (t) => {
   const { connection, socket, taken, errors } = read()
   connection.receive(new Uint8Array(32))
   connection.receive(messages(2))

@@ -1,11 +1,11 @@
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import { createServer } from 'node:net'
 import { test } from 'tap'
 import { until } from '#support/until.js'
 import { asker, echo, framed, gossipPeer, type Reply, say } from './gossip-peer.ts'
 
-test('a peer is asked over a connection that stays open for the next exchange', async (t) => {
+test('a gossip connection stays open and is reused for later requests', async (t) => {
   const peer = await gossipPeer(t, echo)
   const { ask, traffic } = asker(t)
   t.equal(await ask(peer.url, 'été'), 'été, you say')
@@ -16,20 +16,20 @@ test('a peer is asked over a connection that stays open for the next exchange', 
   t.equal(traffic.bytesReceived, traffic.bytesSent + 4 * Buffer.byteLength(', you say'))
 })
 
-test('an exchange that takes its time holds up no other', async (t) => {
+test('a slow request does not delay other requests to the same peer', async (t) => {
   const held: Reply[] = []
   const peer = await gossipPeer(t, (said, reply) => (said === 'slow' ? held.push(reply) : echo(said, reply)))
   const { ask } = asker(t)
   const slow = ask(peer.url, 'slow')
   t.equal(await ask(peer.url, 'quick'), 'quick, you say')
-  await until(() => held.length > 0, 'it was asked')
+  await until(() => held.length > 0, 'the peer has received the request')
   held[0]?.(say('at last'))
   t.equal(await slow, 'at last')
   await ask(peer.url)
-  t.equal(peer.connections(), 2, 'both go on being used')
+  t.equal(peer.connections(), 2, 'no third connection is opened')
 })
 
-test('a peer that does not listen is told from one that fails', async (t) => {
+test('a refused connection is reported as refused, and a broken one as failed', async (t) => {
   const { ask } = asker(t)
   const gone = createServer()
   await new Promise<void>((resolve) => gone.listen(0, '127.0.0.1', resolve))
@@ -43,7 +43,7 @@ test('a peer that does not listen is told from one that fails', async (t) => {
   t.equal(await ask(peer.url), 'failed')
 })
 
-test('who listens but does not gossip, or not yet, has failed', async (t) => {
+test('a request fails if the server is not ready or does not speak the gossip protocol', async (t) => {
   const { ask } = asker(t)
   const starting = await gossipPeer(t, undefined)
   t.equal(await ask(starting.url), 'failed')
@@ -53,7 +53,7 @@ test('who listens but does not gossip, or not yet, has failed', async (t) => {
   t.equal(await ask(other.url), 'failed')
 })
 
-test('an answer that cannot be read, or that nobody asked for, ends its connection', async (t) => {
+test('a malformed or unsolicited reply closes its connection', async (t) => {
   const { ask, lost } = asker(t)
   const peer = await gossipPeer(t, () => {
     for (const socket of peer.sockets) socket.write(Buffer.alloc(32, 0xff))
@@ -67,10 +67,10 @@ test('an answer that cannot be read, or that nobody asked for, ends its connecti
   })
   t.equal(await ask(eager.url), 'once')
   await until(() => eager.sockets.size === 0, 'the connection is closed')
-  t.strictSame(lost, [], 'we closed them')
+  t.strictSame(lost, [], 'connections that this node closed are not reported as lost')
 })
 
-test('the loss of a connection is told, whether it is busy or idle', async (t) => {
+test('a lost connection is reported, whether it was busy or idle', async (t) => {
   for (const isBusy of [true, false]) {
     let isAsked = false
     const peer = await gossipPeer(t, (said, reply) => {
@@ -79,29 +79,29 @@ test('the loss of a connection is told, whether it is busy or idle', async (t) =
     })
     const { ask, lost } = asker(t)
     const ended = ask(peer.url)
-    await until(() => isAsked, 'it was asked')
+    await until(() => isAsked, 'the peer has received the request')
     if (!isBusy) await ended
     for (const socket of peer.sockets) socket.end()
-    await until(() => lost.length > 0, 'the loss')
+    await until(() => lost.length > 0, 'the lost connection is reported')
     t.strictSame(lost, [peer.url])
     t.equal(await ended, isBusy ? 'failed' : 'hello, you say')
   }
 })
 
-test('an exchange that takes too long is given up with its connection, which is no loss', async (t) => {
+test('a request that times out closes its connection, which is not reported as lost', async (t) => {
   const peer = await gossipPeer(t, () => {})
   const { ask, links, lost } = asker(t)
   const ended = ask(peer.url)
-  await until(() => peer.gossip.size === 1, 'the connection stands')
+  await until(() => peer.gossip.size === 1, 'the connection is established')
   await until(() => {
     links.look()
     return peer.sockets.size === 0
-  }, 'it is given up')
+  }, 'the request has timed out')
   t.equal(await ended, 'failed')
   t.strictSame(lost, [])
 })
 
-test('a connection that has had no exchange for long is closed, which is no loss', async (t) => {
+test('an idle connection is closed and not reported as lost', async (t) => {
   const peer = await gossipPeer(t, echo)
   const { ask, links, lost } = asker(t)
   await ask(peer.url)
@@ -115,12 +115,12 @@ test('a connection that has had no exchange for long is closed, which is no loss
   t.strictSame(lost, [])
 })
 
-test('links to who is no peer any more serve what is under way, and are closed then, which is no loss', async (t) => {
+test('a link to a former peer completes its request, then closes and is not reported as lost', async (t) => {
   const held: Reply[] = []
   const peer = await gossipPeer(t, (_said, reply) => held.push(reply))
   const { ask, links, lost } = asker(t)
   const ended = ask(peer.url)
-  await until(() => held.length > 0, 'it was asked')
+  await until(() => held.length > 0, 'the peer has received the request')
   links.keepOnly(new Set())
   links.look()
   held[0]?.(say('done'))
@@ -130,7 +130,7 @@ test('links to who is no peer any more serve what is under way, and are closed t
   t.strictSame(lost, [])
 })
 
-test('links to those that are still peers stay', async (t) => {
+test('keepOnly keeps the links to current peers open', async (t) => {
   const peer = await gossipPeer(t, echo)
   const { ask, links } = asker(t)
   await ask(peer.url)
@@ -139,12 +139,12 @@ test('links to those that are still peers stay', async (t) => {
   t.equal(peer.connections(), 1)
 })
 
-test('when links are cut, nobody hears of what was under way, nor of what is asked later', async (t) => {
+test('after destroy, no callback is called for requests in flight or for later requests', async (t) => {
   const peer = await gossipPeer(t, () => {})
   const { ask, links, lost } = asker(t)
   const heard: string[] = []
   ask(peer.url).then((outcome) => heard.push(outcome))
-  await until(() => peer.gossip.size === 1, 'the connection stands')
+  await until(() => peer.gossip.size === 1, 'the connection is established')
   links.destroy()
   ask(peer.url).then((outcome) => heard.push(outcome))
   await until(() => peer.sockets.size === 0, 'the connection is closed')
@@ -152,8 +152,15 @@ test('when links are cut, nobody hears of what was under way, nor of what is ask
   t.equal(peer.connections(), 1)
 })
 
-test('a connection that does not stand in time is given up', async (t) => {
+test('a request fails if the upgrade does not complete within the connect timeout', async (t) => {
+  const sockets: Socket[] = []
+  const silent = createServer((socket) => sockets.push(socket))
+  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => {
+    silent.close()
+    for (const socket of sockets) socket.destroy()
+  })
+  const { port } = silent.address() as AddressInfo
   const { ask } = asker(t, { connectTimeoutMs: 50 })
-  // TEST-NET-1, RFC 5737: nobody is there; where the system knows that at once, this fails at once.
-  t.match(await ask('http://192.0.2.1:9'), /failed|refused/)
+  t.equal(await ask(`http://127.0.0.1:${port}`), 'failed')
 })

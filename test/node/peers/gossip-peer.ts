@@ -1,4 +1,7 @@
-/** A peer that gossips with answers of the test's choice, and links to it. Refusals serve as messages: they are the shortest. */
+/**
+ * A gossip server with scripted replies, and clients for it. The tests use refusals as payloads, because they are the
+ * shortest messages.
+ */
 import { createServer, type Server } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { Test } from 'tap'
@@ -19,7 +22,7 @@ export const say = (detail: string): PeerMessage => ({ type: 'refusal', code: 'R
 const pool = new PeerBufferPool(0)
 const newProtocol = () => gossipProtocol({ bytesSent: 0, bytesReceived: 0 })
 
-/** heard is what was said, or the code of an error. */
+/** Returns the text that a test message carries, or the code of an error. */
 export const heard = (answer: PeerMessage | RingholdError) =>
   answer instanceof RingholdError ? answer.code : answer.type === 'refusal' ? answer.detail : answer.type
 
@@ -30,7 +33,7 @@ export interface GossipPeer {
   readonly gossip: PeerServer<PeerMessage, PeerMessage>
   readonly sockets: Set<Socket>
   readonly problems: RingholdError[]
-  /** How many connections it has ever had. */
+  /** Returns how many connections the server has accepted in total. */
   connections(): number
 }
 
@@ -72,7 +75,7 @@ export interface Asker {
   readonly links: GossipLinks
   readonly lost: string[]
   readonly traffic: { bytesSent: number; bytesReceived: number }
-  /** Resolves to what the peer said, or how else it ended. */
+  /** Sends a gossip request. Resolves to the text of the reply, or to 'refused' or 'failed'. */
   ask(url: string, said?: string): Promise<string>
 }
 
@@ -109,14 +112,14 @@ export function asker(t: Test, options: Partial<GossipLinksOptions> = {}): Asker
 const upgradeRequest =
   'GET /v1/peer/gossip HTTP/1.1\r\nhost: b\r\nconnection: Upgrade\r\nupgrade: ringhold-gossip/1\r\n\r\n'
 
-/** A connection to gossip by hand: what it was answered, and whether it is closed. */
+/** A raw gossip connection: its socket, the replies received so far, and whether it is closed. */
 export interface ByHand {
   readonly socket: Socket
   readonly said: string[]
   isClosed(): boolean
 }
 
-/** byHand upgrades a connection by hand, with `bytes` right behind the request. */
+/** Opens a raw socket and sends the gossip upgrade request, followed immediately by `bytes`. */
 export async function byHand(t: Test, port: number, bytes: Uint8Array = new Uint8Array(0)): Promise<ByHand> {
   const reader = newProtocol().newReader('RINGHOLD_BAD_REPLY')
   const said: string[] = []
@@ -150,7 +153,7 @@ function spoken(reader: MessageReader<PeerMessage, PeerMessage>): string {
   }
 }
 
-/** framed is messages as they go over the wire. */
+/** Returns the messages encoded as gossip frames. */
 export function framed(...messages: readonly PeerMessage[]): Uint8Array {
   const writer = newProtocol().newWriter()
   for (const message of messages) writer.request(0, message)

@@ -6,7 +6,7 @@ import { until } from '#support/until.js'
 import { send } from '../http/wire.ts'
 import { byHand, echo, framed, gossipPeer, type Reply, say } from './gossip-peer.ts'
 
-/** The type of a message on the wire. */
+/** The frame type of a gossip message on the wire. */
 const message = 128
 
 function frameOf(type: number, body: string): Uint8Array {
@@ -18,22 +18,22 @@ function frameOf(type: number, body: string): Uint8Array {
   return writer.take()
 }
 
-test('what is no gossip is refused with a coded error that ends its connection, and changes nothing', async (t) => {
+test('malformed gossip gets a coded error, closes its connection and leaves the member list unchanged', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => node.cut())
   const before = node.view
   const port = Number(new URL(node.peerUrl).port)
   const rows: [what: string, bytes: Uint8Array][] = [
-    ['no JSON', frameOf(message, '{')],
+    ['invalid JSON', frameOf(message, '{')],
     ['nothing', frameOf(message, '')],
-    ['another shape', frameOf(message, '{"type":"gossip"}')],
-    ['a prototype', frameOf(message, '{"__proto__":{"type":"gossip"},"constructor":{"prototype":{}}}')],
+    ['missing fields', frameOf(message, '{"type":"gossip"}')],
+    ['prototype pollution', frameOf(message, '{"__proto__":{"type":"gossip"},"constructor":{"prototype":{}}}')],
     ['a number', frameOf(message, '42')],
     ['deep nesting', frameOf(message, '['.repeat(8_000))],
-    ['too much', frameOf(message, `"${'x'.repeat(16_384)}"`)],
-    ['far too much', frameOf(message, `"${'x'.repeat(200_000)}"`)],
+    ['an oversized message', frameOf(message, `"${'x'.repeat(16_384)}"`)],
+    ['an oversized frame', frameOf(message, `"${'x'.repeat(200_000)}"`)],
     ['another type of frame', frameOf(1, '{}')],
-    ['no frame', Buffer.from('GET / HTTP/1.1\r\n\r\n')],
+    ['bytes that are not a frame', Buffer.from('GET / HTTP/1.1\r\n\r\n')],
   ]
   for (const [what, bytes] of rows) {
     const { said, isClosed } = await byHand(t, port, bytes)
@@ -42,23 +42,23 @@ test('what is no gossip is refused with a coded error that ends its connection, 
   }
   t.equal(node.view, before)
   const { status } = await send(node.peerUrl, { path: '/v1/peer/gossip' })
-  t.equal(status, 404, 'without an upgrade there is nothing')
+  t.equal(status, 404, 'the gossip path is not found without an upgrade')
 })
 
-test('gossip is for peers: the listener for clients does not know it', async (t) => {
+test('the client port does not serve the gossip protocol', async (t) => {
   const node = await startNode({ name: 'n1', port: 0, peerPort: 0, logLevel: 'silent' })
   t.teardown(() => node.cut())
   const headers = { connection: 'Upgrade', upgrade: 'ringhold-gossip/1' }
   t.equal((await send(node.clientUrl, { path: '/v1/peer/gossip', headers })).status, 404)
 })
 
-test('messages of one connection are taken one at a time, however they come', async (t) => {
+test('pipelined messages on one connection are handled one at a time', async (t) => {
   const held: [string, Reply][] = []
   const peer = await gossipPeer(t, (said, reply) => held.push([said, reply]))
   const { socket, said } = await byHand(t, peer.port, framed(say('1'), say('2')))
   socket.write(framed(say('3')))
   for (const number of ['1', '2', '3']) {
-    await until(() => held.length > 0, 'it was asked')
+    await until(() => held.length > 0, 'the server has received the request')
     t.equal(held.length, 1)
     const [name, reply] = held.pop() as [string, Reply]
     t.equal(name, number)
@@ -68,7 +68,7 @@ test('messages of one connection are taken one at a time, however they come', as
   t.strictSame(said, ['to 1', 'to 2', 'to 3'])
 })
 
-test('a message may come in any pieces', async (t) => {
+test('a message that arrives byte by byte is handled', async (t) => {
   const peer = await gossipPeer(t, echo)
   const { socket, said } = await byHand(t, peer.port)
   socket.setNoDelay(true)
@@ -79,7 +79,7 @@ test('a message may come in any pieces', async (t) => {
   t.strictSame(said, ['piecemeal, you say'])
 })
 
-test('who does not read its answers is not answered any more, and again when it does', async (t) => {
+test('the server stops handling requests while a peer does not read its replies, and resumes when it does', async (t) => {
   let taken = 0
   const peer = await gossipPeer(t, (_said, reply) => {
     taken++
@@ -91,17 +91,18 @@ test('who does not read its answers is not answered any more, and again when it 
   const some = framed(...Array.from({ length: 1_000 }, () => say('x'.repeat(200))))
   for (let sent = 0; sent < messages; sent += 1_000) socket.write(some)
   const server = [...peer.sockets][0]
-  await until(() => server?.isPaused() === true && server.writableNeedDrain, 'nothing more is taken')
+  await until(() => server?.isPaused() === true && server.writableNeedDrain, 'the server has stopped reading')
   t.ok(taken < messages, `${taken} of ${messages}`)
-  // The answers to one read of the socket come on top, and to the message that had begun in the read before.
+  // The buffer may exceed its limit by the replies to one socket read, plus one message that began in the previous
+  // read.
   const answersMax = 65_536 + some.length / 1_000
-  t.ok((server?.writableLength ?? Number.NaN) <= unreadBytesMax + answersMax, 'and what waits for it is bounded')
+  t.ok((server?.writableLength ?? Number.NaN) <= unreadBytesMax + answersMax, 'the buffered replies are bounded')
   socket.resume()
   await until(() => said.length === messages, 'all answers')
   t.equal(taken, messages)
 })
 
-test('an error is the last that a connection hears', async (t) => {
+test('an error is the last frame sent on a connection', async (t) => {
   const peer = await gossipPeer(t, echo)
   const bytes = [framed(say('hello')), frameOf(message, '{'), framed(say('still there?'))]
   const { said, isClosed } = await byHand(t, peer.port, Buffer.concat(bytes))
@@ -110,11 +111,11 @@ test('an error is the last that a connection hears', async (t) => {
   t.equal(peer.problems.length, 1)
 })
 
-test('an answer that comes when the connection is closed goes nowhere', async (t) => {
+test('a reply for a closed connection is dropped without an error', async (t) => {
   const held: Reply[] = []
   const peer = await gossipPeer(t, (_said, reply) => held.push(reply))
   const { socket } = await byHand(t, peer.port, framed(say('hello')))
-  await until(() => held.length > 0, 'it was asked')
+  await until(() => held.length > 0, 'the server has received the request')
   socket.destroy()
   await until(() => peer.gossip.size === 0, 'the connection is closed')
   held[0]?.(say('late'))

@@ -12,7 +12,7 @@ const knows = 15
 
 type Changes = (headers: Record<string, string>) => void
 
-/** handshake returns the bonds of both sides; `onTheWay` changes what they send. */
+/** Runs a handshake and returns the session keys of both sides. `onTheWay` can modify the headers in transit. */
 function handshake(asks: Keyring, answers: Keyring, onTheWay: { there?: Changes; back?: Changes } = {}) {
   const greeting = asks.greet('ringhold-peer/1', head)
   const request: Record<string, string> = { ...head, ...greeting?.headers }
@@ -27,7 +27,7 @@ function talk({ sealer }: Bond, { unsealer }: Bond): string {
   return Buffer.concat(unsealer.unseal(new Uint8Array(Buffer.concat(sealer.seal(Buffer.from('hello')))))).toString()
 }
 
-test('two nodes with a secret in common understand each other, whatever else each has', async (t) => {
+test('two nodes that share a secret can communicate, whatever other secrets they have', async (t) => {
   const rows: [asks: string[], answers: string[]][] = [
     [[older], [older]],
     [[newer, older], [older]],
@@ -45,7 +45,7 @@ test('two nodes with a secret in common understand each other, whatever else eac
   }
 })
 
-test('without a secret in common there is no bond on either side', async (t) => {
+test('without a shared secret, neither side gets session keys', async (t) => {
   for (const answers of [keyringOf([foreign]), keyringOf([])]) {
     t.strictSame(handshake(keyringOf([newer, older]), answers), { asking: undefined, answering: undefined })
   }
@@ -61,14 +61,15 @@ test('no secret is ever sent', async (t) => {
   for (const form of ['utf8', 'base64url', 'hex'] as const) t.notMatch(sent, Buffer.from(newer).toString(form))
 })
 
-test('whatever is changed on the way, there is no bond for whoever gets it', async (t) => {
+test('a side that receives a modified handshake header gets no session keys', async (t) => {
   const change = fc.record({ name: fc.nat(), text: fc.string({ maxLength: 80 }), isBack: fc.boolean() })
   const property = fc.property(change, ({ name, text, isBack }) => {
     let isChanged = false
     const spoil: Changes = (headers) => {
       const names = Object.keys(headers)
       const chosen = names[name % names.length] as string
-      // Characters that base64 does not have are skipped by whoever reads it.
+      // Base64 decoding skips invalid characters, so a string that contains the original header may still decode to the
+      // same bytes.
       isChanged = !text.includes(headers[chosen] as string)
       headers[chosen] = text
     }
@@ -77,10 +78,10 @@ test('whatever is changed on the way, there is no bond for whoever gets it', asy
     })
     return !isChanged || (asking === undefined && (isBack || answering === undefined))
   })
-  holds(t, 'a changed head proves nothing', property)
+  holds(t, 'a modified header fails authentication', property)
 })
 
-test('whoever repeats the greeting of another gets a proof, and no further', async (t) => {
+test('a replayed handshake gets a proof, but the replayed data fails MAC verification', async (t) => {
   let recorded: Record<string, string> = {}
   const answers = keyringOf([older])
   const { asking } = handshake(keyringOf([older]), answers, {
@@ -93,12 +94,12 @@ test('whoever repeats the greeting of another gets a proof, and no further', asy
   t.throws(() => again?.bond.unsealer.unseal(new Uint8Array(said)), { code: 'RINGHOLD_BAD_REQUEST' })
 })
 
-test('a greeting for another protocol is none', async (t) => {
+test('a handshake for another protocol is rejected', async (t) => {
   const greeting = keyringOf([older]).greet('ringhold-gossip/1', head)
   t.equal(keyringOf([older]).welcome('ringhold-peer/1', { ...head, ...greeting?.headers }, knows), undefined)
 })
 
-test('of strangers there is one word a minute, with their number', async (t) => {
+test('unauthenticated peers are reported at most once per minute, with their count', async (t) => {
   let now = 1_000
   t.intercept(performance, 'now', { value: () => now })
   const told: [number, string][] = []
@@ -112,7 +113,7 @@ test('of strangers there is one word a minute, with their number', async (t) => 
   ])
 })
 
-test('secrets are read from lines and lists; what is wrong with one is said without it', async (t) => {
+test('secrets are parsed from lines or comma-separated lists, and errors never contain a secret', async (t) => {
   t.strictSame(readSecrets('X', `${newer}\r\n\n ${older} \n`), [newer, older])
   t.strictSame(readSecrets('X', `${newer},${older}`), [newer, older])
   const rows: [text: string, detail: RegExp][] = [

@@ -1,4 +1,4 @@
-/** What the connections between nodes do beyond their limits. */
+/** Tests how peer connections behave when their limits are reached. */
 import { test } from 'tap'
 import { pendingMax } from '#node/peers/peer-server.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
@@ -18,7 +18,7 @@ test('a node refuses requests of peers while too many await their replies', asyn
   replies[0]?.(noted)
   await first
   const next = ask(request)
-  ;(await until(() => replies[pendingMax], 'the node takes a request again'))(noted)
+  ;(await until(() => replies[pendingMax], 'the node accepts a request again'))(noted)
   t.match(await next, { message: { reply: noted } })
 })
 

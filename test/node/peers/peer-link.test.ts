@@ -10,7 +10,7 @@ import { asker, envelope, keyringOf, peerListener, pool } from './peer-listener.
 const noted: PeerReply = { type: 'noted' }
 const reclaim = (token: number) => ({ type: 'reclaim' as const, tokens: TokenSet.of([token]) })
 
-test('each request gets its own reply, whatever their order, and the envelope of who spoke', async (t) => {
+test('replies are matched to their requests in any order, and carry the envelope of the replying node', async (t) => {
   const held: ((reply: PeerReply) => void)[] = []
   const { url } = await peerListener(t, (request, reply) => {
     if (request.type === 'compare') held.push(reply)
@@ -25,7 +25,7 @@ test('each request gets its own reply, whatever their order, and the envelope of
   t.match(await compare, expected)
 })
 
-test('all that is asked in one turn leaves in one write', async (t) => {
+test('all requests from one event-loop iteration are sent in one write', async (t) => {
   const { url } = await peerListener(t, (_request, reply) => reply(noted))
   const connects = t.capture(Socket.prototype, 'connect', Socket.prototype.connect)
   const { ask } = asker(t, url)
@@ -36,7 +36,7 @@ test('all that is asked in one turn leaves in one write', async (t) => {
   t.equal(writes().length, 1)
 })
 
-test('what is asked before there is a connection says as much as what is asked over one', async (t) => {
+test('requests queued before the connection opens keep the fields that need capabilities', async (t) => {
   const heard: unknown[] = []
   const { url } = await peerListener(t, (request, reply) => {
     if (request.type === 'command') heard.push((request.command as CommandView).sequence)
@@ -52,17 +52,17 @@ test('what is asked before there is a connection says as much as what is asked o
   t.same(heard, [9, 'entry'])
 })
 
-test('where nobody listens, what was not sent is refused at once', async (t) => {
+test('unsent requests are refused immediately when no server listens at the address', async (t) => {
   const listener = await peerListener(t, (_request, reply) => reply(noted))
   await listener.close()
   const { ask, problems } = asker(t, listener.url)
   const outcomes = await Promise.all([ask(reclaim(1)), ask(reclaim(2))])
   t.same(outcomes, [{ type: 'refused' }, { type: 'refused' }])
   t.same(await ask(reclaim(3)), { type: 'refused' })
-  t.same(problems, [], 'that is nothing to write home about')
+  t.same(problems, [], 'a refused connection is not reported as a problem')
 })
 
-test('when the connection breaks, what was sent fails; once the peer listens again it is reached again', async (t) => {
+test('sent requests fail when the connection breaks, and the link reconnects once the peer is back', async (t) => {
   const silent = await peerListener(t, () => {
     for (const socket of silent.sockets) socket.destroy()
   })
@@ -76,7 +76,7 @@ test('when the connection breaks, what was sent fails; once the peer listens aga
   t.match(outcome, { type: 'reply', message: { reply: noted } })
 })
 
-test('what is not sent yet outlives a broken connection', async (t) => {
+test('unsent requests survive a broken connection', async (t) => {
   let breaks = 1
   const listener = await peerListener(t, (_request, reply) => {
     if (breaks-- > 0) for (const socket of listener.sockets) socket.destroy()
@@ -87,7 +87,7 @@ test('what is not sent yet outlives a broken connection', async (t) => {
     const { link } = asker(t, listener.url, {
       onSettled: (id, { type }) => {
         outcomes.push([id, type])
-        // Asked while the link deals with the loss of its connection.
+        // Send the second request while the link is still handling the loss of its connection.
         if (id === 1) link.ask(2, { envelope, request: reclaim(2) })
         else resolve()
       },
@@ -101,7 +101,7 @@ test('what is not sent yet outlives a broken connection', async (t) => {
   ])
 })
 
-test('a node of another name or fleet at the address is not the one that was meant', async (t) => {
+test('requests are refused if the node at the address has another name or fleet', async (t) => {
   const { url } = await peerListener(t, (_request, reply) => reply(noted))
   const other = asker(t, url, { headers: headersTo({ fleet: 'f', name: 'c' }) })
   t.same(await other.ask(reclaim(1)), { type: 'refused' })
@@ -110,7 +110,7 @@ test('a node of another name or fleet at the address is not the one that was mea
   t.equal(foreign.problems.length, 1)
 })
 
-test('a peer that owes replies and says nothing any more is cut off', async (t) => {
+test('the connection is closed when a peer that owes replies goes silent', async (t) => {
   const { url } = await peerListener(t, () => {})
   const { link, ask } = asker(t, url)
   const outcome = ask(reclaim(1))
@@ -121,10 +121,10 @@ test('a peer that owes replies and says nothing any more is cut off', async (t) 
   }, 1)
   t.same(await outcome, { type: 'failed' })
   clearInterval(timer)
-  t.ok(looks > 5, `${looks} looks`)
+  t.ok(looks > 5, `${looks} ticks`)
 })
 
-test('what is asked beyond the bytes that may wait fails, and nothing else does', async (t) => {
+test('only the requests that exceed the send queue limit fail', async (t) => {
   const { url } = await peerListener(t, (_request, reply) => reply(noted))
   const { ask } = asker(t, url, { queueBytesMax: 4_000 })
   const outcomes = await Promise.all([1, 2, 3, 4].map((token) => ask(reclaim(token))))
@@ -134,7 +134,7 @@ test('what is asked beyond the bytes that may wait fails, and nothing else does'
   )
 })
 
-test('what cannot be read ends that connection only, with a coded error', async (t) => {
+test('a malformed request gets a coded error and closes only its own connection', async (t) => {
   const listener = await peerListener(t, (_request, reply) => reply(noted))
   const { ask } = asker(t, listener.url)
   await ask(reclaim(1))
@@ -152,11 +152,11 @@ test('what cannot be read ends that connection only, with a coded error', async 
   t.match(received, /101 Switching Protocols/)
   t.match(received, /RINGHOLD_BAD_REQUEST/)
   t.match(listener.problems, [{ code: 'RINGHOLD_BAD_REQUEST' }])
-  t.match(await ask(reclaim(2)), { type: 'reply' }, 'the other connection stands')
+  t.match(await ask(reclaim(2)), { type: 'reply' }, 'the other connection stays open')
   t.equal(listener.sockets.size, 1)
 })
 
-test('a peer whose replies cannot be read is cut off, and what it owes fails', async (t) => {
+test('a malformed reply closes the connection and fails the requests in flight', async (t) => {
   const listener = await peerListener(t, () => {
     for (const socket of listener.sockets) socket.write(Buffer.alloc(64, 0xff))
   })
@@ -165,7 +165,7 @@ test('a peer whose replies cannot be read is cut off, and what it owes fails', a
   t.match(problems, [{ code: 'RINGHOLD_BAD_REPLY' }])
 })
 
-test('a connection is replaced by one with a newer secret, and nothing that is asked meanwhile fails', async (t) => {
+test('a link reconnects to use a newer secret without failing any request', async (t) => {
   const [older, newer] = ['older-older-older', 'newer-newer-newer']
   const held: (() => void)[] = []
   const keyrings = { asks: keyringOf([older]), answers: keyringOf([older]) }
@@ -174,11 +174,11 @@ test('a connection is replaced by one with a newer secret, and nothing that is a
   })
   const { ask, link } = asker(t, listener.url, { keyring: keyrings.asks })
   const answered = async (count: number) => {
-    await until(() => held.length === count, `${count} requests are there`)
+    await until(() => held.length === count, `${count} requests have arrived`)
     for (const answer of held.splice(0)) answer()
   }
   const first = ask(reclaim(1))
-  await until(() => held.length === 1, 'it is asked')
+  await until(() => held.length === 1, 'the peer has received the request')
   const [before] = listener.sockets
   for (const keyring of Object.values(keyrings)) keyring.replace([newer, older])
   for (let look = 0; look < 3; look++) link.look()
@@ -195,10 +195,10 @@ test('a connection is replaced by one with a newer secret, and nothing that is a
   const third = ask(reclaim(3))
   await answered(1)
   t.match(await third, { type: 'reply' })
-  t.ok(listener.sockets.has(after as Socket), 'which is as new as can be')
+  t.ok(listener.sockets.has(after as Socket), 'a connection that uses the newest secret is kept')
 })
 
-test('when the link is destroyed, what is under way fails', async (t) => {
+test('destroying a link fails the requests in flight', async (t) => {
   const { url } = await peerListener(t, () => {})
   const { link, ask } = asker(t, url)
   const outcome = ask(reclaim(1))
@@ -217,7 +217,7 @@ const apply = (bytes: number) => ({
   ],
 })
 
-test('large values arrive as they were, and no memory stays lent', async (t) => {
+test('large values arrive intact, and all borrowed buffers are returned', async (t) => {
   const { url } = await peerListener(t, (request, reply) => {
     const [copy] = request.type === 'apply' ? request.copies : []
     const { value } = copy as { value: Uint8Array }
@@ -233,7 +233,7 @@ test('large values arrive as they were, and no memory stays lent', async (t) => 
   while (pool.borrowedBytes > 0) await new Promise((resolve) => setImmediate(resolve))
 })
 
-test('where a connection breaks in the middle, the memory that its two ends borrowed goes back', async (t) => {
+test('both ends return their borrowed buffers when a connection breaks mid-transfer', async (t) => {
   const listener = await peerListener(t, () => {
     for (const socket of listener.sockets) socket.destroy()
   })
@@ -245,7 +245,7 @@ test('where a connection breaks in the middle, the memory that its two ends borr
   while (pool.borrowedBytes > 0) await new Promise((resolve) => setImmediate(resolve))
 })
 
-test('a peer that does not know a request is never sent it; one that does is', async (t) => {
+test('a request is sent only to peers that announce the capability for it', async (t) => {
   const scan: PeerRequest = {
     type: 'scan',
     ring: '',
@@ -257,13 +257,13 @@ test('a peer that does not know a request is never sent it; one that does is', a
   const today = await peerListener(t, (_request, reply) => reply({ type: 'noted' }))
   t.match(await asker(t, today.url).ask(scan), { type: 'reply', message: { reply: { type: 'noted' } } })
 
-  const released = await peerListener(t, () => t.fail('it was sent'), { knows: 0 })
+  const released = await peerListener(t, () => t.fail('the unsupported request was sent'), { knows: 0 })
   const { ask, problems } = asker(t, released.url)
   const unsupported = {
     type: 'reply',
     message: { reply: { type: 'refused', error: { code: 'RINGHOLD_UNSUPPORTED' } } },
   }
-  t.match(await ask(scan), unsupported, 'before there is a connection')
-  t.match(await ask(scan), unsupported, 'and over one')
+  t.match(await ask(scan), unsupported, 'before the connection is open')
+  t.match(await ask(scan), unsupported, 'on an open connection')
   t.strictSame(problems, [])
 })

@@ -1,4 +1,4 @@
-/** A listener for peers, with answers of the test's choice, and links to it. */
+/** A replication server with scripted replies, and clients for it. */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Test } from 'tap'
@@ -22,11 +22,11 @@ export interface PeerListener {
   close(): Promise<void>
 }
 
-/** keyringOf is one with these secrets, which takes nobody else unless told to. */
+/** Returns a keyring with the given secrets. By default it rejects peers that have none of them. */
 export const keyringOf = (secrets: readonly string[], options: Partial<KeyringOptions> = {}) =>
   new Keyring({ secrets, isInsecure: false, onStrangers: () => {}, ...options })
 
-/** Of both sides. */
+/** The buffer pool that the test's client and server share. */
 export const pool = new PeerBufferPool(0)
 const protocol = copyProtocol({ self: 'b', limits: defaultLimits, pool })
 
@@ -34,12 +34,12 @@ type Answer = (request: PeerRequest, reply: (reply: PeerReply) => void) => void
 
 export interface PeerListenerOptions {
   readonly port?: number
-  /** What it says it knows beyond the first release. */
+  /** The capability bits that the server announces. */
   readonly knows?: number
   readonly keyring?: Keyring
 }
 
-/** peerListener listens as the node `b` of the fleet `f`. */
+/** Starts a replication server that acts as node `b` of fleet `f`. */
 export async function peerListener(
   t: Test,
   answer: Answer,
@@ -77,7 +77,7 @@ export async function peerListener(
 type Link = PeerLink<CopyRequest, CopyReply>
 type Outcome = Settled<CopyReply>
 
-/** Asker asks over one link and remembers how each request ended. */
+/** A test client that sends requests over one link and returns a promise for each result. */
 export interface Asker {
   readonly link: Link
   readonly problems: Error[]

@@ -1,4 +1,7 @@
-/** Both sides of the handshake of 1385cca, which seals all writes alike, each beside ours of today. */
+/**
+ * Tests the current handshake against an independent implementation of the one in nodes older than version 0.1.0, which
+ * use GMAC for all writes.
+ */
 import { createCipheriv, createHmac, hkdfSync, randomBytes } from 'node:crypto'
 import { test } from 'tap'
 import { headersTo } from '#node/peers/copy-protocol.js'
@@ -17,7 +20,7 @@ const claimOf = (nonce: Buffer) =>
     .update(JSON.stringify([protocol, head['ringhold-fleet'], head['ringhold-to'], head['ringhold-knows']]))
     .digest()
 
-/** The key of who asks, that of who answers, and the proof. */
+/** Derives the connecting node's key, the accepting node's key and the proof, as an older node does. */
 function keysOf(nonces: Buffer[], claim: Buffer): Buffer[] {
   const bytes = Buffer.from(hkdfSync('sha256', secret, Buffer.concat(nonces), `${text(claim)} ${knows}`, 96))
   return [0, 32, 64].map((at) => bytes.subarray(at, at + 32))
@@ -33,7 +36,7 @@ function sealed(key: Buffer, number: number, bytes: Buffer): Buffer {
   return Buffer.concat([length, cipher.getAuthTag(), bytes])
 }
 
-/** Both write twice, and each reads the other. */
+/** Returns true if each side can verify two consecutive writes from the other. */
 function understands({ sealer, unsealer }: Bond, { mine, theirs }: { mine: Buffer; theirs: Buffer }): boolean {
   return ['hello', 'again'].every((word, number) => {
     const bytes = Buffer.from(word)
@@ -42,7 +45,7 @@ function understands({ sealer, unsealer }: Bond, { mine, theirs }: { mine: Buffe
   })
 }
 
-test('a released node that asks is understood', async (t) => {
+test('a node older than version 0.1.0 can connect to a current node', async (t) => {
   const nonce = randomBytes(32)
   const claim = claimOf(nonce)
   const asked = { ...head, 'ringhold-nonce': text(nonce), 'ringhold-proof': text(claim) }
@@ -53,7 +56,7 @@ test('a released node that asks is understood', async (t) => {
   t.ok(understands(welcomed?.bond as Bond, { mine, theirs }))
 })
 
-test('a released node that answers is understood', async (t) => {
+test('a current node can connect to a node older than version 0.1.0', async (t) => {
   const greeting = keyring.greet(protocol, head)
   const nonce = Buffer.from(greeting?.headers['ringhold-nonce'] as string, 'base64url')
   const claim = claimOf(nonce)

@@ -6,7 +6,10 @@ import type { ReplicationEngine } from '#node/replication/engine.js'
 import { defaultLimits } from '#sdk/protocol/index.js'
 import { keyringOf } from './peer-listener.ts'
 
-/** A replicator whose copies do nothing, the timer that it has made last, and the beat that it ticks with at rest. */
+/**
+ * Creates a replicator with a stub engine. Also returns the last timeout that it set, and the shared timer that ticks
+ * it while idle.
+ */
 function replicatorOf(t: Test) {
   const tick = () => {
     copies.ticks++
@@ -42,20 +45,24 @@ function replicatorOf(t: Test) {
   return { replicator, copies, timer, rest }
 }
 
-test('copies are ticked often while anything is under way, and rarely at rest', async (t) => {
+test('the engine is ticked often while it is busy, and rarely while it is idle', async (t) => {
   const { replicator, copies, timer, rest } = replicatorOf(t)
   replicator.start()
   t.strictSame([timer.ms, rest.ms], [20, 100])
   timer.run()
   rest.beat()
-  t.strictSame([copies.ticks, timer.made], [1, 2], 'not with the beat as long as anything is under way')
+  t.strictSame([copies.ticks, timer.made], [1, 2], 'the shared timer does not tick a busy engine')
   copies.isIdle = true
   timer.run()
   rest.beat()
-  t.strictSame([copies.ticks, timer.made], [3, 2], 'with the beat, and no timer, at rest')
+  t.strictSame(
+    [copies.ticks, timer.made],
+    [3, 2],
+    'an idle engine is ticked by the shared timer, and no timeout is set',
+  )
 })
 
-test('a rest ends with what ends it, not with the tick after it', async (t) => {
+test('fast ticks resume as soon as the engine has work, without waiting for the next idle tick', async (t) => {
   const { replicator, copies, timer, rest } = replicatorOf(t)
   copies.isIdle = true
   replicator.start()
@@ -64,12 +71,12 @@ test('a rest ends with what ends it, not with the tick after it', async (t) => {
     await new Promise((resolve) => setImmediate(resolve))
   }
   await turn()
-  t.equal(timer.made, 0, 'who is still at rest goes on with it')
+  t.equal(timer.made, 0, 'no timeout is set while the engine stays idle')
   copies.isIdle = false
   await turn()
   t.strictSame([timer.ms, timer.made], [20, 1])
   await turn()
-  t.equal(timer.made, 1, 'the next tick is not put off by what happens until then')
+  t.equal(timer.made, 1, 'further work does not postpone the next tick')
   rest.beat()
-  t.equal(copies.ticks, 0, 'nor comes with the beat')
+  t.equal(copies.ticks, 0, 'the shared timer does not tick a busy engine')
 })

@@ -8,11 +8,11 @@ import { holds } from '../../property.ts'
 const key = { long: createSecretKey(Buffer.alloc(32, 1)), short: Buffer.alloc(32, 1) }
 const otherKey = { long: createSecretKey(Buffer.alloc(32, 2)), short: Buffer.alloc(32, 2) }
 
-/** sealed is what goes over the wire for some writes, one buffer for each. */
+/** Returns the wire bytes for the given writes, with their MAC headers, as one buffer per write. */
 const sealed = (writes: readonly Uint8Array[], sealer = new Sealer(key)) =>
   writes.map((write) => Buffer.concat(sealer.seal(write)))
 
-/** read returns what is taken of these chunks before one is refused, and whether one was. */
+/** Verifies the chunks in order. Returns the bytes accepted before any failure, and whether verification failed. */
 function read(chunks: readonly Uint8Array[]): { taken: Buffer; isRefused: boolean } {
   const unsealer = new Unsealer(key, 'RINGHOLD_BAD_REQUEST')
   const taken: Uint8Array[] = []
@@ -25,7 +25,7 @@ function read(chunks: readonly Uint8Array[]): { taken: Buffer; isRefused: boolea
   return { taken: Buffer.concat(taken), isRefused: false }
 }
 
-/** Some are hashed, some are too long for that. */
+/** Generates both short writes, which use SHA-512/256, and long writes, which use GMAC. */
 const write = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.boolean()).map(([bytes, isLong]) => {
   if (!isLong) return bytes
   const long = new Uint8Array(shortBytesMax + bytes.length)
@@ -34,7 +34,7 @@ const write = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.boolea
 })
 const writes = fc.array(write, { minLength: 1, maxLength: 6 })
 
-test('what was sealed is read as it was written, however the network cuts it', async (t) => {
+test('signed writes are verified and returned unchanged, however the network splits them', async (t) => {
   const cuts = fc.array(fc.nat(8_000), { maxLength: 8 })
   const property = fc.property(writes, cuts, (written, at) => {
     const wire = Buffer.concat(sealed(written))
@@ -42,21 +42,21 @@ test('what was sealed is read as it was written, however the network cuts it', a
     const { taken, isRefused } = read(ends.map((end, index) => wire.subarray(ends[index - 1] ?? 0, end)))
     return !isRefused && taken.equals(Buffer.concat(written))
   })
-  holds(t, 'writes survive any cutting', property)
+  holds(t, 'writes survive any splitting', property)
 })
 
-test('a long write has a code for each 64 KiB, and large reads are given back', async (t) => {
+test('a write that spans several 64 KiB segments is verified at any read size', async (t) => {
   const long = new Uint8Array(2.5 * sealedBytesMax).map((_, at) => at)
   const [wire] = sealed([long]) as [Buffer]
   for (const size of [wire.length, 65_536, 16_384, 10_000]) {
     const chunks = Array.from({ length: Math.ceil(wire.length / size) }, (_, at) =>
       wire.subarray(at * size, (at + 1) * size),
     )
-    t.ok(read(chunks).taken.equals(long), `${size} bytes a read`)
+    t.ok(read(chunks).taken.equals(long), `${size} bytes per read`)
   }
 })
 
-test('what is forged, changed, repeated, left out, cut or in another order is never taken', async (t) => {
+test('forged, modified, replayed, dropped, truncated or reordered segments are never accepted', async (t) => {
   type Attack = (wire: Buffer[], at: number, bit: number) => void
   const attacks: Record<string, Attack> = {
     changed: (wire, at, bit) => {
@@ -79,7 +79,7 @@ test('what is forged, changed, repeated, left out, cut or in another order is ne
       const at = place % wire.length
       attack(wire, at, bit)
       const { taken } = read(wire)
-      // Nothing is taken from the place on where the wire is another.
+      // Only the writes before the point of tampering may be accepted.
       const honest = Buffer.concat(name === 'exchanged' && at === written.length - 1 ? written : written.slice(0, at))
       return taken.equals(honest) || (name === 'repeated' && taken.equals(Buffer.concat(written.slice(0, at + 1))))
     })
@@ -87,7 +87,7 @@ test('what is forged, changed, repeated, left out, cut or in another order is ne
   }
 })
 
-test('a length that no write has is refused before anything is kept for it', async (t) => {
+test('an invalid segment length is rejected before a buffer is allocated for it', async (t) => {
   for (const length of [0, sealedBytesMax + 1, 0xffff_ffff]) {
     const head = Buffer.alloc(20)
     head.writeUInt32LE(length)
