@@ -1,7 +1,7 @@
 # Five nodes in a Docker Swarm. No port is published: applications join the network and reach any node at http://node:7001.
 #
 #     openssl rand -hex 32 | docker secret create ringhold -
-#     IMAGE=registry.example/ringhold-node:0.1.0 docker stack deploy --compose-file deploy/swarm.yml cache
+#     IMAGE=registry.example/ringhold-node:0.2.0 docker stack deploy --compose-file deploy/swarm.yml cache
 #
 # In an application's stack file, declare the network `cache_ringhold` as `external`. `docker service scale cache_node=7`
 # and `docker service update` change one node at a time, and each node hands over its entries before it exits.
