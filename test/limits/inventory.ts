@@ -193,16 +193,16 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/peers/limits': {
-    'a request fails at once when too many are in flight to one peer': ['peers/peer-link#askedMax'],
-    'a request that a peer never answers fails, although the peer answers others': ['peers/peer-link#answerLooksMax'],
+    'a request fails at once when too many are in flight to one peer': ['peers/peer-link#inFlightMax'],
+    'a request that a peer never answers fails, although the peer answers others': ['peers/peer-link#replyTicksMax'],
     'a node refuses requests of peers while too many await their replies': ['peers/peer-server#pendingMax'],
   },
   'node/peers/peer-link': {
     'only the requests that exceed the send queue limit fail': ['peers/peer-link#queueBytesMax'],
-    'the connection is closed when a peer that owes replies goes silent': ['peers/peer-link#silentLooksMax'],
+    'the connection is closed when a peer that owes replies goes silent': ['peers/peer-link#silentTicksMax'],
   },
-  'node/peers/seal': {
-    'an invalid segment length is rejected before a buffer is allocated for it': ['peers/seal#sealedBytesMax'],
+  'node/peers/mac': {
+    'an invalid segment length is rejected before a buffer is allocated for it': ['peers/mac#segmentBytesMax'],
   },
   'node/replication/derive': {
     'a retried take whose saved value was dropped fails, and does not take the new value': [
@@ -327,9 +327,9 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'node-process': ['stopMsMax'],
   'peers/gossiper': ['announceMsMax'],
   'store/hybrid-clock': ['acceptedMax', 'nodeIdsMax'],
-  'peers/peer-link': ['idleLooksMax', 'numberMax'],
+  'peers/peer-link': ['idleTicksMax', 'numberMax'],
   'peers/peer-server': ['outdatedMsMax'],
-  'peers/seal': ['shortBytesMax'],
+  'peers/mac': ['shortBytesMax'],
   'replication/settings': ['claimTokensMax', 'pageBytesMax', 'pullsMax'],
   'replication/wire/fields': ['replyHeadBytesMax'],
   'replication/engine': ['bufferedRecordsMax'],

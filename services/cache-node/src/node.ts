@@ -136,7 +136,7 @@ export class CacheNode {
     this.#keyring = new Keyring({
       ...config,
       certificates: this.certificates,
-      onStrangers: (count, address) =>
+      onUnauthenticated: (count, address) =>
         logger.warn(
           { count, address },
           'peer authentication failed: check that all nodes have the same RINGHOLD_SECRET',
@@ -168,7 +168,7 @@ export class CacheNode {
       settings: defaultReplicationSettings,
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
-      onCut: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
+      onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
     this.executor = new Executor({
       engine: this.#copies,

@@ -37,7 +37,7 @@ function read(take: () => void = () => {}): Reading {
     writer: new PeerWriter(),
     pool: { give: () => {} },
     side: 'answers',
-    take: () => {
+    onMessage: () => {
       reader.reply()
       taken.push(reader.id)
       take()
@@ -108,7 +108,7 @@ test('unhandled bytes of a borrowed read buffer are copied', async (t) => {
   for (let at = 0; at < bytes.length; at += lent.length) {
     const part = bytes.subarray(at, at + lent.length)
     lent.set(part)
-    connection.receiveLent(lent.subarray(0, part.length))
+    connection.receiveBorrowed(lent.subarray(0, part.length))
     lent.fill(0)
   }
   t.same(taken, [1])

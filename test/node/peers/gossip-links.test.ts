@@ -94,7 +94,7 @@ test('a request that times out closes its connection, which is not reported as l
   const ended = ask(peer.url)
   await until(() => peer.gossip.size === 1, 'the connection is established')
   await until(() => {
-    links.look()
+    links.tick()
     return peer.sockets.size === 0
   }, 'the request has timed out')
   t.equal(await ended, 'failed')
@@ -107,10 +107,10 @@ test('an idle connection is closed and not reported as lost', async (t) => {
   await ask(peer.url)
   for (let looks = 0; looks < 100; looks++) {
     if (looks % 50 === 0) await ask(peer.url)
-    links.look()
+    links.tick()
   }
   t.equal(peer.connections(), 1)
-  for (let looks = 0; looks < 20; looks++) links.look()
+  for (let looks = 0; looks < 20; looks++) links.tick()
   await until(() => peer.sockets.size === 0, 'the connection is closed')
   t.strictSame(lost, [])
 })
@@ -122,10 +122,10 @@ test('a link to a former peer completes its request, then closes and is not repo
   const ended = ask(peer.url)
   await until(() => held.length > 0, 'the peer has received the request')
   links.keepOnly(new Set())
-  links.look()
+  links.tick()
   held[0]?.(say('done'))
   t.equal(await ended, 'done')
-  links.look()
+  links.tick()
   await until(() => peer.sockets.size === 0, 'the connection is closed')
   t.strictSame(lost, [])
 })

@@ -89,7 +89,7 @@ export function asker(t: Test, options: Partial<GossipLinksOptions> = {}): Asker
     pool,
     keyring: keyringOf([]),
     connectTimeoutMs: 5_000,
-    onSettled: (id, settlement) => waiting.get(id)?.(settlement),
+    onCompleted: (id, settlement) => waiting.get(id)?.(settlement),
     onLost: (peerUrl) => lost.push(peerUrl),
     onProblem: () => {},
     ...options,
@@ -104,7 +104,7 @@ export function asker(t: Test, options: Partial<GossipLinksOptions> = {}): Asker
     ask: (url, said = 'hello') =>
       new Promise((resolve) => {
         waiting.set(++asks, (settlement) => resolve(ended(settlement)))
-        links.ask(url, asks, say(said))
+        links.send(url, asks, say(said))
       }),
   }
 }

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { test } from 'tap'
-import { headersTo } from '#node/peers/copy-protocol.js'
-import type { Bond, Keyring } from '#node/peers/keyring.js'
+import type { Keyring, SessionKeys } from '#node/peers/keyring.js'
 import { readSecrets, secretsMax } from '#node/peers/keyring.js'
+import { headersTo } from '#node/peers/replication-protocol.js'
 import { holds } from '../../property.ts'
 import { keyringOf } from './peer-listener.ts'
 
@@ -14,17 +14,17 @@ type Changes = (headers: Record<string, string>) => void
 
 /** Runs a handshake and returns the session keys of both sides. `onTheWay` can modify the headers in transit. */
 function handshake(asks: Keyring, answers: Keyring, onTheWay: { there?: Changes; back?: Changes } = {}) {
-  const greeting = asks.greet('ringhold-peer/1', head)
+  const greeting = asks.beginHandshake('ringhold-peer/1', head)
   const request: Record<string, string> = { ...head, ...greeting?.headers }
   onTheWay.there?.(request)
-  const welcomed = answers.welcome('ringhold-peer/1', request, knows)
+  const welcomed = answers.acceptHandshake('ringhold-peer/1', request, knows)
   const answer: Record<string, string> = { ...welcomed?.headers }
   onTheWay.back?.(answer)
-  return { asking: greeting?.bond(answer, knows), answering: welcomed?.bond }
+  return { asking: greeting?.finish(answer, knows), answering: welcomed?.sessionKeys }
 }
 
-function talk({ sealer }: Bond, { unsealer }: Bond): string {
-  return Buffer.concat(unsealer.unseal(new Uint8Array(Buffer.concat(sealer.seal(Buffer.from('hello')))))).toString()
+function talk({ signer: sealer }: SessionKeys, { verifier: unsealer }: SessionKeys): string {
+  return Buffer.concat(unsealer.verify(new Uint8Array(Buffer.concat(sealer.sign(Buffer.from('hello')))))).toString()
 }
 
 test('two nodes that share a secret can communicate, whatever other secrets they have', async (t) => {
@@ -40,8 +40,8 @@ test('two nodes that share a secret can communicate, whatever other secrets they
   ]
   for (const [mine, theirs] of rows) {
     const { asking, answering } = handshake(keyringOf(mine), keyringOf(theirs))
-    t.equal(talk(asking as Bond, answering as Bond), 'hello', `${mine} and ${theirs}`)
-    t.equal(talk(answering as Bond, asking as Bond), 'hello')
+    t.equal(talk(asking as SessionKeys, answering as SessionKeys), 'hello', `${mine} and ${theirs}`)
+    t.equal(talk(answering as SessionKeys, asking as SessionKeys), 'hello')
   }
 })
 
@@ -89,24 +89,24 @@ test('a replayed handshake gets a proof, but the replayed data fails MAC verific
       recorded = { ...headers }
     },
   })
-  const said = Buffer.concat((asking as Bond).sealer.seal(Buffer.from('clear everything')))
-  const again = answers.welcome('ringhold-peer/1', recorded, knows)
-  t.throws(() => again?.bond.unsealer.unseal(new Uint8Array(said)), { code: 'RINGHOLD_BAD_REQUEST' })
+  const said = Buffer.concat((asking as SessionKeys).signer.sign(Buffer.from('clear everything')))
+  const again = answers.acceptHandshake('ringhold-peer/1', recorded, knows)
+  t.throws(() => again?.sessionKeys.verifier.verify(new Uint8Array(said)), { code: 'RINGHOLD_BAD_REQUEST' })
 })
 
 test('a handshake for another protocol is rejected', async (t) => {
-  const greeting = keyringOf([older]).greet('ringhold-gossip/1', head)
-  t.equal(keyringOf([older]).welcome('ringhold-peer/1', { ...head, ...greeting?.headers }, knows), undefined)
+  const greeting = keyringOf([older]).beginHandshake('ringhold-gossip/1', head)
+  t.equal(keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...greeting?.headers }, knows), undefined)
 })
 
 test('unauthenticated peers are reported at most once per minute, with their count', async (t) => {
   let now = 1_000
   t.intercept(performance, 'now', { value: () => now })
   const told: [number, string][] = []
-  const keyring = keyringOf([older], { onStrangers: (count, address) => told.push([count, address]) })
-  for (let at = 0; at < 100; at++) t.equal(keyring.stranger('192.0.2.7').code, 'RINGHOLD_UNAUTHORIZED')
+  const keyring = keyringOf([older], { onUnauthenticated: (count, address) => told.push([count, address]) })
+  for (let at = 0; at < 100; at++) t.equal(keyring.rejectUnauthenticated('192.0.2.7').code, 'RINGHOLD_UNAUTHORIZED')
   now += 60_000
-  keyring.stranger('192.0.2.8')
+  keyring.rejectUnauthenticated('192.0.2.8')
   t.strictSame(told, [
     [1, '192.0.2.7'],
     [100, '192.0.2.8'],

@@ -25,8 +25,8 @@ test('a node refuses requests of peers while too many await their replies', asyn
 test('a request fails at once when too many are in flight to one peer', async (t) => {
   const { url } = await peerListener(t, () => {})
   const settled: [id: number, type: string][] = []
-  const { link } = asker(t, url, { onSettled: (id, { type }) => settled.push([id, type]) })
-  for (let id = 1; id <= 131_073; id++) link.ask(id, { envelope, request })
+  const { link } = asker(t, url, { onCompleted: (id, { type }) => settled.push([id, type]) })
+  for (let id = 1; id <= 131_073; id++) link.send(id, { envelope, request })
   t.equal(link.size, 131_072)
   await until(() => settled.length > 0, 'the last request has failed')
   t.strictSame(settled[0], [131_073, 'failed'])
@@ -39,7 +39,7 @@ test('a request that a peer never answers fails, although the peer answers other
   for (let second = 0; second <= 60; second++) {
     await ask(request)
     t.equal(link.size, 1)
-    link.look()
+    link.tick()
   }
   t.strictSame(await ignored, { type: 'failed' })
 })

@@ -1,6 +1,6 @@
 import { connect, Socket } from 'node:net'
 import { test } from 'tap'
-import { headersTo } from '#node/peers/copy-protocol.js'
+import { headersTo } from '#node/peers/replication-protocol.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { CommandView, packTags } from '#sdk/protocol/index.js'
@@ -85,14 +85,14 @@ test('unsent requests survive a broken connection', async (t) => {
   const outcomes: [number, string][] = []
   const settled = new Promise<void>((resolve) => {
     const { link } = asker(t, listener.url, {
-      onSettled: (id, { type }) => {
+      onCompleted: (id, { type }) => {
         outcomes.push([id, type])
         // Send the second request while the link is still handling the loss of its connection.
-        if (id === 1) link.ask(2, { envelope, request: reclaim(2) })
+        if (id === 1) link.send(2, { envelope, request: reclaim(2) })
         else resolve()
       },
     })
-    link.ask(1, { envelope, request: reclaim(1) })
+    link.send(1, { envelope, request: reclaim(1) })
   })
   await settled
   t.same(outcomes, [
@@ -116,7 +116,7 @@ test('the connection is closed when a peer that owes replies goes silent', async
   const outcome = ask(reclaim(1))
   let looks = 0
   const timer = setInterval(() => {
-    link.look()
+    link.tick()
     looks++
   }, 1)
   t.same(await outcome, { type: 'failed' })
@@ -181,7 +181,7 @@ test('a link reconnects to use a newer secret without failing any request', asyn
   await until(() => held.length === 1, 'the peer has received the request')
   const [before] = listener.sockets
   for (const keyring of Object.values(keyrings)) keyring.replace([newer, older])
-  for (let look = 0; look < 3; look++) link.look()
+  for (let look = 0; look < 3; look++) link.tick()
   const second = ask(reclaim(2))
   t.equal(held.length, 1, 'the second waits for the answer to the first')
   await answered(1)
@@ -190,7 +190,7 @@ test('a link reconnects to use a newer secret without failing any request', asyn
   t.match(await second, { type: 'reply' })
   t.notOk(listener.sockets.has(before as Socket), 'over another connection')
   for (const keyring of Object.values(keyrings)) keyring.replace([newer])
-  for (let look = 0; look < 9; look++) link.look()
+  for (let look = 0; look < 9; look++) link.tick()
   const [after] = listener.sockets
   const third = ask(reclaim(3))
   await answered(1)

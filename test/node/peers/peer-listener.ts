@@ -3,10 +3,16 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Test } from 'tap'
 import { PeerBufferPool } from '#node/net/peer-buffer-pool.js'
-import { type CopyReply, type CopyRequest, copyProtocol, headersTo, misaddressed } from '#node/peers/copy-protocol.js'
 import { Keyring, type KeyringOptions } from '#node/peers/keyring.js'
-import { PeerLink, type PeerLinkOptions, type Settled } from '#node/peers/peer-link.js'
+import { type LinkResult, PeerLink, type PeerLinkOptions } from '#node/peers/peer-link.js'
 import { PeerServer } from '#node/peers/peer-server.js'
+import {
+  headersTo,
+  misaddressed,
+  type ReplicationReply,
+  type ReplicationRequest,
+  replicationProtocol,
+} from '#node/peers/replication-protocol.js'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { upgradeTo } from '#node/session/upgrade.js'
 import { defaultLimits, type RingholdError } from '#sdk/protocol/index.js'
@@ -24,11 +30,11 @@ export interface PeerListener {
 
 /** Returns a keyring with the given secrets. By default it rejects peers that have none of them. */
 export const keyringOf = (secrets: readonly string[], options: Partial<KeyringOptions> = {}) =>
-  new Keyring({ secrets, isInsecure: false, onStrangers: () => {}, ...options })
+  new Keyring({ secrets, isInsecure: false, onUnauthenticated: () => {}, ...options })
 
 /** The buffer pool that the test's client and server share. */
 export const pool = new PeerBufferPool(0)
-const protocol = copyProtocol({ self: 'b', limits: defaultLimits, pool })
+const protocol = replicationProtocol({ self: 'b', limits: defaultLimits, pool })
 
 type Answer = (request: PeerRequest, reply: (reply: PeerReply) => void) => void
 
@@ -47,7 +53,7 @@ export async function peerListener(
 ): Promise<PeerListener> {
   const problems: RingholdError[] = []
   const speaker = { from: 'b', incarnation: 2, clock: 9 }
-  const peers: PeerServer<CopyRequest, CopyReply> = new PeerServer({
+  const peers: PeerServer<ReplicationRequest, ReplicationReply> = new PeerServer({
     protocol: { ...protocol, ...(protocol.additions && { additions: { ...protocol.additions, known: knows } }) },
     pool,
     keyring,
@@ -74,8 +80,8 @@ export async function peerListener(
   return { url: `http://127.0.0.1:${bound}`, port: bound, server, problems, sockets, close }
 }
 
-type Link = PeerLink<CopyRequest, CopyReply>
-type Outcome = Settled<CopyReply>
+type Link = PeerLink<ReplicationRequest, ReplicationReply>
+type Outcome = LinkResult<ReplicationReply>
 
 /** A test client that sends requests over one link and returns a promise for each result. */
 export interface Asker {
@@ -84,7 +90,11 @@ export interface Asker {
   ask(request: PeerRequest): Promise<Outcome>
 }
 
-export function asker(t: Test, url: string, options: Partial<PeerLinkOptions<CopyRequest, CopyReply>> = {}): Asker {
+export function asker(
+  t: Test,
+  url: string,
+  options: Partial<PeerLinkOptions<ReplicationRequest, ReplicationReply>> = {},
+): Asker {
   const waiting = new Map<number, (outcome: Outcome) => void>()
   const problems: Error[] = []
   const link = new PeerLink({
@@ -94,7 +104,7 @@ export function asker(t: Test, url: string, options: Partial<PeerLinkOptions<Cop
     pool,
     keyring: keyringOf([]),
     connectTimeoutMs: 1_000,
-    onSettled: (id, outcome) => waiting.get(id)?.(outcome),
+    onCompleted: (id, outcome) => waiting.get(id)?.(outcome),
     onProblem: (problem) => problems.push(problem),
     ...options,
   })
@@ -107,7 +117,7 @@ export function asker(t: Test, url: string, options: Partial<PeerLinkOptions<Cop
       new Promise((resolve) => {
         const id = ++asks
         waiting.set(id, resolve)
-        link.ask(id, { envelope, request })
+        link.send(id, { envelope, request })
       }),
   }
 }

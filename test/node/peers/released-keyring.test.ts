@@ -4,8 +4,8 @@
  */
 import { createCipheriv, createHmac, hkdfSync, randomBytes } from 'node:crypto'
 import { test } from 'tap'
-import { headersTo } from '#node/peers/copy-protocol.js'
-import type { Bond } from '#node/peers/keyring.js'
+import type { SessionKeys } from '#node/peers/keyring.js'
+import { headersTo } from '#node/peers/replication-protocol.js'
 import { keyringOf } from './peer-listener.ts'
 
 const secret = 'the-secret-of-the-fleet'
@@ -26,10 +26,10 @@ function keysOf(nonces: Buffer[], claim: Buffer): Buffer[] {
   return [0, 32, 64].map((at) => bytes.subarray(at, at + 32))
 }
 
-function sealed(key: Buffer, number: number, bytes: Buffer): Buffer {
+function signed(key: Buffer, sequence: number, bytes: Buffer): Buffer {
   const [length, nonce] = [Buffer.alloc(4), Buffer.alloc(12)]
   length.writeUInt32LE(bytes.length)
-  nonce.writeUInt32BE(number, 8)
+  nonce.writeUInt32BE(sequence, 8)
   const cipher = createCipheriv('aes-256-gcm', key, nonce)
   cipher.setAAD(bytes)
   cipher.final()
@@ -37,11 +37,14 @@ function sealed(key: Buffer, number: number, bytes: Buffer): Buffer {
 }
 
 /** Returns true if each side can verify two consecutive writes from the other. */
-function understands({ sealer, unsealer }: Bond, { mine, theirs }: { mine: Buffer; theirs: Buffer }): boolean {
+function understands(
+  { signer: sealer, verifier: unsealer }: SessionKeys,
+  { mine, theirs }: { mine: Buffer; theirs: Buffer },
+): boolean {
   return ['hello', 'again'].every((word, number) => {
     const bytes = Buffer.from(word)
-    const read = Buffer.concat(unsealer.unseal(new Uint8Array(sealed(theirs, number, bytes))))
-    return read.equals(bytes) && Buffer.concat(sealer.seal(bytes)).equals(sealed(mine, number, bytes))
+    const read = Buffer.concat(unsealer.verify(new Uint8Array(signed(theirs, number, bytes))))
+    return read.equals(bytes) && Buffer.concat(sealer.sign(bytes)).equals(signed(mine, number, bytes))
   })
 }
 
@@ -49,20 +52,20 @@ test('a node older than version 0.1.0 can connect to a current node', async (t) 
   const nonce = randomBytes(32)
   const claim = claimOf(nonce)
   const asked = { ...head, 'ringhold-nonce': text(nonce), 'ringhold-proof': text(claim) }
-  const welcomed = keyring.welcome(protocol, asked, knows)
+  const welcomed = keyring.acceptHandshake(protocol, asked, knows)
   const otherNonce = Buffer.from(welcomed?.headers['ringhold-nonce'] as string, 'base64url')
   const [theirs, mine, proof] = keysOf([nonce, otherNonce], claim) as [Buffer, Buffer, Buffer]
   t.equal(welcomed?.headers['ringhold-proof'], text(proof))
-  t.ok(understands(welcomed?.bond as Bond, { mine, theirs }))
+  t.ok(understands(welcomed?.sessionKeys as SessionKeys, { mine, theirs }))
 })
 
 test('a current node can connect to a node older than version 0.1.0', async (t) => {
-  const greeting = keyring.greet(protocol, head)
+  const greeting = keyring.beginHandshake(protocol, head)
   const nonce = Buffer.from(greeting?.headers['ringhold-nonce'] as string, 'base64url')
   const claim = claimOf(nonce)
   t.equal(greeting?.headers['ringhold-proof'], text(claim))
   const ownNonce = randomBytes(32)
   const [mine, theirs, proof] = keysOf([nonce, ownNonce], claim) as [Buffer, Buffer, Buffer]
-  const bond = greeting?.bond({ 'ringhold-nonce': text(ownNonce), 'ringhold-proof': text(proof) }, knows)
-  t.ok(understands(bond as Bond, { mine, theirs }))
+  const bond = greeting?.finish({ 'ringhold-nonce': text(ownNonce), 'ringhold-proof': text(proof) }, knows)
+  t.ok(understands(bond as SessionKeys, { mine, theirs }))
 })

@@ -39,7 +39,7 @@ function replicatorOf(t: Test) {
     settings: { tickIntervalMs: 20, idleTickIntervalMs: 100 },
     view: () => new Map(),
     onRingSuspect: () => {},
-    onCut: () => {},
+    onInvalidated: () => {},
   })
   t.teardown(() => replicator.close())
   return { replicator, copies, timer, rest }

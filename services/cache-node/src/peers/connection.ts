@@ -14,7 +14,7 @@ import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { sliceMs } from '../net/time-slice.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
-import type { Bond } from './keyring.ts'
+import type { SessionKeys } from './keyring.ts'
 import type { MessageReader, MessageWriter } from './protocol.ts'
 
 export interface ConnectionOptions {
@@ -27,14 +27,14 @@ export interface ConnectionOptions {
   readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
   readonly pool: Pick<PeerBufferPool, 'give'>
   /** The session keys with which both sides authenticate their writes. Default: writes are not authenticated. */
-  readonly bond?: Bond | undefined
+  readonly sessionKeys?: SessionKeys | undefined
   /**
    * Which end of the connection this is. The requesting side keeps reading under backpressure, because two nodes could
    * otherwise deadlock.
    */
   readonly side: 'asks' | 'answers'
   /** Handles the message at the reader's current position. */
-  readonly take: () => void
+  readonly onMessage: () => void
   /** Called when all buffered output has been passed to the socket. */
   readonly sent?: () => void
   /**
@@ -58,7 +58,7 @@ export class Connection {
   /** The received chunk that the reader is currently parsing. */
   #chunk: Uint8Array | undefined
   #isWorking = false
-  #isPutOff = false
+  #isDeferred = false
   #isHeld = false
   /**
    * `#isClosed` means that the socket has closed but buffered messages are still handled. `#isOver` means that no more
@@ -73,7 +73,7 @@ export class Connection {
     this.#options = options
     this.#socket = socket
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk))
-    useSharedReadBuffer(socket, (chunk) => this.receiveLent(chunk))
+    useSharedReadBuffer(socket, (chunk) => this.receiveBorrowed(chunk))
     socket.on('drain', () => {
       this.flush()
       this.#work(sliceMs)
@@ -98,7 +98,7 @@ export class Connection {
    * Processes a received chunk that is only valid during this call. Bytes that cannot be handled immediately are
    * copied.
    */
-  receiveLent(chunk: Uint8Array): void {
+  receiveBorrowed(chunk: Uint8Array): void {
     this.#receive(chunk)
     if (this.#chunk === undefined && this.#chunks.length === 0) return
     const { reader } = this.#options
@@ -112,10 +112,10 @@ export class Connection {
   #receive(bytes: Uint8Array): void {
     if (this.#isOver) return
     this.reads++
-    const { bond } = this.#options
+    const { sessionKeys: bond } = this.#options
     try {
       if (bond === undefined) this.#chunks.push(bytes)
-      else this.#chunks.push(...bond.unsealer.unseal(bytes))
+      else this.#chunks.push(...bond.verifier.verify(bytes))
     } catch (error) {
       this.#fail(error)
     }
@@ -168,9 +168,9 @@ export class Connection {
    * segments go out in one write.
    */
   #write(bytes: Uint8Array, written?: () => void): void {
-    const { socket, bond } = this.#options
+    const { socket, sessionKeys: bond } = this.#options
     if (bond === undefined) return void socket.write(bytes, written)
-    const parts = bond.sealer.seal(bytes)
+    const parts = bond.signer.sign(bytes)
     if (parts.length === 1) return void socket.write(parts[0], written)
     socket.cork()
     for (const part of parts) socket.write(part, part === parts.at(-1) ? written : undefined)
@@ -192,9 +192,9 @@ export class Connection {
     return this.#socket.writableLength > unreadBytesMax
   }
 
-  get #mayTake(): boolean {
+  get #mayHandle(): boolean {
     if (this.#isClosed) return true
-    return !this.#isHeld && !this.#isPutOff && !(this.#options.side === 'answers' && this.#isBehind)
+    return !this.#isHeld && !this.#isDeferred && !(this.#options.side === 'answers' && this.#isBehind)
   }
 
   /** Handles received messages for at most `forMs`. The socket is paused until the backlog has been handled. */
@@ -203,9 +203,9 @@ export class Connection {
     this.#isWorking = true
     const slice = new WorkSlice(forMs)
     try {
-      while (this.#mayTake && !this.#isOver && this.#next()) {
-        this.#options.take()
-        if (slice.isOver()) this.#putOff()
+      while (this.#mayHandle && !this.#isOver && this.#next()) {
+        this.#options.onMessage()
+        if (slice.isOver()) this.#defer()
       }
     } catch (error) {
       this.#fail(error)
@@ -215,7 +215,7 @@ export class Connection {
     // A paused socket does not report that it was closed, so a held connection is paused only if it has unhandled
     // input.
     const isLeft = this.#chunks.length > 0 || this.#options.reader.unread > 0
-    if (!this.#mayTake && (isLeft || !this.#isHeld)) this.#socket.pause()
+    if (!this.#mayHandle && (isLeft || !this.#isHeld)) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()
   }
 
@@ -241,10 +241,10 @@ export class Connection {
     }
   }
 
-  #putOff(): void {
-    this.#isPutOff = true
+  #defer(): void {
+    this.#isDeferred = true
     setImmediate(() => {
-      this.#isPutOff = false
+      this.#isDeferred = false
       this.#work(sliceMs)
     })
   }
@@ -261,7 +261,7 @@ export class Connection {
 /**
  * The minimum time between two `process.cpuUsage()` calls within a time slice, because the call itself costs CPU time.
  */
-const lookGapMs = 1
+const cpuCheckGapMs = 1
 
 /**
  * A time slice whose first half is measured in wall-clock time and whose second half is measured in CPU time. On a busy
@@ -270,21 +270,21 @@ const lookGapMs = 1
  */
 class WorkSlice {
   readonly #halfMs: number
-  #nextLookAt: number
+  #nextCheckAt: number
   #begun: NodeJS.CpuUsage | undefined
 
   constructor(ms: number) {
     this.#halfMs = ms / 2
-    this.#nextLookAt = performance.now() + this.#halfMs
+    this.#nextCheckAt = performance.now() + this.#halfMs
   }
 
   isOver(): boolean {
     const now = performance.now()
-    if (now < this.#nextLookAt) return false
+    if (now < this.#nextCheckAt) return false
     this.#begun ??= process.cpuUsage()
     const { user, system } = process.cpuUsage(this.#begun)
     const leftMs = this.#halfMs - (user + system) / 1_000
-    this.#nextLookAt = now + Math.max(leftMs, lookGapMs)
+    this.#nextCheckAt = now + Math.max(leftMs, cpuCheckGapMs)
     return leftMs <= 0
   }
 }

@@ -17,19 +17,19 @@ export interface GossipLinksOptions {
   /** The timeout for establishing a connection, in milliseconds. */
   readonly connectTimeoutMs: number
   /** Called once with the result of each request, never before `send()` returns and never after `destroy()`. */
-  readonly onSettled: (id: number, settlement: ExchangeResult) => void
+  readonly onCompleted: (id: number, settlement: ExchangeResult) => void
   /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost: (peerUrl: string) => void
   readonly onProblem: (peerUrl: string, problem: Error) => void
 }
 
-type Link = PeerLink<PeerMessage, PeerMessage>
+type GossipLink = PeerLink<PeerMessage, PeerMessage>
 
 export class GossipLinks {
   readonly #options: GossipLinksOptions
-  #links: Link[] = []
+  #links: GossipLink[] = []
   /** Links to nodes that are no longer peers. Each is closed once its request has completed. */
-  #retired: Link[] = []
+  #retired: GossipLink[] = []
   #isDestroyed = false
 
   constructor(options: GossipLinksOptions) {
@@ -37,15 +37,15 @@ export class GossipLinks {
   }
 
   /** Sends a gossip request to the peer at the given URL. */
-  ask(peerUrl: string, id: number, message: PeerMessage): void {
+  send(peerUrl: string, id: number, message: PeerMessage): void {
     if (this.#isDestroyed) return
     const link = this.#links.find(({ url, size }) => url === peerUrl && size === 0) ?? this.#linkTo(peerUrl)
-    link.ask(id, message)
+    link.send(id, message)
   }
 
   /** Times out slow requests and closes idle connections. Must be called once per second. */
-  look(): void {
-    for (const link of [...this.#links, ...this.#retired]) link.look()
+  tick(): void {
+    for (const link of [...this.#links, ...this.#retired]) link.tick()
     this.#links = this.#links.filter(({ isOpen }) => isOpen)
     this.#retired = this.#retired.filter((link) => {
       if (link.size === 0) link.destroy()
@@ -65,15 +65,15 @@ export class GossipLinks {
     for (const link of [...this.#links, ...this.#retired]) link.destroy()
   }
 
-  #linkTo(peerUrl: string): Link {
-    const { protocol, pool, keyring, connectTimeoutMs, onSettled, onLost, onProblem } = this.#options
-    const link: Link = new PeerLink({
+  #linkTo(peerUrl: string): GossipLink {
+    const { protocol, pool, keyring, connectTimeoutMs, onCompleted: onSettled, onLost, onProblem } = this.#options
+    const link: GossipLink = new PeerLink({
       url: peerUrl,
       protocol,
       pool,
       keyring,
       connectTimeoutMs,
-      onSettled: (id, outcome) => {
+      onCompleted: (id, outcome) => {
         if (!this.#isDestroyed) onSettled(id, outcome)
       },
       onLost: () => {

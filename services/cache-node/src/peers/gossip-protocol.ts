@@ -39,7 +39,7 @@ export function gossipProtocol(traffic: Traffic): GossipProtocol {
   return {
     name: 'ringhold-gossip/1',
     path: '/v1/peer/gossip',
-    isOneByOne: true,
+    isSequential: true,
     declined: 'failed',
     newReader: (fault) => new GossipReader(fault, traffic),
     newWriter: () => new GossipWriter(traffic),

@@ -54,7 +54,7 @@ export interface GossiperOptions {
 type Exchange = Extract<MembershipEffect, { type: 'exchange' }>
 
 const tickMs = 100
-const lookMs = 1_000
+const linkTickMs = 1_000
 /**
  * The timeout for connecting to a peer. It equals the longest time that `Membership` lets a request take, four probe
  * timeouts.
@@ -69,7 +69,7 @@ export class Gossiper {
   /** The requests that announce this node's leave, by id, each with a callback to run when it completes. */
   readonly #announced = new Map<number, () => void>()
   #stopTicks = () => {}
-  #stopLooks = () => {}
+  #stopLinkTicks = () => {}
   #join: { joined: () => void; failed: (error: RingholdError) => void } | undefined
 
   constructor(options: GossiperOptions) {
@@ -80,7 +80,7 @@ export class Gossiper {
       pool,
       keyring,
       connectTimeoutMs,
-      onSettled: (id, settlement) => this.#settled(id, settlement),
+      onCompleted: (id, result) => this.#onCompleted(id, result),
       onLost: (peerUrl) => this.#perform(membership.disconnected(peerUrl, this.#now())),
       onProblem: (to, problem) => logger.trace({ to, err: problem }, 'a gossip request failed'),
     })
@@ -93,7 +93,7 @@ export class Gossiper {
     })
     const { timer, membership } = this.#options
     this.#stopTicks = timer.every(tickMs, () => this.#perform(membership.tick(this.#now())))
-    this.#stopLooks = timer.every(lookMs, () => this.#links.look())
+    this.#stopLinkTicks = timer.every(linkTickMs, () => this.#links.tick())
     this.#perform(membership.start(this.#now()))
     return joined
   }
@@ -128,7 +128,7 @@ export class Gossiper {
   /** Stops the timers and closes all gossip connections. */
   close(): void {
     this.#stopTicks()
-    this.#stopLooks()
+    this.#stopLinkTicks()
     this.#links.destroy()
   }
 
@@ -143,7 +143,7 @@ export class Gossiper {
       else if (effect.type === 'missed') clock.skip(effect.ms)
       else if (effect.type === 'declared-dead') logger.warn({ apartMs: effect.apartMs }, effect.why)
       else if (effect.type === 'drop-entries') events.onDropEntries(effect.why)
-      else if (effect.type === 'joined') this.#settleJoin()
+      else if (effect.type === 'joined') this.#resolveJoin()
       else if (effect.type === 'stop') this.#stop(effect.error)
       else if (effect.type === 'log') logger[effect.level](effect.fields, effect.text)
     }
@@ -156,14 +156,14 @@ export class Gossiper {
   #now(): number {
     const { clock, membership } = this.#options
     const now = clock.now()
-    const doubtMs = clock.takeSuspectedPause()
-    if (doubtMs > 0) this.#perform(membership.possibleSuspend(doubtMs, now))
+    const suspendedMs = clock.takeSuspectedPause()
+    if (suspendedMs > 0) this.#perform(membership.possibleSuspend(suspendedMs, now))
     return now
   }
 
   #exchange({ id, to, message }: Exchange): void {
     this.#options.counters.exchangesSent++
-    this.#links.ask(to, id, message)
+    this.#links.send(to, id, message)
   }
 
   async #lookUp(host: string): Promise<void> {
@@ -171,10 +171,10 @@ export class Gossiper {
     this.#perform(this.#options.membership.lookedUp(host, addresses, this.#now()))
   }
 
-  #settled(id: number, settlement: ExchangeResult): void {
+  #onCompleted(id: number, result: ExchangeResult): void {
     const { counters, membership } = this.#options
-    if (settlement.type !== 'reply') counters.exchangesFailed++
-    this.#perform(membership.completeExchange(id, settlement, this.#now()))
+    if (result.type !== 'reply') counters.exchangesFailed++
+    this.#perform(membership.completeExchange(id, result, this.#now()))
     this.#announced.get(id)?.()
     this.#announced.delete(id)
   }
@@ -193,7 +193,7 @@ export class Gossiper {
     clearTimeout(timer)
   }
 
-  #settleJoin(): void {
+  #resolveJoin(): void {
     this.#join?.joined()
     this.#join = undefined
   }

@@ -22,7 +22,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { TlsOptions } from '@ringhold/sdk/lane'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Certificates } from '../config/certificates.ts'
-import { Sealer, type SealKeys, Unsealer } from './seal.ts'
+import { type MacKeys, MacSigner, MacVerifier } from './mac.ts'
 
 const hash = 'sha256'
 const keyBytes = 32
@@ -30,7 +30,7 @@ const keyBytes = 32
  * The nonce suffix that announces support for the short-write MAC. Nodes older than version 0.1.0 send random bytes in
  * its place.
  */
-const shortCodesMark = Buffer.from('+short/1')
+const shortMacMarker = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'
 const proofHeader = 'ringhold-proof'
 /** The headers of the upgrade request that the handshake's HMAC covers, so that they cannot be altered in transit. */
@@ -39,30 +39,30 @@ const boundHeaders = ['ringhold-fleet', 'ringhold-to', 'ringhold-knows'] as cons
 type Headers = Readonly<Record<string, string>>
 
 /** The result of a handshake: the secret that was used, and the MAC signer and verifier for that connection. */
-export interface Bond {
+export interface SessionKeys {
   readonly secret: Secret
-  readonly sealer: Sealer
-  readonly unsealer: Unsealer
+  readonly signer: MacSigner
+  readonly verifier: MacVerifier
 }
 
 /** One of the fleet's shared secrets. */
 type Secret = KeyObject
 
 /** A handshake in progress, on the side of the connecting node. */
-export interface Greeting {
+export interface OutgoingHandshake {
   /** The headers to add to the upgrade request. */
   readonly headers: Headers
   /**
    * Verifies the proof in the upgrade response and returns the session keys, or undefined if the proof is invalid.
    * `knows` holds the capability bits that the response announced.
    */
-  readonly bond: (headers: IncomingHttpHeaders, knows: number) => Bond | undefined
+  readonly finish: (headers: IncomingHttpHeaders, knows: number) => SessionKeys | undefined
 }
 
 /** A successful handshake on the side of the accepting node: the response headers and the session keys. */
-export interface Welcomed {
+export interface AcceptedHandshake {
   readonly headers: Headers
-  readonly bond: Bond
+  readonly sessionKeys: SessionKeys
 }
 
 export interface KeyringOptions {
@@ -76,18 +76,18 @@ export interface KeyringOptions {
    * Called at most once per minute with the number of unauthenticated peers since the last call, and the address of the
    * latest one.
    */
-  readonly onStrangers: (count: number, address: string) => void
+  readonly onUnauthenticated: (count: number, address: string) => void
 }
 
 /** The minimum time between two reports of unauthenticated peers, so that they cannot flood the log. */
-const strangersGapMs = 60_000
+const unauthenticatedReportGapMs = 60_000
 
 export class Keyring {
   readonly #options: KeyringOptions
   #secrets: readonly Secret[] = []
   readonly #onReplaced: (() => void)[] = []
-  #strangers = 0
-  #toldAt = Number.NEGATIVE_INFINITY
+  #unauthenticatedCount = 0
+  #reportedAt = Number.NEGATIVE_INFINITY
 
   constructor(options: KeyringOptions) {
     this.#options = options
@@ -116,13 +116,13 @@ export class Keyring {
   }
 
   /** Returns true if a connection's session keys come from the newest secret, or if the keyring has no secrets. */
-  isNewest(bond: Bond | undefined): boolean {
+  isNewest(sessionKeys: SessionKeys | undefined): boolean {
     const [newest] = this.#secrets
-    return newest === undefined || bond?.secret.equals(newest) === true
+    return newest === undefined || sessionKeys?.secret.equals(newest) === true
   }
 
   /** Returns true if the secret from which the session keys were derived is still in the keyring. */
-  knows({ secret }: Bond): boolean {
+  hasSecretOf({ secret }: SessionKeys): boolean {
     return this.#secrets.some((known) => known.equals(secret))
   }
 
@@ -132,18 +132,18 @@ export class Keyring {
   }
 
   /** True if peers are accepted without authentication. */
-  get takesStrangers(): boolean {
+  get acceptsUnauthenticated(): boolean {
     return this.#options.isInsecure || this.isEmpty
   }
 
   /** Counts a peer that failed authentication, and returns the error to reject it with. */
-  stranger(address = 'unknown'): RingholdError {
-    this.#strangers++
+  rejectUnauthenticated(address = 'unknown'): RingholdError {
+    this.#unauthenticatedCount++
     const now = performance.now()
-    if (now - this.#toldAt >= strangersGapMs) {
-      this.#options.onStrangers(this.#strangers, address)
-      this.#toldAt = now
-      this.#strangers = 0
+    if (now - this.#reportedAt >= unauthenticatedReportGapMs) {
+      this.#options.onUnauthenticated(this.#unauthenticatedCount, address)
+      this.#reportedAt = now
+      this.#unauthenticatedCount = 0
     }
     return new RingholdError('RINGHOLD_UNAUTHORIZED', {
       detail: 'peer authentication failed; both nodes must share a fleet secret',
@@ -154,20 +154,23 @@ export class Keyring {
    * Starts a handshake for an upgrade request with the given protocol and headers. Returns undefined if no secret is
    * configured.
    */
-  greet(protocol: string, headers: Headers): Greeting | undefined {
+  beginHandshake(protocol: string, headers: Headers): OutgoingHandshake | undefined {
     const secrets = this.#secrets
     if (this.isEmpty) return undefined
     const nonce = newNonce()
-    const claims = secrets.map((secret) => claimOf(secret, nonce, protocol, headers))
+    const hmacs = secrets.map((secret) => requestHmacOf(secret, nonce, protocol, headers))
     return {
-      headers: { [nonceHeader]: textOf(nonce), [proofHeader]: claims.map(textOf).join() },
-      bond: (answer, knows) => {
+      headers: { [nonceHeader]: textOf(nonce), [proofHeader]: hmacs.map(textOf).join() },
+      finish: (answer, hasSecretOf) => {
         const [otherNonce, proof] = [bytesOf(answer[nonceHeader]), bytesOf(answer[proofHeader])]
         for (const [at, secret] of secrets.entries()) {
-          const keys = keysOf(secret, [nonce, otherNonce], `${textOf(claims[at] as Buffer)} ${knows}`)
+          const keys = keysOf(secret, [nonce, otherNonce], `${textOf(hmacs[at] as Buffer)} ${hasSecretOf}`)
           if (!isSame(keys.proof, proof)) continue
-          const [sealer, unsealer] = [new Sealer(keys.ofAsker), new Unsealer(keys.ofAnswerer, 'RINGHOLD_BAD_REPLY')]
-          return { secret, sealer, unsealer }
+          const [signer, verifier] = [
+            new MacSigner(keys.ofInitiator),
+            new MacVerifier(keys.ofResponder, 'RINGHOLD_BAD_REPLY'),
+          ]
+          return { secret, signer, verifier }
         }
         return undefined
       },
@@ -178,21 +181,21 @@ export class Keyring {
    * Verifies a peer's handshake request, and returns undefined if it matches none of this node's secrets. `knows` holds
    * the capability bits that the response will announce.
    */
-  welcome(protocol: string, headers: IncomingHttpHeaders, knows: number): Welcomed | undefined {
+  acceptHandshake(protocol: string, headers: IncomingHttpHeaders, hasSecretOf: number): AcceptedHandshake | undefined {
     const nonce = bytesOf(headers[nonceHeader])
     if (nonce.length !== keyBytes) return undefined
-    const claims = String(headers[proofHeader]).split(',', secretsMax).map(bytesOf)
+    const hmacs = String(headers[proofHeader]).split(',', secretsMax).map(bytesOf)
     for (const secret of this.#secrets) {
-      const claim = claimOf(secret, nonce, protocol, headers)
-      if (!claims.some((other) => isSame(claim, other))) continue
+      const hmac = requestHmacOf(secret, nonce, protocol, headers)
+      if (!hmacs.some((other) => isSame(hmac, other))) continue
       const ownNonce = newNonce()
-      const keys = keysOf(secret, [nonce, ownNonce], `${textOf(claim)} ${knows}`)
+      const keys = keysOf(secret, [nonce, ownNonce], `${textOf(hmac)} ${hasSecretOf}`)
       return {
         headers: { [nonceHeader]: textOf(ownNonce), [proofHeader]: textOf(keys.proof) },
-        bond: {
+        sessionKeys: {
           secret,
-          sealer: new Sealer(keys.ofAnswerer),
-          unsealer: new Unsealer(keys.ofAsker, 'RINGHOLD_BAD_REQUEST'),
+          signer: new MacSigner(keys.ofResponder),
+          verifier: new MacVerifier(keys.ofInitiator, 'RINGHOLD_BAD_REQUEST'),
         },
       }
     }
@@ -200,30 +203,30 @@ export class Keyring {
   }
 }
 
-function claimOf(secret: Secret, nonce: Buffer, protocol: string, headers: IncomingHttpHeaders): Buffer {
+function requestHmacOf(secret: Secret, nonce: Buffer, protocol: string, headers: IncomingHttpHeaders): Buffer {
   const head = JSON.stringify([protocol, ...boundHeaders.map((name) => headers[name] ?? '')])
   return createHmac(hash, secret).update(nonce).update(head).digest()
 }
 
 interface Keys {
-  readonly ofAsker: SealKeys
-  readonly ofAnswerer: SealKeys
+  readonly ofInitiator: MacKeys
+  readonly ofResponder: MacKeys
   readonly proof: Buffer
 }
 
 function keysOf(secret: Secret, nonces: readonly [Buffer, Buffer], info: string): Keys {
   const bytes = Buffer.from(hkdfSync(hash, secret, Buffer.concat(nonces), info, 5 * keyBytes))
   const part = (at: number) => bytes.subarray(at * keyBytes, (at + 1) * keyBytes)
-  const haveShortCodes = nonces.every((nonce) => nonce.subarray(-shortCodesMark.length).equals(shortCodesMark))
-  const sealKeys = (long: number, short: number): SealKeys => ({
+  const useShortMacs = nonces.every((nonce) => nonce.subarray(-shortMacMarker.length).equals(shortMacMarker))
+  const macKeys = (long: number, short: number): MacKeys => ({
     long: createSecretKey(part(long)),
-    short: haveShortCodes ? part(short) : undefined,
+    short: useShortMacs ? part(short) : undefined,
   })
-  return { ofAsker: sealKeys(0, 3), ofAnswerer: sealKeys(1, 4), proof: part(2) }
+  return { ofInitiator: macKeys(0, 3), ofResponder: macKeys(1, 4), proof: part(2) }
 }
 
 function newNonce(): Buffer {
-  return Buffer.concat([randomBytes(keyBytes - shortCodesMark.length), shortCodesMark])
+  return Buffer.concat([randomBytes(keyBytes - shortMacMarker.length), shortMacMarker])
 }
 
 function isSame(a: Buffer, b: Buffer): boolean {
@@ -261,7 +264,7 @@ export function readSecrets(variable: string, text: string): string[] {
 function problemOf(secrets: readonly string[]): string | undefined {
   if (secrets.length === 0) return 'no secret found; generate one with `openssl rand -hex 32`'
   if (secrets.length > secretsMax) return `at most ${secretsMax} secrets are allowed, got ${secrets.length}`
-  const isFit = ({ length }: string) => length >= secretCharsMin && length <= secretCharsMax
-  if (secrets.every(isFit)) return undefined
+  const hasValidLength = ({ length }: string) => length >= secretCharsMin && length <= secretCharsMax
+  if (secrets.every(hasValidLength)) return undefined
   return `each secret must have ${secretCharsMin} to ${secretCharsMax} characters; generate one with \`openssl rand -hex 32\``
 }

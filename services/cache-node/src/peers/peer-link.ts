@@ -15,14 +15,14 @@ import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { isRefused } from '../net/reachability.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import { Connection } from './connection.ts'
-import type { Bond, Keyring } from './keyring.ts'
+import type { Keyring, SessionKeys } from './keyring.ts'
 import type { MessageReader, MessageWriter, Protocol } from './protocol.ts'
 
 /**
  * The result of a request to a peer. 'refused' means that the intended node is not listening at its address. 'failed'
  * means that it is unknown whether the request was executed.
  */
-export type Settled<Reply> =
+export type LinkResult<Reply> =
   | { readonly type: 'reply'; readonly message: Reply }
   | { readonly type: 'refused' | 'failed' }
 
@@ -33,7 +33,7 @@ export interface PeerLinkOptions<Request, Reply> {
   readonly headers?: Readonly<Record<string, string>>
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
-  readonly onSettled: (id: number, outcome: Settled<Reply>) => void
+  readonly onCompleted: (id: number, outcome: LinkResult<Reply>) => void
   /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost?: () => void
   readonly onProblem: (problem: Error) => void
@@ -43,28 +43,28 @@ export interface PeerLinkOptions<Request, Reply> {
   readonly queueBytesMax?: number
 }
 
-interface Asked {
+interface PendingRequest {
   readonly id: number
   /** The value of the link's once-per-second tick counter when the request was made. */
-  readonly look: number
+  readonly tick: number
 }
 
 /** An established connection with its session keys, which are undefined if the peer was not authenticated. */
-type Bonded = Extract<Upgraded, { type: 'upgraded' }> & { readonly bond: Bond | undefined }
+type Established = Extract<Upgraded, { type: 'upgraded' }> & { readonly sessionKeys: SessionKeys | undefined }
 
 /**
  * Timeouts in seconds: for a peer that owes replies to send any byte, for a single request to get its reply, and for
  * closing an idle connection.
  */
-const silentLooksMax = 5
-const answerLooksMax = 60
-const idleLooksMax = 60
+const silentTicksMax = 5
+const replyTicksMax = 60
+const idleTicksMax = 60
 /**
  * The minimum age in seconds of a connection before it is reopened to use a newer secret. The peer may not have that
  * secret yet, so this limits the rate of attempts.
  */
-const renewalLooks = 3
-const askedMax = 131_072
+const renewalTicks = 3
+const inFlightMax = 131_072
 /**
  * For this long after a failed connection attempt, new requests fail with the same result and no new attempt is made.
  */
@@ -75,31 +75,31 @@ const numberMax = 0xffff_ffff
 export class PeerLink<Request, Reply> {
   readonly #options: PeerLinkOptions<Request, Reply>
   readonly #writer: MessageWriter<Request, Reply>
-  readonly #asked = new OpenRequests<Asked>()
+  readonly #pending = new OpenRequests<PendingRequest>()
   readonly #abort = new AbortController()
   /** The wire ids of the requests that are buffered but not yet sent. */
   #unsent: number[] = []
   /** Requests that need a capability. They wait here until a handshake shows whether the peer supports it. */
   #held: { readonly id: number; readonly request: Request }[] = []
-  #known = 0
+  #capabilities = 0
   #numbers = 0
   #connection: Connection | undefined
-  #bond: Bond | undefined
-  #openedLook = 0
+  #sessionKeys: SessionKeys | undefined
+  #openedTick = 0
   /**
    * True while the link waits for outstanding replies and sends nothing new, so that it can reconnect with a newer
    * secret without losing requests.
    */
   #isRenewing = false
   /** True if this node closed the connection on purpose. */
-  #isCut = false
+  #isClosedLocally = false
   #isConnecting = false
   #isClosed = false
   /** The result and time of the last connection attempt, if it failed. */
   #failure: { readonly type: 'refused' | 'failed'; readonly at: number } | undefined
-  #look = 0
-  #lastAskedLook = 0
-  #silentLooks = 0
+  #ticks = 0
+  #lastRequestTick = 0
+  #silentTicks = 0
   /** The connection's read count at the last tick, used to detect a silent peer. */
   #reads = 0
 
@@ -109,23 +109,23 @@ export class PeerLink<Request, Reply> {
     this.#writer = newWriter()
     // Until the first handshake, requests are encoded for a peer of the same version. If the peer turns out to be
     // older, they fail without being sent.
-    this.#known = additions?.known ?? 0
-    this.#writer.knows = this.#known
+    this.#capabilities = additions?.known ?? 0
+    this.#writer.knows = this.#capabilities
   }
 
   /** The number of requests in flight. */
   get size(): number {
-    return this.#asked.size
+    return this.#pending.size
   }
 
   /** True if the link has a connection, or has pending requests that will open one. */
   get isOpen(): boolean {
-    return this.#connection !== undefined || this.#asked.size > 0
+    return this.#connection !== undefined || this.#pending.size > 0
   }
 
   /** The capabilities that the peer announced on the last connection; all of them before the first one. */
-  get knows(): number {
-    return this.#known
+  get capabilities(): number {
+    return this.#capabilities
   }
 
   get url(): string {
@@ -136,23 +136,23 @@ export class PeerLink<Request, Reply> {
    * Queues a request for sending, and later calls `onCompleted` exactly once. If the protocol allows only one request
    * at a time, no other may be in flight.
    */
-  ask(id: number, request: Request): void {
+  send(id: number, request: Request): void {
     const { additions } = this.#options.protocol
     const bits = additions?.bitsOf(request) ?? 0
-    if (additions === undefined || bits === 0) this.#send(id, request)
+    if (additions === undefined || bits === 0) this.#enqueue(id, request)
     else if (this.#connection === undefined) this.#hold(id, request)
-    else if ((this.#known & bits) === bits) this.#send(id, request)
-    else setImmediate(() => this.#options.onSettled(id, { type: 'reply', message: additions.unsupported }))
+    else if ((this.#capabilities & bits) === bits) this.#enqueue(id, request)
+    else setImmediate(() => this.#options.onCompleted(id, { type: 'reply', message: additions.unsupported }))
   }
 
-  #send(id: number, request: Request): void {
-    const number = this.#options.protocol.isOneByOne ? 0 : this.#nextNumber()
+  #enqueue(id: number, request: Request): void {
+    const number = this.#options.protocol.isSequential ? 0 : this.#nextNumber()
     if (!this.#mayTakeMore() || !this.#writer.request(number, request)) {
-      setImmediate(() => this.#options.onSettled(id, { type: 'failed' }))
+      setImmediate(() => this.#options.onCompleted(id, { type: 'failed' }))
       return
     }
-    this.#lastAskedLook = this.#look
-    this.#asked.add(number, { id, look: this.#look })
+    this.#lastRequestTick = this.#ticks
+    this.#pending.add(number, { id, tick: this.#ticks })
     this.#unsent.push(number)
     if (this.#connection !== undefined) {
       if (!this.#isRenewing) this.#connection.flushSoon()
@@ -162,21 +162,21 @@ export class PeerLink<Request, Reply> {
   /**
    * Closes a silent or idle connection, and fails requests whose replies are overdue. Must be called once per second.
    */
-  look(): void {
-    this.#look++
+  tick(): void {
+    this.#ticks++
     const reads = this.#connection?.reads ?? 0
-    if (reads !== this.#reads) this.#silentLooks = 0
+    if (reads !== this.#reads) this.#silentTicks = 0
     this.#reads = reads
-    this.#silentLooks = this.#asked.size === this.#unsent.length ? 0 : this.#silentLooks + 1
-    const isIdle = this.#asked.size === 0 && this.#look - this.#lastAskedLook > idleLooksMax
-    if (isIdle || this.#silentLooks > silentLooksMax) this.#cut()
+    this.#silentTicks = this.#pending.size === this.#unsent.length ? 0 : this.#silentTicks + 1
+    const isIdle = this.#pending.size === 0 && this.#ticks - this.#lastRequestTick > idleTicksMax
+    if (isIdle || this.#silentTicks > silentTicksMax) this.#closeConnection()
     this.#renew()
-    const overdue = this.#asked.numbers(({ look }) => this.#look - look > answerLooksMax)
+    const overdue = this.#pending.numbers(({ tick: look }) => this.#ticks - look > replyTicksMax)
     if (overdue.length === 0) return
     // Without request ids, a late reply would be mistaken for the reply to the next request, so the connection must be
     // closed.
-    if (this.#options.protocol.isOneByOne) this.#cut()
-    else this.#settleAll(overdue, 'failed')
+    if (this.#options.protocol.isSequential) this.#closeConnection()
+    else this.#completeAll(overdue, 'failed')
   }
 
   /**
@@ -186,32 +186,32 @@ export class PeerLink<Request, Reply> {
   #renew(): void {
     if (this.#isRenewing) {
       this.#isRenewing = false
-      this.#openedLook = this.#look
+      this.#openedTick = this.#ticks
       this.#connection?.flush()
-    } else if (this.#connection !== undefined && this.#look - this.#openedLook >= renewalLooks) {
-      this.#isRenewing = !this.#options.keyring.isNewest(this.#bond)
-      this.#cutIfAnswered()
+    } else if (this.#connection !== undefined && this.#ticks - this.#openedTick >= renewalTicks) {
+      this.#isRenewing = !this.#options.keyring.isNewest(this.#sessionKeys)
+      this.#closeIfDrained()
     }
   }
 
-  #cutIfAnswered(): void {
-    if (this.#isRenewing && this.#asked.size === this.#unsent.length) this.#cut()
+  #closeIfDrained(): void {
+    if (this.#isRenewing && this.#pending.size === this.#unsent.length) this.#closeConnection()
   }
 
   /** Closes the link for good, and fails all requests in flight. */
   destroy(): void {
     this.#isClosed = true
     this.#abort.abort()
-    this.#cut()
+    this.#closeConnection()
     this.#unsent = []
     this.#writer.clear()
-    this.#settleAll(this.#asked.numbers(), 'failed')
+    this.#completeAll(this.#pending.numbers(), 'failed')
     this.#giveUpHeld('failed')
   }
 
   #hold(id: number, request: Request): void {
-    if (this.#isClosed || this.#held.length >= askedMax) {
-      setImmediate(() => this.#options.onSettled(id, { type: 'failed' }))
+    if (this.#isClosed || this.#held.length >= inFlightMax) {
+      setImmediate(() => this.#options.onCompleted(id, { type: 'failed' }))
       return
     }
     this.#held.push({ id, request })
@@ -225,11 +225,11 @@ export class PeerLink<Request, Reply> {
 
   #mayTakeMore(): boolean {
     const { queueBytesMax = 67_108_864 } = this.#options
-    return !this.#isClosed && this.#writer.length < queueBytesMax && this.#asked.size < askedMax
+    return !this.#isClosed && this.#writer.length < queueBytesMax && this.#pending.size < inFlightMax
   }
 
-  #cut(): void {
-    this.#isCut = true
+  #closeConnection(): void {
+    this.#isClosedLocally = true
     this.#connection?.destroy()
   }
 
@@ -244,8 +244,8 @@ export class PeerLink<Request, Reply> {
     this.#isConnecting = false
     if (upgraded.type === 'upgraded') {
       // A peer with fewer capabilities could not decode the requests that are already encoded, so they fail.
-      if ((this.#known & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
-      this.#known = upgraded.knows
+      if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
+      this.#capabilities = upgraded.knows
       this.#writer.knows = upgraded.knows
       return this.#open(upgraded)
     }
@@ -259,19 +259,19 @@ export class PeerLink<Request, Reply> {
    * Connects to the peer and performs the handshake. If authentication is required and the peer fails it, the socket is
    * closed before any request is sent.
    */
-  async #upgrade(): Promise<Exclude<Upgraded, { type: 'upgraded' }> | Bonded> {
+  async #upgrade(): Promise<Exclude<Upgraded, { type: 'upgraded' }> | Established> {
     const { url, protocol, headers = {}, keyring, connectTimeoutMs } = this.#options
     const { name, path } = protocol
     const { signal } = this.#abort
-    const greeting = keyring.greet(name, headers)
-    const asked = { ...headers, ...greeting?.headers }
-    const options = { connectTimeoutMs, signal, path, protocol: name, headers: asked, tls: keyring.tls }
+    const handshake = keyring.beginHandshake(name, headers)
+    const allHeaders = { ...headers, ...handshake?.headers }
+    const options = { connectTimeoutMs, signal, path, protocol: name, headers: allHeaders, tls: keyring.tls }
     const upgraded = await upgrade(url, options)
     if (upgraded.type !== 'upgraded') return upgraded
-    const bond = greeting?.bond(upgraded.headers, upgraded.knows)
-    if (bond !== undefined || keyring.takesStrangers) return { ...upgraded, bond }
+    const sessionKeys = handshake?.finish(upgraded.headers, upgraded.knows)
+    if (sessionKeys !== undefined || keyring.acceptsUnauthenticated) return { ...upgraded, sessionKeys }
     upgraded.socket.destroy()
-    return { type: 'declined', error: keyring.stranger(url) }
+    return { type: 'declined', error: keyring.rejectUnauthenticated(url) }
   }
 
   #giveUpUnsent(type: 'refused' | 'failed'): void {
@@ -283,73 +283,73 @@ export class PeerLink<Request, Reply> {
     const unsent = this.#unsent
     this.#unsent = []
     this.#writer.clear()
-    this.#settleAll(unsent, type)
+    this.#completeAll(unsent, type)
   }
 
   #giveUpHeld(type: 'refused' | 'failed'): void {
-    for (const { id } of this.#held.splice(0)) this.#options.onSettled(id, { type })
+    for (const { id } of this.#held.splice(0)) this.#options.onCompleted(id, { type })
   }
 
-  #open({ socket, head, bond }: Bonded): void {
+  #open({ socket, head, sessionKeys: bond }: Established): void {
     if (this.#isClosed) return void socket.destroy()
     const { protocol, pool, onProblem } = this.#options
     const reader = protocol.newReader('RINGHOLD_BAD_REPLY')
-    this.#isCut = false
+    this.#isClosedLocally = false
     this.#isRenewing = false
-    this.#bond = bond
-    this.#openedLook = this.#look
+    this.#sessionKeys = bond
+    this.#openedTick = this.#ticks
     this.#failure = undefined
-    this.#silentLooks = 0
+    this.#silentTicks = 0
     this.#reads = 0
     this.#connection = new Connection({
       socket,
       reader,
       writer: this.#writer,
       pool,
-      bond,
+      sessionKeys: bond,
       side: 'asks',
-      take: () => this.#takeReply(reader),
+      onMessage: () => this.#takeReply(reader),
       sent: () => {
         this.#unsent = []
       },
       failed: (error) => {
         onProblem(error)
-        this.#cut()
+        this.#closeConnection()
       },
       closed: () => this.#lose(),
     })
     if (head.length > 0) this.#connection.receive(head)
-    for (const { id, request } of this.#held.splice(0)) this.ask(id, request)
+    for (const { id, request } of this.#held.splice(0)) this.send(id, request)
     this.#connection.flush()
   }
 
   #takeReply(reader: MessageReader<Request, Reply>): void {
     const number = reader.id
     const message = reader.reply()
-    const asked = this.#asked.take(number)
-    if (asked === undefined) {
+    const pending = this.#pending.take(number)
+    if (pending === undefined) {
       if (number === 0) throw reader.bad('received a reply while no request was in flight')
       return
     }
-    this.#options.onSettled(asked.id, { type: 'reply', message })
-    this.#cutIfAnswered()
+    this.#options.onCompleted(pending.id, { type: 'reply', message })
+    this.#closeIfDrained()
   }
 
   #lose(): void {
     this.#connection = undefined
     this.#isRenewing = false
-    if (!this.#isCut) this.#options.onLost?.()
+    if (!this.#isClosedLocally) this.#options.onLost?.()
     const unsent = new Set(this.#unsent)
-    const sent = this.#asked.numbers((_, number) => !unsent.has(number))
-    this.#settleAll(sent, 'failed')
+    const sent = this.#pending.numbers((_, number) => !unsent.has(number))
+    this.#completeAll(sent, 'failed')
     void this.#connect()
   }
 
-  #settleAll(numbers: readonly number[], type: 'refused' | 'failed'): void {
+  #completeAll(numbers: readonly number[], type: 'refused' | 'failed'): void {
     for (const number of numbers) {
-      const asked = this.#asked.take(number)
-      if (asked === undefined) continue
-      this.#options.onSettled(asked.id, { type })
+      const pending = this.#pending.take(number)
+      if (pending === undefined) continue
+      this.#options.onCompleted(pending.id, { type })
     }
   }
 }

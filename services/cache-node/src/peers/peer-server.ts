@@ -6,7 +6,7 @@ import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { OpenRequests } from '../replication/open-requests.ts'
 import type { AcceptedUpgrade, UpgradeOffer } from '../session/upgrade.ts'
 import { Connection } from './connection.ts'
-import type { Bond, Keyring } from './keyring.ts'
+import type { Keyring, SessionKeys } from './keyring.ts'
 import type { MessageWriter, Protocol } from './protocol.ts'
 
 export interface PeerServerOptions<Request, Reply> {
@@ -24,7 +24,7 @@ export interface PeerServerOptions<Request, Reply> {
 /** The state of one incoming peer connection. */
 interface Peer<Request, Reply> {
   readonly connection: Connection
-  readonly bond: Bond | undefined
+  readonly sessionKeys: SessionKeys | undefined
   readonly writer: MessageWriter<Request, Reply>
 }
 
@@ -44,7 +44,7 @@ const keepAliveMs = 15_000
  * How long an authenticated peer has to send its first request. The MAC of that request proves that the handshake was
  * not a replay.
  */
-const provenWithinMs = 10_000
+const firstRequestTimeoutMs = 10_000
 /**
  * How long a connection stays open after its secret was removed from the keyring. This gives peers time to reconnect
  * with a current secret.
@@ -70,7 +70,7 @@ export class PeerServer<Request, Reply> {
   /** The protocol upgrade to register with the peer listener. */
   get offer(): UpgradeOffer {
     const { name, path } = this.#options.protocol
-    return { protocol: name, path, accept: (request) => this.#welcome(request) }
+    return { protocol: name, path, accept: (request) => this.#accept(request) }
   }
 
   /** Sends the reply to a request, unless its connection has closed. */
@@ -85,41 +85,46 @@ export class PeerServer<Request, Reply> {
 
   #endOutdated(): void {
     const { keyring } = this.#options
-    for (const { bond, connection } of this.#peers) {
-      if (bond !== undefined && !keyring.knows(bond)) connection.destroy()
+    for (const { sessionKeys: bond, connection } of this.#peers) {
+      if (bond !== undefined && !keyring.hasSecretOf(bond)) connection.destroy()
     }
   }
 
-  #welcome(request: IncomingMessage): AcceptedUpgrade | RingholdError {
+  #accept(request: IncomingMessage): AcceptedUpgrade | RingholdError {
     const { protocol, keyring, refusal } = this.#options
     const knows = protocol.additions?.known ?? 0
-    const welcomed = keyring.welcome(protocol.name, request.headers, knows)
-    if (welcomed === undefined && !keyring.takesStrangers) return keyring.stranger(request.socket.remoteAddress)
-    const peerKnows = Number(request.headers['ringhold-knows'] ?? 0)
+    const accepted = keyring.acceptHandshake(protocol.name, request.headers, knows)
+    if (accepted === undefined && !keyring.acceptsUnauthenticated)
+      return keyring.rejectUnauthenticated(request.socket.remoteAddress)
+    const peerCapabilities = Number(request.headers['ringhold-knows'] ?? 0)
     return (
       refusal(request) ?? {
-        headers: { ...(knows > 0 && { 'Ringhold-Knows': String(knows) }), ...welcomed?.headers },
-        open: (socket, head) => this.#open(socket, head, { peerKnows, bond: welcomed?.bond }),
+        headers: { ...(knows > 0 && { 'Ringhold-Knows': String(knows) }), ...accepted?.headers },
+        open: (socket, head) => this.#open(socket, head, { peerCapabilities, sessionKeys: accepted?.sessionKeys }),
       }
     )
   }
 
-  #open(socket: Socket, head: Buffer, { peerKnows, bond }: { peerKnows: number; bond: Bond | undefined }): void {
+  #open(
+    socket: Socket,
+    head: Buffer,
+    { peerCapabilities, sessionKeys }: { peerCapabilities: number; sessionKeys: SessionKeys | undefined },
+  ): void {
     const { protocol, pool, onProblem } = this.#options
     socket.setKeepAlive(true, keepAliveMs)
-    const unproven = bond && setTimeout(() => socket.destroy(), provenWithinMs)
+    const firstRequestTimer = sessionKeys && setTimeout(() => socket.destroy(), firstRequestTimeoutMs)
     const reader = protocol.newReader('RINGHOLD_BAD_REQUEST')
     const writer = protocol.newWriter()
-    writer.knows = peerKnows
+    writer.knows = peerCapabilities
     const connection = new Connection({
       socket,
       reader,
       writer,
       pool,
-      bond,
+      sessionKeys,
       side: 'answers',
-      take: () => {
-        clearTimeout(unproven)
+      onMessage: () => {
+        clearTimeout(firstRequestTimer)
         this.#receive({ peer, number: reader.id }, reader.request())
       },
       failed: (error) => {
@@ -128,11 +133,11 @@ export class PeerServer<Request, Reply> {
         connection.finish()
       },
       closed: () => {
-        clearTimeout(unproven)
+        clearTimeout(firstRequestTimer)
         this.#forget(peer)
       },
     })
-    const peer = { connection, bond, writer }
+    const peer: Peer<Request, Reply> = { connection, sessionKeys, writer }
     this.#peers.add(peer)
     if (head.length > 0) connection.receive(head)
   }
@@ -147,7 +152,7 @@ export class PeerServer<Request, Reply> {
     }
     const requestId = ++this.#requests
     this.#pending.add(requestId, pending)
-    if (protocol.isOneByOne) peer.connection.hold()
+    if (protocol.isSequential) peer.connection.hold()
     receive(requestId, request)
   }
 
@@ -162,7 +167,7 @@ export class PeerServer<Request, Reply> {
       onProblem(error)
     }
     connection.flushSoon()
-    if (protocol.isOneByOne) connection.release()
+    if (protocol.isSequential) connection.release()
   }
 
   #forget(peer: Peer<Request, Reply>): void {

@@ -29,15 +29,15 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
    * peers.
    */
   knows?: number
-  request(number: number, request: Request): boolean
-  reply(number: number, reply: Reply): boolean
+  request(id: number, request: Request): boolean
+  reply(id: number, reply: Reply): boolean
 }
 
 /**
  * Describes the requests that older versions do not support. Each needs capability bits, and is sent only to peers that
  * announce them.
  */
-export interface Additions<Request, Reply> {
+export interface ProtocolExtensions<Request, Reply> {
   /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
   readonly known: number
   /** Returns the capability bits that a request needs, or 0 if every version supports it. */
@@ -51,13 +51,13 @@ export interface Protocol<Request, Reply> {
   readonly name: string
   readonly path: string
   /** True if replies carry no request id, so that a connection can have only one request in flight. */
-  readonly isOneByOne: boolean
+  readonly isSequential: boolean
   /**
    * The result of a request when the server at the peer's address declines the upgrade. It is 'refused' for protocols
    * whose upgrade request names the intended node.
    */
   readonly declined: 'refused' | 'failed'
-  readonly additions?: Additions<Request, Reply>
+  readonly additions?: ProtocolExtensions<Request, Reply>
   /**
    * Creates a message reader. `fault` is the error code for malformed input, which differs between requests and
    * replies.
@@ -68,5 +68,5 @@ export interface Protocol<Request, Reply> {
    * Writes an error in place of the reply to a request. With request id 0, the error explains why the connection is
    * being closed.
    */
-  readonly refuse: (writer: MessageWriter<Request, Reply>, number: number, error: RingholdError) => void
+  readonly refuse: (writer: MessageWriter<Request, Reply>, id: number, error: RingholdError) => void
 }

@@ -17,17 +17,17 @@ import type { Moment, ReplicationEngine, ViewChange } from '../replication/engin
 import type { ReplicationSettings } from '../replication/settings.ts'
 import type { NodeClock } from '../runtime/node-clock.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import type { Keyring } from './keyring.ts'
+import { type LinkResult, PeerLink } from './peer-link.ts'
+import { PeerServer } from './peer-server.ts'
 import {
-  type CopyProtocol,
-  type CopyReply,
-  type CopyRequest,
-  copyProtocol,
   headersTo,
   misaddressed,
-} from './copy-protocol.ts'
-import type { Keyring } from './keyring.ts'
-import { PeerLink, type Settled } from './peer-link.ts'
-import { PeerServer } from './peer-server.ts'
+  type ReplicationProtocol,
+  type ReplicationReply,
+  type ReplicationRequest,
+  replicationProtocol,
+} from './replication-protocol.ts'
 
 export interface ReplicatorOptions {
   readonly self: string
@@ -44,39 +44,39 @@ export interface ReplicatorOptions {
   /** Called with the peer URL of a node whose ring differs from this node's. */
   readonly onRingSuspect: (peerUrl: string) => void
   /** Called when a whole cache, or all entries with a tag, were invalidated. */
-  readonly onCut: (cache: string, isOfTag: boolean) => void
+  readonly onInvalidated: (cache: string, isOfTag: boolean) => void
 }
 
-type Link = PeerLink<CopyRequest, CopyReply>
+type ReplicationLink = PeerLink<ReplicationRequest, ReplicationReply>
 
 /** How long an asynchronously replicated write may wait to be batched with others. */
-const gatherMs = 2
-const lookIntervalMs = 1_000
+const batchDelayMs = 2
+const linkTickMs = 1_000
 /** The timeout for connecting to a peer. */
 const connectTimeoutMs = 1_000
 
 export class Replicator {
   /** The server to which the peer listener passes incoming replication connections. */
-  readonly server: PeerServer<CopyRequest, CopyReply>
+  readonly server: PeerServer<ReplicationRequest, ReplicationReply>
   readonly #options: ReplicatorOptions
-  readonly #protocol: CopyProtocol
-  readonly #links = new Map<string, Link>()
+  readonly #protocol: ReplicationProtocol
+  readonly #links = new Map<string, ReplicationLink>()
   /** The queue of effects that have not been performed yet. */
   readonly #effects: ReplicationEffect[] = []
   #isPerforming = false
   #isScheduled = false
-  #gathering: NodeJS.Timeout | undefined
+  #batchTimer: NodeJS.Timeout | undefined
   #nextTick: NodeJS.Timeout | undefined
   /** True while the engine is idle, so that it is ticked only by the slow shared timer. */
-  #isResting = false
+  #isIdle = false
   #stopTicks = () => {}
-  #stopLooks = () => {}
+  #stopLinkTicks = () => {}
   #isClosed = false
 
   constructor(options: ReplicatorOptions) {
     this.#options = options
     const { self, fleet, limits, copies, pool, keyring, logger } = options
-    this.#protocol = copyProtocol({ self, limits, pool })
+    this.#protocol = replicationProtocol({ self, limits, pool })
     this.server = new PeerServer({
       protocol: this.#protocol,
       pool,
@@ -93,10 +93,10 @@ export class Replicator {
     const { timer, settings } = this.#options
     this.#tickLater()
     this.#stopTicks = timer.every(settings.idleTickIntervalMs, () => {
-      if (this.#isResting) this.#tick()
+      if (this.#isIdle) this.#tick()
     })
-    this.#stopLooks = timer.every(lookIntervalMs, () => {
-      for (const link of this.#links.values()) link.look()
+    this.#stopLinkTicks = timer.every(linkTickMs, () => {
+      for (const link of this.#links.values()) link.tick()
       this.#options.copies.setHasPeersWithoutFloors(this.#hasPeersWithoutFloors())
     })
   }
@@ -118,14 +118,15 @@ export class Replicator {
    * iterations are then sent together, and wake the replica only once.
    */
   performLater(): void {
-    this.#gathering ??= setTimeout(() => {
-      this.#gathering = undefined
+    this.#batchTimer ??= setTimeout(() => {
+      this.#batchTimer = undefined
       this.#perform(this.#options.copies.takeEffects())
-    }, gatherMs)
+    }, batchDelayMs)
   }
 
   viewChanged(change: ViewChange): void {
-    for (const [name, link] of this.#links) if (change.view.get(name)?.urls.peer !== link.url) this.#cut(name, link)
+    for (const [name, link] of this.#links)
+      if (change.view.get(name)?.urls.peer !== link.url) this.#closeLink(name, link)
     this.#perform(this.#options.copies.viewChanged(change, this.#moment()))
   }
 
@@ -140,17 +141,17 @@ export class Replicator {
   /** Stops the timers and closes all replication connections. */
   close(): void {
     this.#isClosed = true
-    clearTimeout(this.#gathering)
+    clearTimeout(this.#batchTimer)
     clearTimeout(this.#nextTick)
     this.#stopTicks()
-    this.#stopLooks()
-    for (const [name, link] of this.#links) this.#cut(name, link)
+    this.#stopLinkTicks()
+    for (const [name, link] of this.#links) this.#closeLink(name, link)
     this.server.destroy()
   }
 
   #hasPeersWithoutFloors(): boolean {
     const view = this.#options.view()
-    for (const [name, { knows }] of this.#links) {
+    for (const [name, { capabilities: knows }] of this.#links) {
       if ((knows & capabilities.floors) === 0 && !isGone(view.get(name)?.status ?? 'left')) return true
     }
     return false
@@ -165,8 +166,8 @@ export class Replicator {
     const { copies, settings } = this.#options
     if (this.#isClosed) return
     clearTimeout(this.#nextTick)
-    this.#isResting = copies.isIdle
-    if (!this.#isResting) this.#nextTick = setTimeout(() => this.#tick(), settings.tickIntervalMs)
+    this.#isIdle = copies.isIdle
+    if (!this.#isIdle) this.#nextTick = setTimeout(() => this.#tick(), settings.tickIntervalMs)
   }
 
   #tick(): void {
@@ -185,14 +186,14 @@ export class Replicator {
       this.#effects.length = 0
       this.#isPerforming = false
     }
-    if (this.#isResting && !this.#options.copies.isIdle) this.#tickLater()
+    if (this.#isIdle && !this.#options.copies.isIdle) this.#tickLater()
   }
 
   #performOne(effect: ReplicationEffect): void {
-    const { logger, view, onRingSuspect, onCut } = this.#options
+    const { logger, view, onRingSuspect, onInvalidated: onCut } = this.#options
     switch (effect.type) {
       case 'ask':
-        this.#ask(effect)
+        this.#send(effect)
         break
       case 'answer':
         this.server.answer(effect.requestId, effect)
@@ -210,15 +211,15 @@ export class Replicator {
     }
   }
 
-  #ask(effect: Extract<ReplicationEffect, { type: 'ask' }>): void {
+  #send(effect: Extract<ReplicationEffect, { type: 'ask' }>): void {
     const { id, to } = effect
     const link = this.#links.get(to) ?? this.#linkTo(to)
-    if (link !== undefined) link.ask(id, effect)
-    else setImmediate(() => this.#settled(id, { type: 'refused' }))
+    if (link !== undefined) link.send(id, effect)
+    else setImmediate(() => this.#onCompleted(id, { type: 'refused' }))
   }
 
   /** Creates a link to the named member. Returns undefined if the member is unknown or the replicator is closed. */
-  #linkTo(name: string): Link | undefined {
+  #linkTo(name: string): ReplicationLink | undefined {
     const { fleet, pool, keyring, view, logger } = this.#options
     const url = view().get(name)?.urls.peer
     if (url === undefined || this.#isClosed) return undefined
@@ -229,24 +230,24 @@ export class Replicator {
       pool,
       keyring,
       connectTimeoutMs,
-      onSettled: (id, outcome) => this.#settled(id, outcome),
+      onCompleted: (id, outcome) => this.#onCompleted(id, outcome),
       onProblem: (problem) => logger.debug({ peer: name, err: problem }, 'a connection to a peer failed'),
     })
     this.#links.set(name, link)
     return link
   }
 
-  #cut(name: string, link: Link): void {
+  #closeLink(name: string, link: ReplicationLink): void {
     this.#links.delete(name)
     link.destroy()
   }
 
-  #settled(id: number, settled: Settled<CopyReply>): void {
+  #onCompleted(id: number, result: LinkResult<ReplicationReply>): void {
     if (this.#isClosed) return
     const outcome =
-      settled.type === 'reply'
-        ? { type: settled.type, envelope: settled.message.envelope, reply: settled.message.reply }
-        : settled
+      result.type === 'reply'
+        ? { type: result.type, envelope: result.message.envelope, reply: result.message.reply }
+        : result
     this.#perform(this.#options.copies.requestCompleted(id, outcome, this.#moment()))
   }
 }

@@ -19,31 +19,31 @@ import { PeerReader } from '../replication/wire/peer-reader.ts'
 import { PeerWriter } from '../replication/wire/peer-writer.ts'
 import type { Protocol } from './protocol.ts'
 
-export interface CopyRequest {
+export interface ReplicationRequest {
   readonly envelope: PeerEnvelope
   readonly request: PeerRequest
 }
 
-export interface CopyReply {
+export interface ReplicationReply {
   readonly envelope: PeerEnvelope
   readonly reply: PeerReply
 }
 
-export type CopyProtocol = Protocol<CopyRequest, CopyReply>
+export type ReplicationProtocol = Protocol<ReplicationRequest, ReplicationReply>
 
-export interface CopyProtocolOptions {
+export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
   readonly pool: PeerBufferPool
 }
 
-export function copyProtocol({ self, limits, pool }: CopyProtocolOptions): CopyProtocol {
+export function replicationProtocol({ self, limits, pool }: ReplicationProtocolOptions): ReplicationProtocol {
   const envelope = { from: self, incarnation: 0, clock: 0 }
-  const refusalOf = (error: RingholdError): CopyReply => ({ envelope, reply: { type: 'refused', error } })
+  const refusalOf = (error: RingholdError): ReplicationReply => ({ envelope, reply: { type: 'refused', error } })
   return {
     name: 'ringhold-peer/1',
     path: '/v1/peer/stream',
-    isOneByOne: false,
+    isSequential: false,
     declined: 'refused',
     additions: {
       known: allCapabilities,

@@ -19,14 +19,14 @@ import { free } from '../runtime/tuning/free.ts'
 /**
  * The maximum number of bytes that one MAC covers. This also limits how much unverified data is buffered for a peer.
  */
-export const sealedBytesMax = 65_536
+export const segmentBytesMax = 65_536
 /** The largest segment that is authenticated with SHA-512/256. Larger ones use GMAC. */
 export const shortBytesMax = 2_048
 
 const lengthBytes = 4
-const codeBytes = 16
-const headBytes = lengthBytes + codeBytes
-const numberBytes = 6
+const macBytes = 16
+const headBytes = lengthBytes + macBytes
+const sequenceBytes = 6
 const nonceBytes = 12
 /**
  * Data from a socket read of at least this many bytes is copied out, so that the read buffer can be freed immediately.
@@ -34,22 +34,22 @@ const nonceBytes = 12
 const largeRead = 16_384
 
 /** The MAC keys for one direction of a connection. */
-export interface SealKeys {
+export interface MacKeys {
   readonly long: KeyObject
   /** The key for short segments. Undefined if the peer is older than version 0.1.0 and uses GMAC for all segments. */
   readonly short?: Uint8Array | undefined
 }
 
 /** Scratch buffer for the hash input, which must be contiguous. It contains the key, so it must never be sent. */
-const hashed = Buffer.alloc(128 + shortBytesMax)
+const hashInput = Buffer.alloc(128 + shortBytesMax)
 
 /** Computes the MACs for one direction of a connection, and keeps its sequence number. */
-class Codes {
-  readonly #keys: SealKeys
+class MacSequence {
+  readonly #keys: MacKeys
   readonly #nonce = Buffer.alloc(nonceBytes)
   #writes = 0
 
-  constructor(keys: SealKeys) {
+  constructor(keys: MacKeys) {
     this.#keys = keys
   }
 
@@ -63,7 +63,7 @@ class Codes {
    */
   next(bytes: Uint8Array): string {
     // This throws after 2^48 segments, so a nonce is never reused.
-    this.#nonce.writeUIntBE(this.#writes++, nonceBytes - numberBytes, numberBytes)
+    this.#nonce.writeUIntBE(this.#writes++, nonceBytes - sequenceBytes, sequenceBytes)
     const { short, long } = this.#keys
     if (short !== undefined && bytes.length <= shortBytesMax) return this.#hash(short, bytes)
     const cipher = createCipheriv('aes-256-gcm', long, this.#nonce)
@@ -73,36 +73,36 @@ class Codes {
   }
 
   #hash(key: Uint8Array, bytes: Uint8Array): string {
-    hashed.set(key)
-    let at = hashed.writeUInt32LE(bytes.length, key.length)
-    hashed.set(this.#nonce, at)
+    hashInput.set(key)
+    let at = hashInput.writeUInt32LE(bytes.length, key.length)
+    hashInput.set(this.#nonce, at)
     at += nonceBytes
-    hashed.set(bytes, at)
-    return hash('sha512-256', new Uint8Array(hashed.buffer, hashed.byteOffset, at + bytes.length), 'binary')
+    hashInput.set(bytes, at)
+    return hash('sha512-256', new Uint8Array(hashInput.buffer, hashInput.byteOffset, at + bytes.length), 'binary')
   }
 }
 
 /** Adds length and MAC headers to the data that this node writes to a peer. */
-export class Sealer {
-  readonly #codes: Codes
+export class MacSigner {
+  readonly #macs: MacSequence
 
-  constructor(keys: SealKeys) {
-    this.#codes = new Codes(keys)
+  constructor(keys: MacKeys) {
+    this.#macs = new MacSequence(keys)
   }
 
   /**
    * Returns the buffers to write for the given bytes, in order, including the MAC headers. A short write is copied into
    * one buffer with its header, and longer writes are not copied.
    */
-  seal(bytes: Uint8Array): Uint8Array[] {
-    if (this.#codes.isShort(bytes)) {
+  sign(bytes: Uint8Array): Uint8Array[] {
+    if (this.#macs.isShort(bytes)) {
       const whole = this.#head(bytes, headBytes + bytes.length)
       whole.set(bytes, headBytes)
       return [whole]
     }
     const parts: Uint8Array[] = []
-    for (let at = 0; at < bytes.length; at += sealedBytesMax) {
-      const part = bytes.subarray(at, at + sealedBytesMax)
+    for (let at = 0; at < bytes.length; at += segmentBytesMax) {
+      const part = bytes.subarray(at, at + segmentBytesMax)
       parts.push(this.#head(part, headBytes), part)
     }
     return parts
@@ -112,15 +112,15 @@ export class Sealer {
   #head(bytes: Uint8Array, size: number): Buffer {
     const head = Buffer.allocUnsafe(size)
     head.writeUInt32LE(bytes.length)
-    const code = this.#codes.next(bytes)
-    for (let at = 0; at < codeBytes; at++) head[lengthBytes + at] = code.charCodeAt(at)
+    const mac = this.#macs.next(bytes)
+    for (let at = 0; at < macBytes; at++) head[lengthBytes + at] = mac.charCodeAt(at)
     return head
   }
 }
 
 /** Verifies the MACs of the data that a peer sends. */
-export class Unsealer {
-  readonly #codes: Codes
+export class MacVerifier {
+  readonly #macs: MacSequence
   readonly #fault: ErrorCode
   /**
    * Buffers a segment that spans several reads. It is first sized for the header, and then for the whole segment once
@@ -129,8 +129,8 @@ export class Unsealer {
   #partial: Uint8Array | undefined
   #partialLength = 0
 
-  constructor(keys: SealKeys, fault: ErrorCode) {
-    this.#codes = new Codes(keys)
+  constructor(keys: MacKeys, fault: ErrorCode) {
+    this.#macs = new MacSequence(keys)
     this.#fault = fault
   }
 
@@ -138,15 +138,15 @@ export class Unsealer {
    * Returns the payloads of the complete, verified segments, and buffers any remainder. Throws a RingholdError if
    * verification fails, after which nothing more may be read from the connection.
    */
-  unseal(chunk: Uint8Array): Uint8Array[] {
+  verify(chunk: Uint8Array): Uint8Array[] {
     const isLarge = chunk.length >= largeRead
     const whole: Uint8Array[] = []
     for (let at = 0; at < chunk.length; ) {
       const end = isLarge || this.#partial !== undefined ? undefined : this.#endOf(chunk, at)
       if (end !== undefined && end <= chunk.length) {
-        whole.push(this.#checked(chunk, at, end))
+        whole.push(this.#verifySegment(chunk, at, end))
         at = end
-      } else at += this.#keep(chunk.subarray(at), whole)
+      } else at += this.#buffer(chunk.subarray(at), whole)
     }
     if (isLarge) free(chunk)
     return whole
@@ -156,7 +156,7 @@ export class Unsealer {
   #endOf(bytes: Uint8Array, at: number): number | undefined {
     if (bytes.length - at < headBytes) return undefined
     const length = lengthAt(bytes, at)
-    if (length === 0 || length > sealedBytesMax) throw this.#wrong()
+    if (length === 0 || length > segmentBytesMax) throw this.#verificationError()
     return at + headBytes + length
   }
 
@@ -164,7 +164,7 @@ export class Unsealer {
    * Buffers bytes of an incomplete segment, and returns how many it consumed. Once the segment is complete, it is
    * verified and added to the output list.
    */
-  #keep(bytes: Uint8Array, whole: Uint8Array[]): number {
+  #buffer(bytes: Uint8Array, whole: Uint8Array[]): number {
     this.#partial ??= new Uint8Array(headBytes)
     const part = bytes.subarray(0, this.#partial.length - this.#partialLength)
     this.#partial.set(part, this.#partialLength)
@@ -176,26 +176,26 @@ export class Unsealer {
       this.#partial = new Uint8Array(end)
       this.#partial.set(head)
     } else {
-      whole.push(this.#checked(this.#partial, 0, end))
+      whole.push(this.#verifySegment(this.#partial, 0, end))
       this.#partial = undefined
       this.#partialLength = 0
     }
     return part.length
   }
 
-  #checked(bytes: Uint8Array, at: number, end: number): Uint8Array {
+  #verifySegment(bytes: Uint8Array, at: number, end: number): Uint8Array {
     const write = bytes.subarray(at + headBytes, end)
-    const code = this.#codes.next(write)
+    const mac = this.#macs.next(write)
     // Compare in constant time, so that timing does not reveal how many bytes of a forged MAC were correct.
     let differences = 0
-    for (let index = 0; index < codeBytes; index++) {
-      differences |= code.charCodeAt(index) ^ (bytes[at + lengthBytes + index] as number)
+    for (let index = 0; index < macBytes; index++) {
+      differences |= mac.charCodeAt(index) ^ (bytes[at + lengthBytes + index] as number)
     }
-    if (differences !== 0) throw this.#wrong()
+    if (differences !== 0) throw this.#verificationError()
     return write
   }
 
-  #wrong(): RingholdError {
+  #verificationError(): RingholdError {
     return new RingholdError(this.#fault, { detail: 'MAC verification failed on a peer connection' })
   }
 }
