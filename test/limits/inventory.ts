@@ -139,20 +139,24 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'node/membership/knowledge': {
-    'a full roster forgets the longest gone for a newcomer, and never a live one': ['membership/settings#membersMax'],
+    'a full member list evicts the oldest dead member for a new one, but never a live member': [
+      'membership/settings#membersMax',
+    ],
   },
   'node/membership/membership': {
-    'the limit of exchanges holds, and without probes there is no verdict': ['membership/settings#exchangesMax'],
-    'a request for an indirect probe beyond the limit is answered at once, without a verdict': [
+    'requests in flight stay within their limit, and no member is suspected without a probe': [
+      'membership/settings#exchangesMax',
+    ],
+    'a request for an indirect probe beyond the limit immediately gets the outcome unknown': [
       'membership/settings#relaysMax',
     ],
-    'a seed name with too many addresses stands for a random sample of them': ['membership/seeds#addressesMax'],
+    'a seed name with too many addresses uses a random sample of them': ['membership/seeds#addressesMax'],
   },
   'node/membership/message': {
-    'no message is longer than 16 KiB, however much there is to say and in whatever script': [
+    'no message exceeds 16 KiB, regardless of the number of members and the characters in their names': [
       'membership/messages/message#messageBytesMax',
     ],
-    'every field has its limits': [
+    'a message with any field out of range is rejected': [
       'membership/messages/message#recordBytesMax',
       'membership/messages/message#fleetBytesMax',
       'membership/messages/parse-message#nameCharsMax',
@@ -306,7 +310,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
   },
   'sim/apart': {
-    'after a split of more than five minutes the smaller side drops its entries, before the fleet is one again': [
+    'after a partition of more than five minutes, the smaller side drops its entries before the fleet converges': [
       'membership/settings#apartMsMax',
     ],
   },

@@ -4,12 +4,12 @@ import { allSee, describe, five, runningFleet, underSeeds } from './scenario.ts'
 
 const minute = 60_000
 
-/** The names of those that dropped their entries, each as often as it did. */
+/** Returns the names of the nodes that dropped their entries, sorted, with one element per drop. */
 function dropped(fleet: SimFleet): string[] {
   return fleet.processes.flatMap((process) => process.happened('drop-entries').map(() => process.name)).sort()
 }
 
-test('after a split of more than five minutes the smaller side drops its entries, before the fleet is one again', async (t) => {
+test('after a partition of more than five minutes, the smaller side drops its entries before the fleet converges', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const few = five.slice(0, 2)
@@ -24,7 +24,7 @@ test('after a split of more than five minutes the smaller side drops its entries
   t.pass()
 })
 
-test('of two equal sides the one without the smallest name drops its entries', async (t) => {
+test('if both sides of a partition are equally large, the side without the smallest name drops its entries', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const four = five.slice(0, 4)
     const fleet = runningFleet(four, { seed })
@@ -37,7 +37,7 @@ test('of two equal sides the one without the smallest name drops its entries', a
   t.pass()
 })
 
-test('after a shorter split everybody keeps its entries, and knows that it was held dead', async (t) => {
+test('after a shorter partition, all nodes keep their entries and learn that they were declared dead', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     fleet.cut(five.slice(0, 2), five.slice(2))
@@ -47,14 +47,14 @@ test('after a shorter split everybody keeps its entries, and knows that it was h
     if (dropped(fleet).length > 0) t.fail(say(`${dropped(fleet)} drop`))
     for (const { name, happenings } of fleet.up) {
       const heard = happenings.map(({ effect }) => effect).find((effect) => effect.type === 'declared-dead')
-      if (heard === undefined) t.fail(say(`${name} knows`))
-      else if (heard.apartMs > 5 * minute) t.fail(say(`${name} was apart for ${heard.apartMs} ms`))
+      if (heard === undefined) t.fail(say(`${name} learns that it was declared dead`))
+      else if (heard.apartMs > 5 * minute) t.fail(say(`${name} was partitioned for ${heard.apartMs} ms`))
     }
   })
   t.pass()
 })
 
-test('members that crashed at another time belong to neither side', async (t) => {
+test('members that crashed before a partition count for neither side', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const seven = [...five, 'node-6', 'node-7']
     const fleet = runningFleet(seven, { seed })
@@ -70,12 +70,12 @@ test('members that crashed at another time belong to neither side', async (t) =>
   t.pass()
 })
 
-test('a node that was frozen for more than five minutes drops its entries before it serves; others never do', async (t) => {
+test('a node that was frozen for more than five minutes drops its entries before it serves, and no other node does', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const victim = fleet.process('node-2')
     victim.freeze()
-    if (fleet.msUntil(() => allSee(fleet, 'node-2', 'dead'), 20_000) === undefined) t.fail(say('held dead'))
+    if (fleet.msUntil(() => allSee(fleet, 'node-2', 'dead'), 20_000) === undefined) t.fail(say('declared dead'))
     fleet.run(5 * minute + fleet.random() * minute)
     victim.thaw(seed % 2 ? fleet.random() : 1)
     if (fleet.msUntil(() => victim.membership.answers(fleet.now) === 'yes', 5_000) === undefined) t.fail(say('serves'))
@@ -86,7 +86,7 @@ test('a node that was frozen for more than five minutes drops its entries before
   t.pass()
 })
 
-test('a short freeze costs no entries, also when others have been dead for long', async (t) => {
+test('a briefly frozen node keeps its entries, even if other members have been dead for a long time', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     for (const name of five.slice(2)) fleet.process(name).kill()
@@ -96,7 +96,7 @@ test('a short freeze costs no entries, also when others have been dead for long'
     fleet.run(30_000)
     victim.thaw()
     fleet.run(minute)
-    if (victim.happened('declared-dead').length === 0) t.fail(say('it was held dead'))
+    if (victim.happened('declared-dead').length === 0) t.fail(say('the node was declared dead'))
     if (dropped(fleet).length > 0) t.fail(say(`${dropped(fleet)} drop`))
   })
   t.pass()

@@ -2,18 +2,19 @@ import { test } from 'tap'
 import { SimFleet, type SimProcess, urlOf } from './fleet.ts'
 import { describe, five, runningFleet, underSeeds } from './scenario.ts'
 
-/** The name of a headless Service: all nodes have it as their only seed. */
+/** The DNS name of a headless Kubernetes Service, which all nodes use as their only seed. */
 const service = 'peers'
 const seeds = [urlOf(service)]
 const pods = ['pod-0', 'pod-1', 'pod-2']
 
 const isReady = ({ membership }: SimProcess): boolean => membership.self.status === 'alive'
 
-test('pods that start in order, each when the last one is ready, are one fleet', async (t) => {
+test('pods that start one after another, each once the previous one is ready, form one fleet', async (t) => {
   const times: number[] = []
   underSeeds(t, 15, (seed, say) => {
     const fleet = new SimFleet({ seed })
-    // One name for all, which knows of a pod when that is ready, or before; or the names of all, or those of the others.
+    // The random seed selects one of four setups: a shared name that lists a pod before it is ready, a shared name that
+    // lists it afterwards, the names of all pods, or the names of the other pods.
     const seedsOf = (pod: string): string[] =>
       [seeds, seeds, pods.map(urlOf), pods.filter((other) => other !== pod).map(urlOf)][seed % 4] ?? []
     const knowsUnready = seed % 4 === 0
@@ -26,7 +27,7 @@ test('pods that start in order, each when the last one is ready, are one fleet',
       if (knowsUnready || seed % 4 > 1) publish()
       const process = fleet.start(pod, { seeds: seedsOf(pod) })
       if (fleet.msUntil(() => isReady(process), 5_000) === undefined) t.fail(say(`${pod} is ready`))
-      // What is new in the cluster is known to its names a little later.
+      // DNS lists a new pod only after a short delay.
       fleet.schedule.after(fleet.random() * 2_000, publish)
     }
     if (fleet.msUntil(() => fleet.agreed(pods), 15_000) === undefined) {
@@ -37,7 +38,7 @@ test('pods that start in order, each when the last one is ready, are one fleet',
   t.ok(Math.max(...times) < 20_000, `slowest: ${Math.round(Math.max(...times))} ms after the first start`)
 })
 
-test('nodes that share one name are one fleet while each is replaced at another address', async (t) => {
+test('nodes that share one seed name stay one fleet while each is replaced at a new address', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const fleet = new SimFleet({ seed })
     fleet.names.set(service, [...pods])
@@ -50,16 +51,16 @@ test('nodes that share one name are one fleet while each is replaced at another 
       fleet.names.set(service, [...(fleet.names.get(service) ?? []).slice(1), host])
       fleet.start(pod, { seeds, url: urlOf(host) })
       const ms = fleet.msUntil(() => fleet.agreed(pods), 15_000)
-      if (ms === undefined) return t.fail(say(`one after round ${round}`), { views: describe(fleet.up) })
+      if (ms === undefined) return t.fail(say(`one fleet after round ${round}`), { views: describe(fleet.up) })
     }
   })
   t.pass()
 })
 
-test('nodes that started alone become one when their name leads to all of them', async (t) => {
+test('nodes that started alone merge once their seed name resolves to all of them', async (t) => {
   underSeeds(t, 10, (seed, say) => {
     const fleet = new SimFleet({ seed })
-    // Nobody is known at first; or each knows of itself alone, as where every machine has a list of names of its own.
+    // At first the seed name has no addresses, so every node starts a fleet by itself.
     fleet.names.set(service, [])
     const nodes = five.map((name) => fleet.start(name, { seeds }))
     fleet.run(4_000 + fleet.random() * 600_000)
@@ -68,14 +69,14 @@ test('nodes that started alone become one when their name leads to all of them',
     }
     fleet.names.set(service, five)
     const ms = fleet.msUntil(() => fleet.agreed(five), 30_000)
-    if (ms === undefined || ms > 5_000) t.fail(say(`one after ${ms} ms`), { views: describe(fleet.up) })
+    if (ms === undefined || ms > 5_000) t.fail(say(`merged after ${ms} ms`), { views: describe(fleet.up) })
     fleet.run(10_000)
-    if (!fleet.agreed(five) || fleet.wrongVerdicts.length > 0) t.fail(say('it stays one'))
+    if (!fleet.agreed(five) || fleet.wrongVerdicts.length > 0) t.fail(say('the fleet stays merged'))
   })
   t.pass()
 })
 
-test('two parts of a fleet that share an address behind which any of them answers become one', async (t) => {
+test('two groups of nodes merge through a seed address that is load-balanced across both', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const fleet = new SimFleet({ seed })
     const left = five.slice(0, 2)
@@ -99,7 +100,7 @@ test('two parts of a fleet that share an address behind which any of them answer
   t.pass()
 })
 
-test('a name that nobody can look up for a while changes nothing in a fleet that runs', async (t) => {
+test('a temporary DNS failure for a seed does not affect a running fleet', async (t) => {
   const fleet = runningFleet(five, { seed: 1, seeds: [service, ...five.slice(0, 1)] })
   fleet.names.set(service, undefined)
   fleet.run(60_000)

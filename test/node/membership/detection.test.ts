@@ -11,11 +11,11 @@ import {
   spreadMs,
 } from '#node/membership/settings.js'
 
-test('a suspicion lasts the shorter the more confirm it, and the longer the larger the fleet', async (t) => {
+test('the suspicion timeout shrinks with confirmations and grows with the fleet size', async (t) => {
   const rows: [accusers: number, members: number, ms: number][] = [
-    [1, 2, 1_000], // nobody could confirm
+    [1, 2, 1_000], // No third node exists that could confirm the suspicion.
     [1, 3, 3_000],
-    [2, 3, 1_000], // the only other one does
+    [2, 3, 1_000], // The only other node confirms the suspicion.
     [1, 5, 3_000],
     [2, 5, 2_000],
     [3, 5, 1_415],
@@ -32,7 +32,7 @@ test('a suspicion lasts the shorter the more confirm it, and the longer the larg
   }
 })
 
-test('an accuser counts once, and at most four do', async (t) => {
+test('each accuser counts once, up to four accusers', async (t) => {
   const suspicion = new Suspicion(1, 0)
   t.same(
     ['a', 'a', 'b', 'c', 'd', 'e'].map((name) => suspicion.accuse(name)),
@@ -41,14 +41,14 @@ test('an accuser counts once, and at most four do', async (t) => {
   t.same(suspicion.accusers, ['a', 'b', 'c', 'd'])
 })
 
-test('an investigation probes directly, then through others, and judges by at least three misses', async (t) => {
+test('a probe round probes directly, then indirectly, and needs at least three failures for a result', async (t) => {
   type Move =
     | ['begin', ProbeFailure | undefined, relays?: number]
     | ['missed', ProbeFailure]
     | ['relayed', ProbeFailure | undefined]
   const rows: [name: string, moves: Move[], steps: ProbeStep[]][] = [
     [
-      'a crash: refused to us and to one relay',
+      'a crash: direct probes and one indirect probe are refused',
       [
         ['begin', 'refused'],
         ['missed', 'refused'],
@@ -59,7 +59,7 @@ test('an investigation probes directly, then through others, and judges by at le
       ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'dead'],
     ],
     [
-      'refused to us alone: no more than a suspect',
+      'only direct probes are refused, so the member is only a suspect',
       [
         ['begin', 'refused'],
         ['missed', 'refused'],
@@ -70,7 +70,7 @@ test('an investigation probes directly, then through others, and judges by at le
       ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'suspect'],
     ],
     [
-      'refused to us once only',
+      'only one direct probe is refused',
       [
         ['begin', undefined],
         ['missed', 'refused'],
@@ -81,7 +81,7 @@ test('an investigation probes directly, then through others, and judges by at le
       ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'suspect'],
     ],
     [
-      'silence for all',
+      'all probes time out',
       [
         ['begin', 'silent'],
         ['missed', 'silent'],
@@ -92,7 +92,7 @@ test('an investigation probes directly, then through others, and judges by at le
       ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'suspect'],
     ],
     [
-      'two nodes only, after a hint: a third probe before the verdict',
+      'a fleet of two, after a hint: a third direct probe is needed',
       [
         ['begin', undefined, 0],
         ['missed', 'silent'],
@@ -102,7 +102,7 @@ test('an investigation probes directly, then through others, and judges by at le
       ['probe', 'probe-and-ask-relays', 'probe', 'suspect'],
     ],
     [
-      'relays that know nothing are no misses',
+      'indirect probes without a result do not count as failures',
       [
         ['begin', undefined],
         ['missed', 'silent'],
@@ -130,13 +130,13 @@ test('an investigation probes directly, then through others, and judges by at le
   }
 })
 
-test('waking time stands still while the loop does', async (t) => {
+test('the awake clock does not advance while the event loop is blocked', async (t) => {
   const clock = new AwakeClock(1_000, 200)
   const rows: [now: number, awake: number, late: number | undefined][] = [
     [1_100, 1_100, 0],
-    [1_250, 1_250, 0], // a tick that is late by less than an interval is in time
-    [1_300, 1_300, undefined], // between ticks
-    [9_250, 1_450, undefined], // a callback of a socket, before the late timer
+    [1_250, 1_250, 0], // A tick that is less than one interval late counts as on time.
+    [1_300, 1_300, undefined], // The clock is read between two ticks.
+    [9_250, 1_450, undefined], // A socket callback reads the clock before the late timer fires.
     [9_250, 1_450, 7_800],
     [9_350, 1_550, 0],
     [9_400, 1_600, undefined],
@@ -147,36 +147,36 @@ test('waking time stands still while the loop does', async (t) => {
   }
 })
 
-test('the fence comes down by time alone, and lifts with the reply to an exchange that was sent after waking', async (t) => {
+test('the fence closes when ticks stop, and opens on a reply to a request sent after resuming', async (t) => {
   const fence = new Fence(0, 2_500)
   fence.tick(100)
   t.notOk(fence.isClosed(2_600))
-  t.ok(fence.isClosed(2_601), 'asked before anything else ran')
+  t.ok(fence.isClosed(2_601), 'the fence is closed even before the pause is detected')
   t.notOk(fence.detectPause(2_600))
-  t.ok(fence.detectPause(9_000), 'noticed once')
+  t.ok(fence.detectPause(9_000), 'the pause is detected once')
   t.notOk(fence.detectPause(9_000))
   fence.tick(9_000)
-  t.ok(fence.isClosed(9_050), 'a tick does not lift it')
+  t.ok(fence.isClosed(9_050), 'a tick does not open the fence')
   fence.replied(90)
-  t.ok(fence.isClosed(9_050), 'nor does a reply that had been asked for before')
+  t.ok(fence.isClosed(9_050), 'a reply to a request from before the pause does not open the fence')
   fence.replied(9_000)
   t.notOk(fence.isClosed(9_050))
 })
 
-test('health gets worse with every trouble and better with every round without', async (t) => {
+test('the local health multiplier rises with each problem and falls with each round without one', async (t) => {
   const health = new LocalHealth(3)
   t.equal(health.multiplier, 1)
   for (let trouble = 0; trouble < 9; trouble++) health.degrade()
   t.equal(health.multiplier, 4, 'bounded')
   health.round()
-  t.equal(health.multiplier, 4, 'a round with trouble')
+  t.equal(health.multiplier, 4, 'a round with a problem does not lower it')
   health.round()
   t.equal(health.multiplier, 3)
   for (let round = 0; round < 9; round++) health.round()
   t.equal(health.multiplier, 1)
 })
 
-test('what grows with the fleet grows with its logarithm', async (t) => {
+test('the retransmit limit, the spread time and the push/pull interval grow logarithmically with the fleet', async (t) => {
   const rows: [members: number, budget: number, spread: number, pause: number][] = [
     [1, 3, 1_000, 30_000],
     [5, 9, 1_500, 30_000],
@@ -186,13 +186,13 @@ test('what grows with the fleet grows with its logarithm', async (t) => {
     [1_000, 30, 5_000, 180_000],
   ]
   for (const [members, budget, spread, pause] of rows) {
-    t.equal(retransmitLimit(defaultSettings, members), budget, `transmissions of a rumour among ${members}`)
-    t.equal(spreadMs(defaultSettings, members), spread, `time for news to spread among ${members}`)
-    t.equal(pushPullIntervalMs(defaultSettings, members), pause, `pause between full exchanges among ${members}`)
+    t.equal(retransmitLimit(defaultSettings, members), budget, `retransmit limit for ${members} members`)
+    t.equal(spreadMs(defaultSettings, members), spread, `spread time for ${members} members`)
+    t.equal(pushPullIntervalMs(defaultSettings, members), pause, `push/pull interval for ${members} members`)
   }
 })
 
-test('a fence later than the earliest verdict is refused', async (t) => {
+test('settings are rejected if a node could be declared dead before its fence closes', async (t) => {
   t.throws(() => settingsOf({ fenceAfterMs: 3_000 }), TypeError)
   t.throws(() => settingsOf({ probeTimeoutMs: 500 }), TypeError)
   t.equal(settingsOf({ probeTimeoutMs: 2_000, fenceAfterMs: 4_500 }).fenceAfterMs, 4_500)

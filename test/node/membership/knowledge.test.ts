@@ -14,7 +14,7 @@ function rosterOf(options: { membersMax?: number; rememberMs?: number } = {}): M
   return new MemberList({ self: memberOf('self'), membersMax: 100, rememberMs: 1_000, ...options })
 }
 
-test('a roster merges as views do, and its digest depends on nothing but its live records', async (t) => {
+test('a member list merges like mergeViews, and its digest does not depend on the order of records', async (t) => {
   const records = fc.array(
     fc
       .tuple(anyMember, fc.constantFrom('a', 'b', 'c'), fc.integer({ min: 1, max: 3 }))
@@ -40,7 +40,7 @@ test('a roster merges as views do, and its digest depends on nothing but its liv
   holds(t, 'in any order', property)
 })
 
-test('digests differ when anything about a live member does, and not for the gone ones', async (t) => {
+test('the digest changes with any field of a live member, and ignores dead members', async (t) => {
   const digestWith = (record: Member): number => {
     const roster = rosterOf()
     roster.merge(record, { now: 0, adoptGone: true })
@@ -59,10 +59,10 @@ test('digests differ when anything about a live member does, and not for the gon
   t.equal(digestWith({ ...record, status: 'dead' }), rosterOf().digest)
 })
 
-test('gone members are remembered for their time, with their age, and are not taken in by chance', async (t) => {
+test('dead and left members are kept for rememberMs, and unknown ones are added only by a push/pull', async (t) => {
   const roster = rosterOf()
   const dead = memberOf('a', { status: 'dead' })
-  t.equal(roster.merge(dead, { now: 0 }).type, 'unwanted', 'not known, and heard in passing')
+  t.equal(roster.merge(dead, { now: 0 }).type, 'unwanted', 'an unknown dead member in regular gossip')
   t.equal(roster.merge(dead, { now: 0, adoptGone: true, ageMs: 1_000 }).type, 'unwanted', 'too old')
   t.equal(roster.merge(dead, { now: 0, adoptGone: true, ageMs: 400 }).type, 'news')
   t.equal(roster.goneMs('a', 100), 500)
@@ -75,23 +75,31 @@ test('gone members are remembered for their time, with their age, and are not ta
   t.same(roster.forget(600), ['a'])
   t.equal(roster.get('a'), undefined)
   roster.merge(memberOf('b'), { now: 0 })
-  t.equal(roster.merge(memberOf('b', { status: 'left' }), { now: 0 }).type, 'news', 'of a known one it is news')
+  t.equal(
+    roster.merge(memberOf('b', { status: 'left' }), { now: 0 }).type,
+    'news',
+    'a known member that left is updated',
+  )
   t.same([...roster.live], ['self'])
-  t.equal(roster.merge(memberOf('b', { incarnation: 2 }), { now: 0 }).type, 'news', 'a later incarnation is back')
+  t.equal(
+    roster.merge(memberOf('b', { incarnation: 2 }), { now: 0 }).type,
+    'news',
+    'a higher incarnation revives the member',
+  )
   t.equal(roster.goneMs('b', 0), undefined)
 })
 
-test('a full roster forgets the longest gone for a newcomer, and never a live one', async (t) => {
+test('a full member list evicts the oldest dead member for a new one, but never a live member', async (t) => {
   const roster = rosterOf({ membersMax: 3 })
   roster.merge(memberOf('a', { status: 'dead' }), { now: 0, adoptGone: true })
   roster.merge(memberOf('b'), { now: 0 })
   t.equal(roster.merge(memberOf('c'), { now: 0 }).type, 'news')
   t.same(roster.names, ['b', 'c', 'self'])
   t.equal(roster.merge(memberOf('d'), { now: 0 }).type, 'unwanted')
-  t.equal(roster.merge(memberOf('c', { incarnation: 2 }), { now: 0 }).type, 'news', 'known names go on')
+  t.equal(roster.merge(memberOf('c', { incarnation: 2 }), { now: 0 }).type, 'news', 'known members are still updated')
 })
 
-test('a heartbeat counts only when it is higher, of a known member, and of its present incarnation', async (t) => {
+test('a heartbeat is accepted only if it is higher and belongs to the current incarnation of a known member', async (t) => {
   const heartbeats = new Heartbeats(500)
   t.notOk(heartbeats.merge(['a', 1, 5], 0), 'not known')
   heartbeats.begin('a', 1, 0)
@@ -119,14 +127,14 @@ test('a heartbeat counts only when it is higher, of a known member, and of its p
     ],
   )
   heartbeats.begin('a', 2, 500)
-  t.same([...heartbeats.newest()], [['b', 1, 1]], 'those of an earlier incarnation are history')
+  t.same([...heartbeats.newest()], [['b', 1, 1]], 'heartbeats of an earlier incarnation are discarded')
   for (let beat = 2; beat < 5_000; beat++) heartbeats.merge(['b', 1, beat], beat * 500)
   t.ok(Math.abs(heartbeats.refreshMs - 500) < 5, `measured: ${heartbeats.refreshMs} ms`)
   heartbeats.forget('b')
   t.same([...heartbeats.newest()], [])
 })
 
-test('every peer is met once in a round, newcomers included', async (t) => {
+test('every peer is selected once per pass, including new members', async (t) => {
   const random = seededRandom(7)
   const peers = Array.from({ length: 10 }, (_, index) => `node-${index}`)
   const order = new PeerOrder(random)
@@ -134,7 +142,7 @@ test('every peer is met once in a round, newcomers included', async (t) => {
   for (let round = 0; round < 50; round++) {
     for (const name of order.next(2, peers, () => true)) meetings.set(name, (meetings.get(name) ?? 0) + 1)
   }
-  t.same(new Set(meetings.values()), new Set([10]), '100 meetings, 10 with each')
+  t.same(new Set(meetings.values()), new Set([10]), '100 selections, 10 for each peer')
   order.next(2, peers, () => true)
   order.add('node-new')
   const rest = [...order.next(5, peers, () => true), ...order.next(4, peers, () => true)]
@@ -142,7 +150,7 @@ test('every peer is met once in a round, newcomers included', async (t) => {
   t.same(
     order.next(3, ['a', 'b'], (name) => name !== 'a'),
     ['b'],
-    'no more than there are',
+    'only accepted peers are returned',
   )
   t.same(
     order.next(3, [], () => true),
@@ -150,7 +158,7 @@ test('every peer is met once in a round, newcomers included', async (t) => {
   )
 })
 
-test('shuffling and drawing lose and repeat nothing', async (t) => {
+test('shuffle and sample neither lose nor duplicate elements', async (t) => {
   const property = fc.property(fc.uniqueArray(fc.nat()), fc.nat({ max: 9 }), fc.nat(), (list, count, seed) => {
     const random = seededRandom(seed)
     const drawn = sample([...list], count, { random, accept: (one) => one % 2 === 0 })
@@ -167,7 +175,7 @@ test('shuffling and drawing lose and repeat nothing', async (t) => {
   holds(t, 'any list', property)
 })
 
-test('a node judges a record of its own name by whose it is and whether it beats its own', async (t) => {
+test('a node ignores, refutes or contests a record with its name, depending on the process and the incarnation', async (t) => {
   const self = memberOf('node-1', { incarnation: 5, instance: 'm' })
   const elsewhere = { client: 'http://other:1', peer: 'http://other:2' }
   const past = { instance: 'a' }
@@ -175,23 +183,34 @@ test('a node judges a record of its own name by whose it is and whether it beats
   const joining = { status: 'joining' as const, incarnation: 1 }
   const rows: [name: string, self: Partial<Member>, heard: Partial<Member>, type: string, incarnation?: number][] = [
     ['its own record', {}, {}, 'ignore'],
-    ['an older one of its own', {}, { incarnation: 4, status: 'suspect' }, 'ignore'],
+    ['an older record of this process', {}, { incarnation: 4, status: 'suspect' }, 'ignore'],
     ['suspected', {}, { status: 'suspect' }, 'refute', 6],
     ['declared dead', {}, { status: 'dead' }, 'refute', 6],
-    ['declared dead in a later incarnation than it has', {}, { status: 'dead', incarnation: 9 }, 'refute', 10],
-    ['declared dead in an earlier one', {}, { status: 'dead', incarnation: 4 }, 'was-dead', 4],
-    ['its past at this address', {}, { ...past, incarnation: 7 }, 'refute', 8],
-    ['its past at this address, lower', {}, { ...past, incarnation: 3 }, 'ignore'],
-    ['its past, dead, elsewhere', {}, { ...past, urls: elsewhere, status: 'dead', incarnation: 7 }, 'refute', 8],
-    ['a higher rival', {}, rival, 'contest'],
-    ['a lower rival', {}, { ...rival, instance: 'b' }, 'ignore'],
-    ['a rival that joins', {}, { ...rival, status: 'joining', incarnation: 9 }, 'ignore'],
-    ['a running rival, when joining', joining, { ...rival, instance: 'a', incarnation: 1 }, 'contest'],
-    ['a higher rival that joins too', joining, { ...rival, ...joining }, 'contest'],
-    ['a lower rival that joins too', joining, { ...rival, instance: 'b', ...joining }, 'ignore'],
-    ['the echo of its own joining', joining, { incarnation: 1 }, 'ignore'],
-    ['anything, when it leaves', { status: 'leaving' }, { status: 'dead' }, 'ignore'],
-    ['anything, when it has left', { status: 'left' }, { status: 'suspect', incarnation: 9 }, 'ignore'],
+    ['declared dead in a higher incarnation', {}, { status: 'dead', incarnation: 9 }, 'refute', 10],
+    ['declared dead in an earlier incarnation', {}, { status: 'dead', incarnation: 4 }, 'was-dead', 4],
+    ['an earlier run at this address, with a higher incarnation', {}, { ...past, incarnation: 7 }, 'refute', 8],
+    ['an earlier run at this address, with a lower incarnation', {}, { ...past, incarnation: 3 }, 'ignore'],
+    [
+      'an earlier run that died at another address',
+      {},
+      { ...past, urls: elsewhere, status: 'dead', incarnation: 7 },
+      'refute',
+      8,
+    ],
+    ['another process with a higher record', {}, rival, 'contest'],
+    ['another process with a lower record', {}, { ...rival, instance: 'b' }, 'ignore'],
+    ['another process that is joining', {}, { ...rival, status: 'joining', incarnation: 9 }, 'ignore'],
+    [
+      'another running process, while this node is joining',
+      joining,
+      { ...rival, instance: 'a', incarnation: 1 },
+      'contest',
+    ],
+    ['both are joining, and the other record is higher', joining, { ...rival, ...joining }, 'contest'],
+    ['both are joining, and the other record is lower', joining, { ...rival, instance: 'b', ...joining }, 'ignore'],
+    ['its own joining record, gossiped back', joining, { incarnation: 1 }, 'ignore'],
+    ['any record while this node is leaving', { status: 'leaving' }, { status: 'dead' }, 'ignore'],
+    ['any record after this node has left', { status: 'left' }, { status: 'suspect', incarnation: 9 }, 'ignore'],
   ]
   for (const [name, own, heard, type, incarnation] of rows) {
     const judgement = reactionTo({ ...self, ...own }, { ...self, ...heard })
@@ -202,6 +221,6 @@ test('a node judges a record of its own name by whose it is and whether it beats
   t.match(
     reactionTo({ ...self, ...joining }, { ...self, ...past, status: 'dead' }),
     { declaredDead: false },
-    'it holds no entries yet',
+    'a joining node has no entries that could be stale',
   )
 })

@@ -1,4 +1,4 @@
-/** Records and messages for tests. */
+/** Factories and fast-check generators for member records and gossip messages. */
 import fc from 'fast-check'
 import type { Gossip, PeerMessage } from '#node/membership/messages/message.js'
 import { type Member, statuses } from '#sdk/membership/member.js'

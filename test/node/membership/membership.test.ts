@@ -16,7 +16,7 @@ import { anyMessage, gossipFrom, memberOf } from './members.ts'
 
 const selfUrls = { client: 'http://self:7001', peer: 'http://self:7101' }
 
-/** A node that is a fleet of its own, unless it has seeds. */
+/** Creates a `Membership` for the node 'self'. Without seeds, it forms a fleet by itself when started. */
 function membershipOf(options: Partial<MembershipOptions> = {}): Membership {
   return new Membership({
     self: { name: 'self', urls: selfUrls, zone: '', weight: 1, instance: 'i-self' },
@@ -27,7 +27,7 @@ function membershipOf(options: Partial<MembershipOptions> = {}): Membership {
   })
 }
 
-/** A running node that has heard of these members. */
+/** Returns a started node that has received gossip from each of the given members. */
 function runningWith(...members: Member[]): Membership {
   const membership = membershipOf()
   membership.start(0)
@@ -46,7 +46,7 @@ function answerOf(effects: readonly MembershipEffect[]): Gossip {
   return only(effects, 'answer')[0]?.message as Gossip
 }
 
-test('gossip of another fleet, or with other copies, is refused and changes nothing', async (t) => {
+test('gossip with another fleet name or replication factor is rejected and changes nothing', async (t) => {
   const membership = runningWith()
   for (const other of [{ fleet: 'other' }, { copies: 3 }]) {
     const effects = membership.receive(7, gossipFrom(memberOf('a'), other), 10)
@@ -59,7 +59,7 @@ test('gossip of another fleet, or with other copies, is refused and changes noth
   ])
 })
 
-test('a node that hears it is suspected refutes in the same exchange and keeps its entries', async (t) => {
+test('a suspected node refutes in its response, and does not treat the suspicion as a death', async (t) => {
   const membership = runningWith(memberOf('a'))
   const effects = membership.receive(
     2,
@@ -71,7 +71,7 @@ test('a node that hears it is suspected refutes in the same exchange and keeps i
   t.equal(only(effects, 'view').length, 1)
 })
 
-test('a node that hears it is dead says so before any refutation leaves', async (t) => {
+test('a node that learns it was declared dead emits declared-dead before it sends the refutation', async (t) => {
   const membership = runningWith(memberOf('a'), memberOf('b'))
   const effects = membership.receive(
     2,
@@ -91,20 +91,28 @@ test('a node that hears it is dead says so before any refutation leaves', async 
   t.same(only(again, 'declared-dead'), [], 'once for each incarnation')
 })
 
-test('a member that refuted a suspicion is told that it had been declared dead meanwhile', async (t) => {
+test('a member that refuted a suspicion is notified that it was declared dead in the meantime', async (t) => {
   const a = memberOf('a')
   const membership = runningWith(a, memberOf('b'))
   membership.receive(2, gossipFrom(memberOf('b'), { rumours: [{ member: { ...a, status: 'dead' } }] }), 100)
   const effects = membership.receive(3, gossipFrom({ ...a, incarnation: 2 }), 200)
-  t.match(answerOf(effects).rumours[0]?.member, { name: 'a', status: 'dead', incarnation: 1 }, 'in the answer')
+  t.match(
+    answerOf(effects).rumours[0]?.member,
+    { name: 'a', status: 'dead', incarnation: 1 },
+    'the notice is in the response',
+  )
   const toA = only(effects, 'exchange').filter(({ to }) => to === a.urls.peer)
-  t.match(toA[0]?.message, { rumours: [{ member: { name: 'a', status: 'dead', incarnation: 1 } }] }, 'and at once')
+  t.match(
+    toA[0]?.message,
+    { rumours: [{ member: { name: 'a', status: 'dead', incarnation: 1 } }] },
+    'the notice is also sent immediately',
+  )
   const paged = membership.receive(4, gossipFrom({ ...a, incarnation: 2 }, { page: { after: '' } }), 300)
-  t.match(answerOf(paged).rumours[0]?.member, { name: 'a', status: 'dead' }, 'and in a page')
+  t.match(answerOf(paged).rumours[0]?.member, { name: 'a', status: 'dead' }, 'the notice is in a push/pull page')
   const toB = membership.receive(5, gossipFrom(memberOf('b')), 300)
   t.notOk(
     answerOf(toB).rumours.some(({ member }) => member.status === 'dead'),
-    'and nobody else',
+    'other members do not receive the notice',
   )
 
   const hearer = runningWith(memberOf('b'))
@@ -115,14 +123,14 @@ test('a member that refuted a suspicion is told that it had been declared dead m
     gossipFrom(memberOf('b'), { rumours: [{ member: { ...hearer.self, status: 'dead', incarnation: 1 } }] }),
     20,
   )
-  t.equal(only(heard, 'declared-dead').length, 1, 'and knows that others may have taken over')
-  t.equal(hearer.self.incarnation, 2, 'without another incarnation')
+  t.equal(only(heard, 'declared-dead').length, 1, 'the notified node emits declared-dead')
+  t.equal(hearer.self.incarnation, 2, 'its incarnation is not incremented again')
 })
 
-test('a sender that knows less is told in the answer', async (t) => {
+test('a sender with an outdated record receives the newer one in the response', async (t) => {
   const membership = runningWith(memberOf('a'), memberOf('b', { incarnation: 4 }))
   let told = true
-  // News travel with every answer for a while; wait until these are no news any more.
+  // Queued broadcasts are piggybacked on every response, so send requests until the queue has drained.
   for (let request = 0; told && request < 100; request++) {
     told = answerOf(membership.receive(request, gossipFrom(memberOf('a')), 10)).rumours.some(
       ({ member }) => member.name === 'b',
@@ -133,7 +141,7 @@ test('a sender that knows less is told in the answer', async (t) => {
   t.match(answerOf(effects).rumours, [{ member: { name: 'b', incarnation: 4 } }])
 })
 
-test('a relay probes only members it knows at the address it knows, and answers once', async (t) => {
+test('an indirect probe goes only to a known member at its known address, and gets exactly one response', async (t) => {
   const target = memberOf('b')
   const membership = runningWith(memberOf('a'), target)
   const { rumours: _, heartbeats: __, digest: ___, ...envelope } = gossipFrom(memberOf('a'))
@@ -145,7 +153,7 @@ test('a relay probes only members it knows at the address it knows, and answers 
   const [exchange] = only(effects, 'exchange').filter(
     ({ to, deadlineMs }) => to === target.urls.peer && deadlineMs === 800,
   )
-  t.ok(exchange, 'with the larger part of the time that the asking node has')
+  t.ok(exchange, 'the probe uses 80% of the timeout of the requester')
   for (let now = 100; now < 800; now += 100) t.same(only(membership.tick(now), 'answer'), [])
   const late = [...membership.tick(800), ...membership.tick(900)]
   t.match(only(late, 'answer'), [{ requestId: 3, message: { type: 'probed', outcome: 'silent' } }])
@@ -153,10 +161,10 @@ test('a relay probes only members it knows at the address it knows, and answers 
   t.same(only(reply, 'answer'), [])
 })
 
-test('hints lead to one probe a second at most', async (t) => {
+test('hints trigger at most one probe or push/pull per second', async (t) => {
   const a = memberOf('a')
   const membership = runningWith(a)
-  // What was news at the start leaves with the first tick.
+  // The first tick sends the urgent broadcasts from the start, so that they are not counted below.
   membership.tick(99)
   const hint = (now: number): number => only(membership.disconnected(a.urls.peer, now), 'exchange').length
   t.equal(hint(100), 1)
@@ -166,7 +174,7 @@ test('hints lead to one probe a second at most', async (t) => {
   t.equal(only(membership.suspectRing(a.urls.peer, 140), 'exchange').length, 0)
 })
 
-test('a node whose ticks are late stretches its timeouts until it is in time again', async (t) => {
+test('a node with late ticks lengthens its timeouts until its ticks are on time again', async (t) => {
   const membership = runningWith(memberOf('a'))
   const { tickIntervalMs } = defaultSettings
   membership.tick(tickIntervalMs)
@@ -181,7 +189,7 @@ test('a node whose ticks are late stretches its timeouts until it is in time aga
   t.equal(membership.healthMultiplier, 1)
 })
 
-test('a stopped node does nothing more, but still answers', async (t) => {
+test('a stopped node emits no more effects, except that it rejects requests', async (t) => {
   const membership = membershipOf({ seeds: ['http://seed:1'] })
   t.match(only(membership.start(0), 'look-up'), [{ host: 'seed' }])
   const [exchange] = only(membership.lookedUp('seed', ['10.0.0.1'], 10), 'exchange')
@@ -196,7 +204,7 @@ test('a stopped node does nothing more, but still answers', async (t) => {
   t.equal(membership.answers(2_200), 'fenced')
 })
 
-test('a record that could not travel is refused when the node is made', async (t) => {
+test('the constructor throws for a member record that peers would reject', async (t) => {
   const self = { name: 'self', urls: selfUrls, zone: '', weight: 1, instance: 'i' }
   const rows: Partial<typeof self>[] = [
     { name: '' },
@@ -206,10 +214,10 @@ test('a record that could not travel is refused when the node is made', async (t
   ]
   for (const wrong of rows)
     t.throws(() => membershipOf({ self: { ...self, ...wrong } }), TypeError, JSON.stringify(wrong))
-  t.throws(() => membershipOf({ fleet: { name: 'f'.repeat(300), copies: 2 } }), TypeError, 'so is a fleet')
+  t.throws(() => membershipOf({ fleet: { name: 'f'.repeat(300), copies: 2 } }), TypeError, 'an overlong fleet name')
 })
 
-test('whatever peers send, each request has exactly one answer, no message is too long and nothing grows without bound', async (t) => {
+test('for arbitrary input, each request gets exactly one response and the state stays bounded', async (t) => {
   const settings = { membersMax: 12, exchangesMax: 20, relaysMax: 4 }
   const input = fc.oneof(
     { weight: 4, arbitrary: anyMessage.map((message) => ({ type: 'receive' as const, message: ours(message) })) },
@@ -261,33 +269,35 @@ test('whatever peers send, each request has exactly one answer, no message is to
       if (membership.view.size > settings.membersMax || open.length > inputs.length * 20) return false
     }
     for (const end = now + 20_000; now < end && !stopped; now += 100) take(membership.tick(now))
-    // A stop may leave relayed probes unanswered: the node is about to end.
+    // A node that is shutting down may leave requests for indirect probes unanswered.
     return stopped || (answers.length === requests.length && new Set(answers).size === requests.length)
   })
   holds(t, 'any inputs', property, 400)
 })
 
-test('the limit of exchanges holds, and without probes there is no verdict', async (t) => {
+test('requests in flight stay within their limit, and no member is suspected without a probe', async (t) => {
   const members = Array.from({ length: 30 }, (_, index) => memberOf(`node-${index}`))
   const membership = membershipOf({ settings: { exchangesMax: 2 } })
   membership.start(0)
   for (const [index, member] of members.entries()) membership.receive(index, gossipFrom(member), 0)
   let sent = 0
-  // The shell never settles anything, so two exchanges are all there is until they are given up.
+  // The test never completes a request, so the first two occupy both slots until they are discarded.
   for (let now = 100; now <= defaultSettings.probeTimeoutMs; now += 100)
     sent += only(membership.tick(now), 'exchange').length
   t.ok(sent <= 2, `${sent} exchanges`)
   t.ok([...membership.view.values()].every(({ status }) => status === 'alive'))
 })
 
-/** Most messages should be of our fleet, and some about us. */
+/**
+ * Rewrites a generated message to belong to the test fleet. About one in ten also gets the name of the node under test.
+ */
 function ours(message: PeerMessage): PeerMessage {
   if (message.type === 'refusal') return message
   const name = message.from.weight % 10 === 0 ? 'self' : message.from.name
   return { ...message, fleet: 'test', copies: 2, from: { ...message.from, name } }
 }
 
-test('a request for an indirect probe beyond the limit is answered at once, without a verdict', async (t) => {
+test('a request for an indirect probe beyond the limit immediately gets the outcome unknown', async (t) => {
   const target = memberOf('b')
   const membership = runningWith(memberOf('a'), target)
   const { rumours: _, heartbeats: __, digest: ___, ...envelope } = gossipFrom(memberOf('a'))
@@ -304,7 +314,7 @@ test('a request for an indirect probe beyond the limit is answered at once, with
   t.match(answers, [{ requestId: relaysMax, message: { type: 'probed', outcome: 'unknown' } }])
 })
 
-test('a seed name with too many addresses stands for a random sample of them', async (t) => {
+test('a seed name with too many addresses uses a random sample of them', async (t) => {
   const seed = new SeedName('http://seed:7101', { dueAt: 0, pauseMs: 0 })
   const addresses = Array.from({ length: 200 }, (_, at) => `127.0.0.${at + 1}`)
   const random = seededRandom(1)

@@ -12,7 +12,7 @@ function asRead(message: unknown): unknown {
   return JSON.parse(JSON.stringify(message))
 }
 
-test('a message that a peer writes is read as it was meant', async (t) => {
+test('a valid message survives a JSON round trip unchanged', async (t) => {
   const property = fc.property(anyMessage, (message) => {
     const read = parsePeerMessage(asRead(message))
     return read !== undefined && JSON.stringify(asRead(read), sortKeys) === JSON.stringify(asRead(message), sortKeys)
@@ -20,7 +20,7 @@ test('a message that a peer writes is read as it was meant', async (t) => {
   holds(t, 'round trip', property)
 })
 
-test('anything else is no message, and reading it never throws', async (t) => {
+test('arbitrary input is rejected, and parsing never throws', async (t) => {
   const damaged = fc.tuple(anyMessage, fc.nat(), fc.anything()).map(([message, at, junk]) => {
     const copy = asRead(message) as Record<string, unknown>
     const keys = Object.keys(copy)
@@ -34,7 +34,7 @@ test('anything else is no message, and reading it never throws', async (t) => {
   )
   holds(
     t,
-    'damaged in one place',
+    'one corrupted field',
     fc.property(damaged, (copy) => {
       parsePeerMessage(copy)
       return true
@@ -42,7 +42,7 @@ test('anything else is no message, and reading it never throws', async (t) => {
   )
 })
 
-test('every field has its limits', async (t) => {
+test('a message with any field out of range is rejected', async (t) => {
   const from = memberOf('node-1')
   const rows: [name: string, message: unknown][] = [
     ['empty name', gossipFrom({ ...from, name: '' })],
@@ -52,28 +52,28 @@ test('every field has its limits', async (t) => {
     ['zone too long', gossipFrom({ ...from, zone: 'z'.repeat(129) })],
     ['URL of another scheme', gossipFrom({ ...from, urls: { ...from.urls, peer: 'file:///etc/passwd' } })],
     ['URL with credentials', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://user:word@host' } })],
-    ['URL with a port that none has', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:70000' } })],
-    ['URL of no host', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://[::1' } })],
-    ['URL with a final slash', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:1/' } })],
+    ['URL with an invalid port', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:70000' } })],
+    ['URL with an invalid host', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://[::1' } })],
+    ['URL with a trailing slash', gossipFrom({ ...from, urls: { ...from.urls, peer: 'http://host:1/' } })],
     ['incarnation 0', gossipFrom({ ...from, incarnation: 0 })],
-    ['incarnation without successor', gossipFrom({ ...from, incarnation: Number.MAX_SAFE_INTEGER })],
+    ['incarnation too high to increment', gossipFrom({ ...from, incarnation: Number.MAX_SAFE_INTEGER })],
     ['incarnation with a fraction', gossipFrom({ ...from, incarnation: 1.5 })],
     ['unknown status', gossipFrom({ ...from, status: 'undead' as never })],
     ['weight 0', gossipFrom({ ...from, weight: 0 })],
-    ['weight above the ring’s', gossipFrom({ ...from, weight: 101 })],
+    ['weight above the maximum', gossipFrom({ ...from, weight: 101 })],
     ['fleet too long', gossipFrom(from, { fleet: 'f'.repeat(300) })],
     ['negative heartbeat', gossipFrom(from, { heartbeat: -1 })],
     ['too many accusers', gossipFrom(from, { rumours: [{ member: from, accusers: ['a', 'b', 'c', 'd', 'e'] }] })],
-    ['too many rumours', gossipFrom(from, { rumours: Array(2_000).fill({ member: from }) })],
-    ['pulse too short', gossipFrom(from, { heartbeats: [['a', 1] as never] })],
-    ['a list for an object', []],
+    ['too many member updates', gossipFrom(from, { rumours: Array(2_000).fill({ member: from }) })],
+    ['heartbeat tuple too short', gossipFrom(from, { heartbeats: [['a', 1] as never] })],
+    ['an array instead of an object', []],
     ['nothing', null],
   ]
-  t.ok(parsePeerMessage(gossipFrom(from)), 'as a measure: the message without such a fault is read')
+  t.ok(parsePeerMessage(gossipFrom(from)), 'the unmodified message is accepted')
   for (const [name, message] of rows) t.equal(parsePeerMessage(asRead(message)), undefined, name)
 })
 
-test('what rides along in a message goes nowhere', async (t) => {
+test('unknown properties and __proto__ are dropped from a message', async (t) => {
   const json = JSON.stringify(gossipFrom(memberOf('node-1')))
   const read = parsePeerMessage(JSON.parse(json.replace('{', '{"__proto__":{"polluted":true},"extra":1,')))
   t.ok(read)
@@ -82,7 +82,7 @@ test('what rides along in a message goes nowhere', async (t) => {
   t.equal(({} as Record<string, unknown>).polluted, undefined)
 })
 
-test('the bytes of JSON are measured exactly', async (t) => {
+test('JSON sizes are measured exactly', async (t) => {
   holds(
     t,
     'UTF-8',
@@ -104,7 +104,7 @@ test('the bytes of JSON are measured exactly', async (t) => {
   )
 })
 
-test('no message is longer than 16 KiB, however much there is to say and in whatever script', async (t) => {
+test('no message exceeds 16 KiB, regardless of the number of members and the characters in their names', async (t) => {
   const fit = anyMember.filter((member) => parsePeerMessage(gossipFrom(member)) !== undefined)
   const roster = fc.tuple(fit, fc.array(fit, { minLength: 60, maxLength: 150 }))
   const property = fc.property(roster, fc.nat({ max: 200 }), ([self, members], leads) => {
@@ -135,7 +135,7 @@ test('no message is longer than 16 KiB, however much there is to say and in what
   holds(t, 'gossip and pages', property, 40)
 })
 
-test('the pages of a view hold every record, in order and once', async (t) => {
+test('the pages of a push/pull contain every record exactly once, in order', async (t) => {
   const core = new MembershipCore({
     self: memberOf('node-500'),
     fleet: { name: 'test', copies: 2 },
@@ -155,7 +155,7 @@ test('the pages of a view hold every record, in order and once', async (t) => {
   t.ok(pages > 1 && pages < 10, `${pages} pages for ${read.length} records`)
 })
 
-test('news come before heartbeats, those sent least before others, and each only as often as its budget says', async (t) => {
+test('broadcasts with the fewest transmissions go first, and each stops at the retransmit limit', async (t) => {
   const core = new MembershipCore({
     self: memberOf('node-0'),
     fleet: { name: 'test', copies: 2 },
@@ -172,7 +172,7 @@ test('news come before heartbeats, those sent least before others, and each only
   let sent = 2
   while (names().includes('node-1')) sent++
   t.equal(sent, 9, '3 × ceil(log2(4 + 1)) times')
-  t.equal(core.broadcasts.size, 0, 'the message without node-1 was the ninth with node-2')
+  t.equal(core.broadcasts.size, 0, 'the first message without node-1 was the ninth transmission of node-2')
 })
 
 function sortKeys(_key: string, value: unknown): unknown {
