@@ -151,7 +151,7 @@ testEachTransport(
     fleet.node('node-2').aliveNames = ['node-1']
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls })
     const tookMs = stopwatch(t)
-    await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /before that/ })
+    await t.rejects(cache.get('a', { timeoutMs: 1000 }), { code: 'RINGHOLD_TIMEOUT', message: /previous error/ })
     t.ok(tookMs() < 1200)
     const requests = fleet.requests('GET', '/v1/caches') + fleet.requests('GET', '/v1/topology')
     t.ok(requests < 60, `${requests} requests`)
