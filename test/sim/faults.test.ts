@@ -2,12 +2,12 @@ import { test } from 'tap'
 import { urlOf } from './fleet.ts'
 import { allSee, describe, five, runningFleet, underSeeds } from './scenario.ts'
 
-/** What the slowest of all runs took, for the line that a test prints. */
+/** Formats the longest of the measured times for a test's output. */
 function slowest(times: readonly number[]): string {
   return `slowest of ${times.length}: ${Math.round(Math.max(...times))} ms`
 }
 
-test('a crash is seen by all within 2.5 s, whatever the size of a small fleet', async (t) => {
+test('all nodes detect a crash within 2.5 s, in fleets of two to five nodes', async (t) => {
   const times: number[] = []
   underSeeds(t, 15, (seed, say) => {
     const names = five.slice(0, 2 + (seed % 4))
@@ -22,7 +22,7 @@ test('a crash is seen by all within 2.5 s, whatever the size of a small fleet', 
   t.pass(slowest(times))
 })
 
-test('two crashes at once are seen by all within 2.5 s', async (t) => {
+test('all nodes detect two simultaneous crashes within 2.5 s', async (t) => {
   const times: number[] = []
   underSeeds(t, 10, (seed, say) => {
     const fleet = runningFleet(five, { seed })
@@ -36,7 +36,7 @@ test('two crashes at once are seen by all within 2.5 s', async (t) => {
   t.pass(slowest(times))
 })
 
-test('a broken connection leads to a probe at once: the crash is known within 50 ms', async (t) => {
+test('a broken connection triggers an immediate probe, so a crash is detected within 50 ms', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     fleet.process('node-2').kill()
@@ -47,7 +47,7 @@ test('a broken connection leads to a probe at once: the crash is known within 50
   t.pass()
 })
 
-test('a frozen or unplugged node is dead for all within 7 s, and never before the fence of the frozen one is down', async (t) => {
+test('a frozen or unreachable node is declared dead everywhere within 7 s, but never before it is fenced', async (t) => {
   const times: number[] = []
   underSeeds(t, 15, (seed, say) => {
     const names = five.slice(0, 2 + (seed % 4))
@@ -67,7 +67,7 @@ test('a frozen or unplugged node is dead for all within 7 s, and never before th
   t.pass(slowest(times))
 })
 
-test('a node that was declared dead while it was frozen serves nothing until a peer replied, and hears of its death before', async (t) => {
+test('a node that was declared dead while frozen learns of that before it serves again', async (t) => {
   underSeeds(t, 20, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const victim = fleet.process('node-2')
@@ -78,21 +78,22 @@ test('a node that was declared dead while it was frozen serves nothing until a p
     if (victim.membership.answers(fleet.now) !== 'fenced') t.fail(say('fenced even before its first callback'))
     victim.thaw(seed % 2 ? fleet.random() : 1)
     if (victim.membership.answers(fleet.now) !== 'fenced')
-      t.fail(say('what arrived while it was frozen lifts no fence'))
+      t.fail(say('messages that arrived during the freeze do not open the fence'))
     const servesMs = fleet.msUntil(() => victim.membership.answers(fleet.now) === 'yes', 5_000)
     if (servesMs === undefined) t.fail(say('serves again'), { views: describe(fleet.processes) })
     const [heardAt] = victim.happened('declared-dead')
-    if (heardAt === undefined || heardAt < wokenAt) t.fail(say('it hears of its death before it serves again'))
-    if (!victim.happened('woke').some((at) => at >= wokenAt)) t.fail(say('it knows that it stood still'))
+    if (heardAt === undefined || heardAt < wokenAt)
+      t.fail(say('the node learns that it was declared dead before it serves again'))
+    if (!victim.happened('woke').some((at) => at >= wokenAt)) t.fail(say('the node detects that it was paused'))
     if (victim.happened('drop-entries').length > 0) t.fail(say('its entries are kept'))
     if (fleet.msUntil(() => fleet.agreed(five), 2_000) === undefined) {
-      t.fail(say('it is alive for all again'), { views: describe(fleet.processes) })
+      t.fail(say('all nodes see it as alive again'), { views: describe(fleet.processes) })
     }
   })
   t.pass()
 })
 
-test('a short freeze costs neither entries nor membership', async (t) => {
+test('a briefly frozen node stays a member and is never declared dead', async (t) => {
   underSeeds(t, 8, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const victim = fleet.process('node-2')
@@ -101,13 +102,13 @@ test('a short freeze costs neither entries nor membership', async (t) => {
     victim.thaw()
     fleet.run(10_000)
     if (!fleet.agreed(five) || fleet.wrongVerdicts.length)
-      t.fail(say('nothing came of it'), { wrong: fleet.wrongVerdicts })
-    if (victim.happened('declared-dead').length) t.fail(say('nobody held it dead'))
+      t.fail(say('the fleet is unaffected'), { wrong: fleet.wrongVerdicts })
+    if (victim.happened('declared-dead').length) t.fail(say('the node was not declared dead'))
   })
   t.pass()
 })
 
-test('a planned leave is known to all within 0.5 s and never taken for a crash', async (t) => {
+test('all nodes learn of a graceful leave within 0.5 s, and never mistake it for a crash', async (t) => {
   const times: number[] = []
   underSeeds(t, 10, (seed, say) => {
     const fleet = runningFleet(five, { seed })
@@ -117,7 +118,7 @@ test('a planned leave is known to all within 0.5 s and never taken for a crash',
     times.push(ms)
     if (ms > 500) t.fail(say(`known after ${ms} ms`), { views: describe(fleet.processes) })
     fleet.run(fleet.random() * 2_000)
-    // Every other one dies before it can say farewell: it has left all the same.
+    // In half of the runs the node crashes before it announces that it has left. Its status must still become 'left'.
     if (seed % 2) leaver.perform(leaver.membership.departed(fleet.now))
     leaver.kill()
     const seen = new Set<string | undefined>()
@@ -131,7 +132,7 @@ test('a planned leave is known to all within 0.5 s and never taken for a crash',
   t.pass(slowest(times))
 })
 
-test('a process that is replaced at once under its name and address is alive for all again within 1 s', async (t) => {
+test('a process that restarts with the same name and address is seen as alive by all nodes within 1 s', async (t) => {
   const times: number[] = []
   underSeeds(t, 10, (seed, say) => {
     const fleet = runningFleet(five, { seed })
@@ -145,13 +146,13 @@ test('a process that is replaced at once under its name and address is alive for
     times.push(ms)
     if (ms > 1_000) t.fail(say(`alive after ${ms} ms`), { views: describe(fleet.processes) })
     fleet.run(5_000)
-    if (!settled()) t.fail(say('it stays so'), { views: describe(fleet.processes) })
-    if (next.happened('declared-dead').length) t.fail(say('a new process was never dead'))
+    if (!settled()) t.fail(say('the fleet stays converged'), { views: describe(fleet.processes) })
+    if (next.happened('declared-dead').length) t.fail(say('the new process does not consider itself declared dead'))
   })
   t.pass(slowest(times))
 })
 
-test('a process that crashes and comes back again and again ends alive, and drags nobody else down', async (t) => {
+test('a node in a crash loop ends up alive, and no healthy node is declared dead', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     for (let round = 0; round < 8; round++) {
@@ -167,16 +168,16 @@ test('a process that crashes and comes back again and again ends alive, and drag
   t.pass()
 })
 
-test('starved nodes neither declare others dead nor are declared so', async (t) => {
+test('nodes that are starved of CPU neither declare others dead nor are declared dead', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const until = fleet.now + 60_000
-    // One of five, or all of them, get the CPU for a part of the time only.
+    // Depending on the random seed, either one node or all five are starved of CPU.
     const starved = seed % 2 ? fleet.up : fleet.up.slice(0, 1)
     for (const process of starved)
       fleet.starve(process, { pauseMs: [100, seed % 3 ? 900 : 2_400], runMs: [20, 300], until })
     fleet.run(70_000)
-    if (fleet.wrongVerdicts.length) t.fail(say('no verdict'), { wrong: fleet.wrongVerdicts.slice(0, 5) })
+    if (fleet.wrongVerdicts.length) t.fail(say('no node is declared dead'), { wrong: fleet.wrongVerdicts.slice(0, 5) })
     if (!fleet.agreed(five)) t.fail(say('all agree afterwards'), { views: describe(fleet.processes) })
   })
   t.pass()

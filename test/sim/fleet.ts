@@ -1,10 +1,11 @@
 /**
- * A whole fleet in one process and in virtual time: the same Membership class as in production, a network that delays,
- * loses, refuses and cuts, and processes that crash, freeze and come back. Everything follows from one seed.
+ * A deterministic simulation of a whole fleet, in one process and in virtual time. It runs the production `Membership`
+ * class over a network that delays, drops and refuses messages and can be partitioned. Processes can crash, freeze and
+ * restart. One random seed determines the whole run.
  *
- *   Membership ──exchange──► network: latency, loss, cuts ──► receive ──answer──► network ──► settled
- *       ▲                         │ process down: refused                                        │
- *       └── tick every 100 ms     └ host down, cut or lost: nothing, aborted at 4 × the deadline ◄┘
+ *    Membership ──exchange──► network ──► receive ──answer──► network ──► completeExchange
+ *        ▲                       │ process down: connection refused
+ *        └── tick every 100 ms   └ host down, partition or loss: no reply, aborted at 4 × the deadline
  */
 
 import type { ExchangeResult, MembershipEffect, PeerMessage } from '#node/membership/membership.js'
@@ -17,22 +18,27 @@ export type Range = readonly [min: number, max: number]
 
 export interface FleetOptions {
   readonly seed: number
-  /** One way, in milliseconds, drawn evenly. Default: 0.5 to 3. */
+  /** The range of one-way latencies in milliseconds, sampled uniformly. Default: 0.5 to 3. */
   readonly latencyMs?: Range
-  /** Share of messages lost, each way. Default: 0. */
+  /** The fraction of messages that are lost, in each direction. Default: 0. */
   readonly loss?: number
-  /** Whether messages travel as JSON through parsePeerMessage. Default: true; large fleets share the records instead. */
+  /**
+   * Whether messages are serialized to JSON and validated with `parsePeerMessage`. Default: true. Large fleets turn
+   * this off and share the record objects.
+   */
   readonly wire?: boolean
   readonly settings?: MembershipOptions['settings']
 }
 
-/** down: the process ended, its port refuses. silent: the host is gone. frozen: nothing runs, what arrives waits. */
+/**
+ * The state of a simulated process. 'down': it has exited, and its port refuses connections. 'silent': its host is
+ * unreachable. 'frozen': it does not run, and incoming messages queue up.
+ */
 export type Condition = 'up' | 'down' | 'silent' | 'frozen'
 
 /**
- * What of a suspended machine shows that it stood still, besides its peers: the time since it started, as on a laptop that
- * slept; the wall clock, as in a virtual machine that was paused; or nothing, where nobody corrected that. Its monotonic
- * clock never does.
+ * Which clock reveals that a machine was suspended: the system uptime (a laptop that slept), the wall clock (a paused
+ * VM), or none (a paused VM whose clock was not corrected). The monotonic clock never reveals it.
  */
 export type Witness = 'uptime' | 'wall clock' | 'nothing'
 
@@ -46,20 +52,25 @@ const tickIntervalMs = 100
 export class SimFleet {
   readonly schedule = new Schedule()
   readonly random: () => number
-  /** Every process that ever ran, in the order of their starts. */
+  /** All processes that were ever created, in order of creation. */
   readonly processes: SimProcess[] = []
   readonly byUrl = new Map<string, SimProcess>()
   readonly wire: boolean
   loss: number
-  /** Addresses between which nothing passes, as `from>to`. */
+  /** The blocked network links, each as a `from>to` pair of URLs. */
   readonly cuts = new Set<string>()
-  /** What names stand for: the hosts of processes, and none when there is no such name, undefined when nobody can tell. Any other name is that of one host. */
+  /**
+   * The simulated DNS records. Each name maps to its hosts, to an empty list if it does not exist, or to undefined if
+   * the lookup fails. An unlisted name resolves to itself.
+   */
   readonly names = new Map<string, readonly string[] | undefined>()
-  /** Addresses behind which any of several processes answers, as URLs. */
+  /**
+   * Load balancers: each URL maps to the URLs of the processes behind it, one of which is picked at random per request.
+   */
   readonly balancers = new Map<string, readonly string[]>()
-  /** Verdicts against processes that had neither ended nor lost their host, as sentences. */
+  /** Descriptions of false positives, in which a running or frozen process was declared dead. */
   readonly wrongVerdicts: string[] = []
-  /** Called when the view of a process has changed. */
+  /** Called when the member list of a process has changed. */
   onView: (process: SimProcess) => void = (process) => this.#lookForWrongVerdicts(process)
   readonly #options: FleetOptions
 
@@ -78,7 +89,7 @@ export class SimFleet {
     return this.processes.filter(({ condition }) => condition === 'up')
   }
 
-  /** start runs a process, at the address of its name unless another is given. */
+  /** Creates and starts a process. Its URL is derived from its name unless `url` is given. */
   start(
     name: string,
     options: { seeds?: readonly string[]; url?: string; fleet?: string; copies?: number } = {},
@@ -89,7 +100,7 @@ export class SimFleet {
     return process
   }
 
-  /** create makes a process without starting it. */
+  /** Creates a process without starting it. */
   create(
     name: string,
     { seeds = [], url = urlOf(name), fleet = 'sim', copies = 2 }: Parameters<SimFleet['start']>[1] = {},
@@ -114,10 +125,10 @@ export class SimFleet {
     return process
   }
 
-  /** process returns the latest one of that name. */
+  /** Returns the most recently created process with the given name. */
   process(name: string): SimProcess {
     const found = this.processes.findLast((process) => process.name === name)
-    if (!found) throw new Error(`no process was called ${name}`)
+    if (!found) throw new Error(`there is no process named ${name}`)
     return found
   }
 
@@ -125,13 +136,16 @@ export class SimFleet {
     this.schedule.runUntil(this.now + ms)
   }
 
-  /** msUntil runs until the condition holds and returns how long that took; undefined when it never did within the limit. */
+  /**
+   * Runs the simulation until the condition holds, and returns the elapsed virtual time. Returns undefined if `limitMs`
+   * passes first.
+   */
   msUntil(holds: () => boolean, limitMs: number): number | undefined {
     const start = this.now
     return this.schedule.runUntil(start + limitMs, holds) ? this.now - start : undefined
   }
 
-  /** record runs for a while and returns all requests that reached a process meanwhile. */
+  /** Runs the simulation for `ms`, and returns all requests that the process received in that time. */
   record(process: SimProcess, ms: number): PeerMessage[] {
     const received: PeerMessage[] = []
     process.onRequest = (message) => received.push(message)
@@ -140,7 +154,7 @@ export class SimFleet {
     return received
   }
 
-  /** cut stops everything between the addresses of two groups of names, one way or both. */
+  /** Partitions the network between two groups of nodes, in one direction or both. */
   cut(from: readonly string[], to: readonly string[], ways: 'one way' | 'both ways' = 'both ways'): void {
     for (const a of from) {
       for (const b of to) {
@@ -154,7 +168,7 @@ export class SimFleet {
     this.cuts.clear()
   }
 
-  /** starve makes a process stand still again and again, as if others took its CPU, until the time given. */
+  /** Simulates CPU starvation by repeatedly freezing and thawing a process until the given time. */
   starve(process: SimProcess, { pauseMs, runMs, until }: { pauseMs: Range; runMs: Range; until: number }): void {
     if (this.now >= until) return
     process.freeze()
@@ -164,7 +178,9 @@ export class SimFleet {
     })
   }
 
-  /** agreed tells whether all processes that are up hold exactly these members alive, and nobody else on the ring. */
+  /**
+   * Returns true if every process in `among` sees exactly the named members as alive, and none as suspect or joining.
+   */
   agreed(names: readonly string[], among = this.up): boolean {
     return among.every(({ membership: { view } }) => {
       let alive = 0
@@ -198,7 +214,7 @@ export class SimFleet {
       if (status !== 'dead') continue
       const accused = this.processes.find((process) => process.instance === instance)
       if (accused?.condition === 'up' || accused?.condition === 'frozen') {
-        this.wrongVerdicts.push(`${observer.name} holds ${name} dead at ${Math.round(this.now)} ms`)
+        this.wrongVerdicts.push(`${observer.name} has ${name} marked dead at ${Math.round(this.now)} ms`)
       }
     }
   }
@@ -212,7 +228,7 @@ export class SimProcess {
   readonly clock: NodeClock
   condition: Condition = 'up'
   onRequest: ((message: PeerMessage) => void) | undefined
-  /** Effects of interest, with their times; exchanges and answers are left out. */
+  /** The effects that the process emitted, with their times. Network effects and log lines are left out. */
   readonly happenings: Happening[] = []
   bytesSent = 0
   messagesSent = 0
@@ -224,7 +240,7 @@ export class SimProcess {
   readonly #answers = new Map<number, (message: PeerMessage) => void>()
   #lastRequest = 0
   #suspended: { readonly at: number; readonly witness: Witness } | undefined
-  /** By how much its clocks are behind the time of the fleet. */
+  /** How far each clock of this process lags behind the simulation's time. */
   readonly #behind = { monotonicMs: 0, uptimeMs: 0, wallMs: 0 }
 
   constructor(fleet: SimFleet, self: { name: string; url: string; instance: string; membership: Membership }) {
@@ -240,17 +256,17 @@ export class SimProcess {
     })
   }
 
-  /** Whether it serves commands at this moment. */
+  /** Whether the process would serve commands right now. */
   get answers(): ReturnType<Membership['answers']> {
     return this.membership.answers(this.clock.now() + this.clock.suspectedPauseMs)
   }
 
-  /** happened returns the times at which an effect of that type came. */
+  /** Returns the times at which the process emitted an effect of the given type. */
   happened(type: MembershipEffect['type']): number[] {
     return this.happenings.filter(({ effect }) => effect.type === type).map(({ at }) => at)
   }
 
-  /** logged returns the fields of what it said in its log at that level. */
+  /** Returns the fields of each line that the process logged at the given level. */
   logged(level: 'debug' | 'info' | 'warn'): Record<string, unknown>[] {
     return this.#logged.filter((line) => line.level === level).map(({ fields }) => fields)
   }
@@ -268,8 +284,8 @@ export class SimProcess {
   }
 
   /**
-   * thaw lets it run on. The late timer comes before or after what waits in the sockets, as in Node.js. Of that only the
-   * first `share` is still there; the rest had been given up by its senders.
+   * Resumes a frozen process. As in Node.js, the overdue timer may fire before or after the queued socket events. Only
+   * the first `share` of those events is delivered, as if the senders had given up on the rest.
    */
   thaw(share = 1): void {
     if (this.condition !== 'frozen') return
@@ -283,7 +299,7 @@ export class SimProcess {
     if (!timerFirst) lateTick?.()
   }
 
-  /** suspend stops its machine, clocks included. */
+  /** Suspends the machine of this process, which also stops its clocks. */
   suspend(witness: Witness): void {
     this.freeze()
     this.#suspended = { at: this.#fleet.now, witness }
@@ -300,7 +316,7 @@ export class SimProcess {
     this.thaw()
   }
 
-  /** setClock sets its wall clock forward, or back. */
+  /** Moves the wall clock of this process forward, or backward if `byMs` is negative. */
   setClock(byMs: number): void {
     this.#behind.wallMs -= byMs
   }
@@ -328,7 +344,7 @@ export class SimProcess {
     return now
   }
 
-  /** perform is the shell. */
+  /** Performs membership effects on the simulated network, as `Gossiper` does on the real one. */
   perform(effects: readonly MembershipEffect[]): void {
     for (const effect of effects) {
       if (effect.type === 'exchange') this.#exchange(effect)
@@ -386,7 +402,7 @@ export class SimProcess {
     })
   }
 
-  /** Counts the bytes of a message, and returns what the other end reads. */
+  /** Counts the bytes of an outgoing message, and returns the message as the receiver would parse it. */
   #send(message: PeerMessage): PeerMessage {
     const json = JSON.stringify(message)
     const bytes = Buffer.byteLength(json)
@@ -396,7 +412,7 @@ export class SimProcess {
     if (bytes > messageBytesMax) throw new Error(`a message of ${bytes} bytes: ${json.slice(0, 200)}`)
     if (!this.#fleet.wire) return message
     const read = parsePeerMessage(JSON.parse(json))
-    if (!read) throw new Error(`a peer would not read ${json.slice(0, 500)}`)
+    if (!read) throw new Error(`a peer would reject this message: ${json.slice(0, 500)}`)
     return read
   }
 
@@ -406,7 +422,7 @@ export class SimProcess {
   }
 }
 
-/** urlOf is the address at which a process of that name listens unless it is started elsewhere. */
+/** Returns the default peer URL of the process with the given name. */
 export function urlOf(name: string): string {
   return `http://${name}:7101`
 }

@@ -8,13 +8,13 @@ function stopOf(process: SimProcess): { code: string; message: string } | undefi
   return undefined
 }
 
-test('five nodes started in any order, at any times, with any seeds that connect them, become one fleet', async (t) => {
+test('five nodes form one fleet, whatever their start order and timing, if their seeds connect them', async (t) => {
   const times: number[] = []
   underSeeds(t, 25, (seed, say) => {
     const fleet = new SimFleet({ seed })
     const order = [...five].sort(() => fleet.random() - 0.5)
     const spreadMs = [0, 50, 2_000][seed % 3] ?? 0
-    // A full list for all; or the first two; or only the neighbour before, in a circle.
+    // Each node's seeds are the first two nodes, its predecessor in a circle, or all five nodes, depending on the run.
     const seedsOf = (name: string): string[] => {
       if (seed % 4 === 0) return five.slice(0, 2).map(urlOf)
       if (seed % 4 === 1) return [urlOf(five[(five.indexOf(name as 'node-1') + 4) % 5] ?? '')]
@@ -29,14 +29,15 @@ test('five nodes started in any order, at any times, with any seeds that connect
     times.push((ms ?? 15_000) - spreadMs)
     if (ms === undefined) t.fail(say('one fleet'), { views: describe(fleet.processes) })
     fleet.run(5_000)
-    if (!fleet.agreed(five) || fleet.wrongVerdicts.length) t.fail(say('it stays one'), { wrong: fleet.wrongVerdicts })
+    if (!fleet.agreed(five) || fleet.wrongVerdicts.length)
+      t.fail(say('the fleet stays converged'), { wrong: fleet.wrongVerdicts })
     const joins = fleet.processes.map((process) => process.happened('joined').length)
     if (joins.some((count) => count !== 1)) t.fail(say('each joins once'))
   })
   t.pass(`slowest: ${Math.round(Math.max(...times))} ms after the last start`)
 })
 
-test('a sixth node is alive for all within 1 s, by any one seed, even when the other seeds are down', async (t) => {
+test('a sixth node joins within 1 s through any single seed, even if its other seeds are down', async (t) => {
   const times: number[] = []
   underSeeds(t, 10, (seed, say) => {
     const fleet = runningFleet(five, { seed })
@@ -48,13 +49,13 @@ test('a sixth node is alive for all within 1 s, by any one seed, even when the o
   t.pass(`slowest of ${times.length}: ${Math.round(Math.max(...times))} ms`)
 })
 
-test('fleets that started apart merge as soon as one has a seed in the other', async (t) => {
+test('separately started fleets merge as soon as a node can reach a seed in the other fleet', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const fleet = new SimFleet({ seed })
     fleet.start('node-1')
     fleet.start('node-2', { seeds: [urlOf('node-1')] })
     fleet.start('node-4')
-    // node-3 finds node-4 first; node-1 can be reached only later.
+    // The partition makes node-3 join node-4 first. It can reach node-1 only after the partition heals.
     fleet.cut(['node-1', 'node-2'], ['node-3', 'node-4'])
     fleet.start('node-3', { seeds: ['node-4', 'node-1'].map(urlOf) })
     fleet.run(20_000)
@@ -65,21 +66,22 @@ test('fleets that started apart merge as soon as one has a seed in the other', a
   t.pass()
 })
 
-test('nodes that join at once do not found a fleet of their own beside the one that runs', async (t) => {
+test('nodes that join simultaneously do not form a separate fleet next to the running one', async (t) => {
   underSeeds(t, 25, (seed, say) => {
     const fleet = runningFleet(['node-1'], { seed })
     let joining = five.slice(1).map((name) => fleet.start(name, { seeds: five.map(urlOf) }))
     while (joining.length > 0) {
       const joined = () => joining.filter(({ membership }) => membership.self.status === 'alive')
       if (fleet.msUntil(() => joined().length > 0, 5_000) === undefined) return t.fail(say('all join'))
-      if (joined().some((node) => node.status('node-1') !== 'alive')) t.fail(say('they know of it when they join'))
+      if (joined().some((node) => node.status('node-1') !== 'alive'))
+        t.fail(say('each node knows the running member when it joins'))
       joining = joining.filter(({ membership }) => membership.self.status === 'joining')
     }
   })
   t.pass()
 })
 
-test('nodes that join at once are a fleet though a seed is silent', async (t) => {
+test('nodes that join simultaneously form a fleet even if one seed does not respond', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const fleet = new SimFleet({ seed })
     fleet.start('node-5').loseHost()
@@ -91,7 +93,7 @@ test('nodes that join at once are a fleet though a seed is silent', async (t) =>
   t.pass()
 })
 
-test('a node without seeds, or with itself as its only one, is a fleet of its own at once', async (t) => {
+test('a node without seeds, or with only itself as a seed, immediately forms a fleet by itself', async (t) => {
   const fleet = new SimFleet({ seed: 1 })
   const alone = fleet.start('node-1')
   t.equal(alone.membership.answers(0), 'yes')
@@ -103,17 +105,25 @@ test('a node without seeds, or with itself as its only one, is a fleet of its ow
   alias.tickLater(10)
   t.equal(alias.membership.answers(0), 'joining')
   fleet.run(defaultSettings.aloneAfterMs + 100)
-  t.equal(alias.membership.answers(fleet.now), 'yes', 'its own address under another name is no one to join')
+  t.equal(
+    alias.membership.answers(fleet.now),
+    'yes',
+    'a seed that is an alias of its own address is not treated as a peer',
+  )
   t.equal(alias.membership.view.size, 1)
 })
 
-test('a node that no seed answers starts the fleet alone, says so for as long as it is, and goes on looking', async (t) => {
+test('a node whose seeds do not respond starts alone, warns periodically and keeps retrying them', async (t) => {
   const fleet = new SimFleet({ seed: 1 })
   const refused = fleet.start('node-1', { seeds: ['http://a:1', urlOf('node-2')] })
   fleet.start('node-8').loseHost()
   const silent = fleet.start('node-3', { seeds: [urlOf('node-8')] })
   fleet.run(14_900)
-  t.equal(refused.membership.answers(fleet.now), 'joining', 'somebody may still start there')
+  t.equal(
+    refused.membership.answers(fleet.now),
+    'joining',
+    'the node waits for the join timeout, since a seed may still start',
+  )
   fleet.run(300)
   for (const process of [refused, silent]) t.equal(process.membership.answers(fleet.now), 'yes')
   fleet.run(120_000)
@@ -125,7 +135,7 @@ test('a node that no seed answers starts the fleet alone, says so for as long as
   t.equal(refused.logged('warn').length, 3)
 })
 
-test('a joining node that a seed of another fleet answers stops at once, and neither fleet has heard of the other', async (t) => {
+test('a joining node stops if its seed belongs to another fleet, and neither member list changes', async (t) => {
   for (const other of [{ fleet: 'other' }, { copies: 3 }]) {
     const fleet = runningFleet(['node-1', 'node-2'], { seed: 1 })
     const stranger = fleet.start('node-3', { ...other, seeds: [urlOf('node-1')] })
@@ -136,7 +146,7 @@ test('a joining node that a seed of another fleet answers stops at once, and nei
   }
 })
 
-test('a process of another fleet at the address of a member counts as the end of that member', async (t) => {
+test('a member is declared dead if a process of another fleet replies at its address', async (t) => {
   const fleet = runningFleet(five, { seed: 1 })
   fleet.process('node-2').kill()
   fleet.start('node-9', { fleet: 'other', url: urlOf('node-2') })
@@ -145,7 +155,7 @@ test('a process of another fleet at the address of a member counts as the end of
   t.equal(fleet.process('node-1').membership.view.has('node-9'), false)
 })
 
-test('of two processes of one name exactly one stops, and the fleet keeps the other', async (t) => {
+test('if two processes have the same name, exactly one stops and the fleet keeps the other', async (t) => {
   underSeeds(t, 25, (seed, say) => {
     const fleet = new SimFleet({ seed })
     const others = five.slice(1)
@@ -153,7 +163,7 @@ test('of two processes of one name exactly one stops, and the fleet keeps the ot
     fleet.run(2_000)
     const seeds = (): string[] => [urlOf(others[Math.floor(fleet.random() * 4)] ?? 'node-2')]
     const first = fleet.start('node-1', { seeds: seeds() })
-    // At once, a little later, or long after; two that start at once may also be cut off from each other's seeds.
+    // The second process starts immediately, shortly afterwards or much later, depending on the run.
     fleet.run([0, 5, 400, 10_000][seed % 4] ?? 0)
     const second = fleet.start('node-1', { seeds: seeds(), url: 'http://elsewhere:7101' })
     const stopped = (): SimProcess[] => [first, second].filter((process) => stopOf(process))
@@ -163,13 +173,13 @@ test('of two processes of one name exactly one stops, and the fleet keeps the ot
     fleet.run(10_000)
     if (stopped().length !== 1) t.fail(say('only one stops'))
     if (stopOf(stopped()[0] ?? first)?.code !== 'RINGHOLD_NAME_TAKEN') t.fail(say('with the right code'))
-    if (seed % 4 >= 2 && stopped()[0] !== second) t.fail(say('the one that ran already stays'))
+    if (seed % 4 >= 2 && stopped()[0] !== second) t.fail(say('the process that was already running keeps the name'))
     if (!fleet.agreed(five)) t.fail(say('the other is alive for all'), { views: describe(fleet.processes) })
   })
   t.pass()
 })
 
-test('two processes of one name that meet after a split: exactly one stops', async (t) => {
+test('if two processes with the same name meet after a partition, exactly one stops', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     fleet.cut(['node-1', 'node-2'], five.slice(2))
@@ -191,7 +201,7 @@ test('two processes of one name that meet after a split: exactly one stops', asy
   t.pass()
 })
 
-test('a container that comes back under another address takes its name over from its own past', async (t) => {
+test('a container that restarts at a new address takes over its previous name', async (t) => {
   underSeeds(t, 8, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const old = fleet.process('node-2')
@@ -204,19 +214,19 @@ test('a container that comes back under another address takes its name over from
     if (ms === undefined) t.fail(say('alive for all'), { views: describe(fleet.processes) })
     fleet.run(15_000)
     if (!fleet.agreed(five) || !fleet.up.every(isKnown))
-      t.fail(say('it stays so'), { views: describe(fleet.processes) })
+      t.fail(say('the fleet stays converged'), { views: describe(fleet.processes) })
   })
   t.pass()
 })
 
-test('what a node forgets after the time of remembering does not come back from others', async (t) => {
+test('a dead member that was removed after rememberMs is not reintroduced by other nodes', async (t) => {
   const fleet = runningFleet(five, { seed: 1, settings: { rememberMs: 60_000 } })
   fleet.process('node-2').kill()
   fleet.run(30_000)
   t.equal(fleet.process('node-1').status('node-2'), 'dead')
   fleet.start('node-6', { seeds: [urlOf('node-1')] })
   fleet.run(1_000)
-  t.equal(fleet.process('node-6').status('node-2'), 'dead', 'a newcomer learns of the dead')
+  t.equal(fleet.process('node-6').status('node-2'), 'dead', 'a new node learns of dead members')
   fleet.run(60_000)
   for (const process of fleet.up) t.equal(process.status('node-2'), undefined, `${process.name} has forgotten`)
   fleet.run(120_000)

@@ -9,12 +9,12 @@ function healthyAllAlong(fleet: SimFleet): boolean {
   )
 }
 
-test('one message in ten lost for five minutes: no healthy node is declared dead', async (t) => {
+test('no healthy node is declared dead during five minutes of 10% message loss', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     fleet.loss = 0.1
     fleet.run(300_000)
-    if (!healthyAllAlong(fleet)) t.fail(say('no verdict'), { wrong: fleet.wrongVerdicts })
+    if (!healthyAllAlong(fleet)) t.fail(say('no node is declared dead'), { wrong: fleet.wrongVerdicts })
     fleet.loss = 0
     if (fleet.msUntil(() => fleet.agreed(five), 5_000) === undefined)
       t.fail(say('all agree'), { views: describe(fleet.up) })
@@ -22,28 +22,29 @@ test('one message in ten lost for five minutes: no healthy node is declared dead
   t.pass()
 })
 
-test('a link that is broken one way, or both, between two nodes is nobody’s death', async (t) => {
+test('a broken link between two nodes, in one or both directions, gets no node declared dead', async (t) => {
   underSeeds(t, 8, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     fleet.cut(['node-1'], ['node-2'], seed % 2 ? 'one way' : 'both ways')
     if (seed % 3 === 0) fleet.cut(['node-2', 'node-3'], ['node-4'], 'one way')
     fleet.run(60_000)
-    if (!healthyAllAlong(fleet)) t.fail(say('no verdict'), { wrong: fleet.wrongVerdicts })
-    if (!fleet.agreed(five)) t.fail(say('all are alive for all'), { views: describe(fleet.up) })
+    if (!healthyAllAlong(fleet)) t.fail(say('no node is declared dead'), { wrong: fleet.wrongVerdicts })
+    if (!fleet.agreed(five)) t.fail(say('all nodes see each other as alive'), { views: describe(fleet.up) })
   })
   t.pass()
 })
 
-test('slow links are no failure', async (t) => {
+test('high latency is not mistaken for a failure', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed, latencyMs: [50, 150] })
     fleet.run(60_000)
-    if (!healthyAllAlong(fleet) || !fleet.agreed(five)) t.fail(say('no verdict'), { wrong: fleet.wrongVerdicts })
+    if (!healthyAllAlong(fleet) || !fleet.agreed(five))
+      t.fail(say('no node is declared dead'), { wrong: fleet.wrongVerdicts })
   })
   t.pass()
 })
 
-test('a split of 2 and 3 leaves two fleets, which merge by themselves within 15 s of healing', async (t) => {
+test('a partition into 2 and 3 nodes yields two fleets, which merge within 15 s of healing', async (t) => {
   const [apart, together]: [number[], number[]] = [[], []]
   underSeeds(t, 8, (seed, say) => {
     const fleet = runningFleet(five, { seed })
@@ -54,7 +55,7 @@ test('a split of 2 and 3 leaves two fleets, which merge by themselves within 15 
     fleet.cut(few, many)
     const splitMs = fleet.msUntil(() => fleet.agreed(few, fewProcesses) && fleet.agreed(many, manyProcesses), 60_000)
     apart.push(splitMs ?? 60_000)
-    if (splitMs === undefined) t.fail(say('each side goes on alone'), { views: describe(fleet.up) })
+    if (splitMs === undefined) t.fail(say('each side converges by itself'), { views: describe(fleet.up) })
     fleet.run(fleet.random() * 60_000)
     fleet.heal()
     const healMs = fleet.msUntil(() => fleet.agreed(five), 60_000)
@@ -62,15 +63,16 @@ test('a split of 2 and 3 leaves two fleets, which merge by themselves within 15 
     if (healMs === undefined || healMs > 15_000)
       t.fail(say(`one fleet after ${healMs} ms`), { views: describe(fleet.up) })
     const unaware = fleet.up.filter((process) => process.happened('declared-dead').length === 0)
-    if (unaware.length > 0) t.fail(say('all were dead for someone, and all hear of it'))
-    if (fleet.up.some((process) => process.happened('drop-entries').length > 0)) t.fail(say('nobody drops anything'))
+    if (unaware.length > 0) t.fail(say('every node learns that the other side declared it dead'))
+    if (fleet.up.some((process) => process.happened('drop-entries').length > 0))
+      t.fail(say('no node drops its entries'))
   })
   t.pass(
     `two fleets within ${Math.round(Math.max(...apart))} ms, one again within ${Math.round(Math.max(...together))} ms`,
   )
 })
 
-test('a split heals without any help of the seeds: the dead are called on', async (t) => {
+test('a partition heals without a live seed, because nodes reconnect to dead members', async (t) => {
   underSeeds(t, 5, (seed, say) => {
     const [seeder, ...rest] = five
     const fleet = runningFleet(five, { seed, seeds: [seeder] })
@@ -80,7 +82,7 @@ test('a split heals without any help of the seeds: the dead are called on', asyn
     fleet.run(5_000)
     fleet.cut(rest.slice(0, 2), rest.slice(2))
     fleet.run(60_000)
-    if (fleet.agreed(rest)) t.fail(say('it was split'))
+    if (fleet.agreed(rest)) t.fail(say('the fleet was partitioned'))
     fleet.heal()
     const ms = fleet.msUntil(() => fleet.agreed(rest), 15_000)
     if (ms === undefined) t.fail(say('one fleet'), { views: describe(fleet.up) })
@@ -88,14 +90,14 @@ test('a split heals without any help of the seeds: the dead are called on', asyn
   t.pass()
 })
 
-test('a node that is cut off for long finds back, also when all others have moved to new addresses', async (t) => {
+test('a partitioned node rejoins through a seed after all other nodes restarted, most at new addresses', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const rest = five.slice(1)
     fleet.cut(['node-1'], rest)
     fleet.run(30_000)
     for (const name of rest) fleet.process(name).kill()
-    // node-1 knows only node-1 to node-3 as seeds; the new ones answer under those names at new addresses.
+    // Only node-2 restarts at its old address. It is one of node-1's seeds, so node-1 can find the fleet through it.
     const seeds = ['node-2', 'node-3'].map(urlOf)
     for (const name of rest) {
       const url = name === 'node-2' ? urlOf('node-2') : `http://moved-${name}:7101`
@@ -109,7 +111,7 @@ test('a node that is cut off for long finds back, also when all others have move
   t.pass()
 })
 
-test('old messages, replayed, never bring a dead member back nor change what is known of a live one', async (t) => {
+test('replayed old messages neither revive a dead member nor change the record of a live one', async (t) => {
   underSeeds(t, 4, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const observer = fleet.process('node-1')
@@ -123,7 +125,7 @@ test('old messages, replayed, never bring a dead member back nor change what is 
     const before = JSON.stringify([...observer.membership.view].sort())
     for (const message of old) {
       observer.perform(observer.membership.receive(1e9, message, fleet.now))
-      if (observer.status('node-2') !== 'dead') t.fail(say('the dead stay dead'))
+      if (observer.status('node-2') !== 'dead') t.fail(say('the dead member stays dead'))
     }
     fleet.run(20_000)
     if (JSON.stringify([...observer.membership.view].sort()) !== before)

@@ -1,15 +1,18 @@
-/** Plans of the simulator as tests: see copies/run.ts for their phases, copies/oracle.ts and copies/convergence.ts for the rules. */
+/**
+ * Runs plans of the replication simulator as tests. See copies/run.ts for the phases of a run, and copies/oracle.ts and
+ * copies/convergence.ts for the invariants.
+ */
 import type { Test } from 'tap'
 import { runWorkers } from './copies/worker-pool.ts'
 
 export interface Plans {
-  /** Numbers of seeds, or names of kept plans. */
+  /** The plans to run, each given as a random seed or as the name of a saved plan. */
   readonly seeds: readonly (number | string)[]
-  /** 2: each is run twice, and both runs must be equal event by event. */
+  /** How often each plan runs. With 2, both runs must produce identical events, which checks determinism. */
   readonly times: 1 | 2
 }
 
-/** holdIn fails the test for each plan in which a rule is broken. */
+/** Runs the plans, and fails the test for each one that violates an invariant. */
 export async function holdIn(t: Test, { seeds, times }: Plans): Promise<void> {
   let runs = 0
   await runWorkers({
@@ -24,7 +27,7 @@ export async function holdIn(t: Test, { seeds, times }: Plans): Promise<void> {
   t.equal(runs, seeds.length, `${runs} plans`)
 }
 
-/** seedsFrom numbers so many seeds. */
+/** Returns `count` consecutive random seeds, starting at `first`. */
 export function seedsFrom(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, index) => first + index)
 }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'tap'
 import { clockBugs, plantedBugs } from './copies/planted-bugs.ts'
 
-test('every planted bug has its place: the text that it replaces is there, once', async (t) => {
+test('the code that each planted bug replaces occurs exactly once in its file', async (t) => {
   const folder = new URL('.', import.meta.resolve('#node/index.js'))
   for (const { name, file, find } of [...plantedBugs, ...clockBugs]) {
     const text = readFileSync(new URL(`.${file}`, folder), 'utf8')

@@ -1,4 +1,4 @@
-/** seededRandom returns a generator of numbers in [0, 1) that gives the same ones for the same seed (mulberry32). */
+/** Returns a deterministic generator of random numbers in [0, 1) for the given seed (mulberry32). */
 export function seededRandom(seed: number): () => number {
   let state = seed | 0
   return () => {

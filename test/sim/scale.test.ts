@@ -6,17 +6,17 @@ import { warmFleet } from './warm.ts'
 
 const roundsMax = 15
 const seed = Number(process.env.SIM_SEED ?? 1)
-/** `npm run test:long` has the larger fleets. */
+/** The two fleet sizes to compare. `npm run test:long` uses the larger pair. */
 const [few, many] = process.env.SIM_SEEDS === undefined ? [60, 300] : [100, 1_000]
 
-/** Mean bytes that a node sends in a second, measured over some seconds of rest. */
+/** Runs the fleet for the given time, and returns the mean number of bytes that each node sent per second. */
 function bytesPerSecond(fleet: SimFleet, seconds: number): number {
   const before = sum(fleet.up, ({ bytesSent }) => bytesSent)
   fleet.run(seconds * 1_000)
   return (sum(fleet.up, ({ bytesSent }) => bytesSent) - before) / seconds / fleet.up.length
 }
 
-/** How many rounds of gossip pass until all hold the victim dead. */
+/** Returns how many gossip rounds pass until all running nodes have marked the victim dead. */
 function roundsUntilAllKnow(fleet: SimFleet, victim: SimProcess): number {
   const unaware = new Set(fleet.up)
   fleet.onView = (process) => {
@@ -50,12 +50,15 @@ test(`membership at scale (SIM_SEED=${seed})`, async (t) => {
     t.ok(rounds <= roundsMax, `${members} members: a crash is known to all after ${rounds.toFixed(1)} rounds`)
     unplugged.loseHost()
     const silentRounds = roundsUntilAllKnow(fleet, unplugged)
-    t.ok(silentRounds <= roundsMax, `${members} members: so is a silent one, after ${silentRounds.toFixed(1)} rounds`)
+    t.ok(
+      silentRounds <= roundsMax,
+      `${members} members: an unreachable host is known to all after ${silentRounds.toFixed(1)} rounds`,
+    )
 
     const largest = Math.max(...fleet.processes.map(({ bytesMax }) => bytesMax))
     t.ok(largest <= messageBytesMax, `${members} members: the largest message has ${largest} bytes`)
     const wrong = fleet.processes.filter((process) => process.happened('declared-dead').length > 0)
-    t.same(wrong, [], `${members} members: nobody else was declared dead`)
+    t.same(wrong, [], `${members} members: no other node was declared dead`)
   }
   const growth = (rates.get(many) ?? 0) / (rates.get(few) ?? 0)
   t.ok(growth <= 3, `bytes per node and second at ${many} are ${growth.toFixed(2)} × those at ${few}`)

@@ -1,12 +1,14 @@
-/** Frames for scenarios: fleets of a few nodes that run already, and repetition under many seeds. */
+/**
+ * Helpers for simulated membership scenarios: starting a small fleet, and repeating a scenario with many random seeds.
+ */
 import type { Test } from 'tap'
 import { type FleetOptions, SimFleet, type SimProcess, urlOf } from './fleet.ts'
 
 export const five = ['node-1', 'node-2', 'node-3', 'node-4', 'node-5'] as const
 
 /**
- * underSeeds runs a scenario under so many seeds; SIM_SEEDS multiplies them, SIM_SEED runs one alone. Failures name
- * their seed.
+ * Runs a scenario once for each of `count` random seeds. SIM_SEEDS multiplies the count, and SIM_SEED runs a single
+ * seed. `say` adds the seed to a failure message.
  */
 export function underSeeds(
   t: Test,
@@ -20,7 +22,7 @@ export function underSeeds(
   t.comment(`${last - first + 1} seeds`)
 }
 
-/** runningFleet returns a fleet that has agreed and been at rest for some seconds. */
+/** Returns a simulated fleet that has converged and then run undisturbed for a few seconds. */
 export function runningFleet(
   names: readonly string[],
   { seeds = names.slice(0, 3), ...options }: FleetOptions & { readonly seeds?: readonly string[] },
@@ -34,12 +36,12 @@ export function runningFleet(
   return fleet
 }
 
-/** allSee tells whether all processes that are up hold that member in that status. */
+/** Returns true if all other running processes see the named member in the given status. */
 export function allSee(fleet: SimFleet, name: string, status: string): boolean {
   return fleet.up.every((process) => process.name === name || process.status(name) === status)
 }
 
-/** describe shows what each process holds of all others. */
+/** Formats the member list of each process, for use in failure messages. */
 export function describe(processes: readonly SimProcess[]): string {
   return processes
     .map(({ name, condition, membership: { view } }) => {

@@ -1,4 +1,7 @@
-/** Virtual time: things to do, in the order of their times and, at one time, of their arrival. A binary heap. */
+/**
+ * The event queue for virtual time, implemented as a binary heap. Events run in time order, and events with the same
+ * time run in the order in which they were scheduled.
+ */
 
 interface Event {
   readonly at: number
@@ -7,7 +10,7 @@ interface Event {
 }
 
 export class Schedule {
-  /** Virtual milliseconds. */
+  /** The current virtual time, in milliseconds. */
   now = 0
   readonly #heap: Event[] = []
   #order = 0
@@ -30,7 +33,10 @@ export class Schedule {
     this.at(this.now + ms, run)
   }
 
-  /** runUntil runs what is due up to a time, or until the condition holds after an event; it returns whether it did. */
+  /**
+   * Runs events up to the given time, and stops early if the condition holds after an event. Returns true if it stopped
+   * early.
+   */
   runUntil(time: number, holds?: () => boolean): boolean {
     if (holds?.()) return true
     for (;;) {

@@ -7,12 +7,12 @@ const witnesses: readonly Witness[] = ['uptime', 'wall clock', 'nothing']
 
 const serves = (process: SimProcess) => process.answers === 'yes'
 
-/** The names of those that dropped their entries, each as often as it did. */
+/** Returns the names of the nodes that dropped their entries, sorted, with one element per drop. */
 function dropped(fleet: SimFleet): string[] {
   return fleet.processes.flatMap((process) => process.happened('drop-entries').map(() => process.name)).sort()
 }
 
-test('a machine that was suspended for long drops its entries, before it serves where a clock shows it', async (t) => {
+test('after a long suspend a node drops its entries, and does so before serving if a clock reveals the suspend', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const witness = witnesses[seed % 3] as Witness
     const fleet = runningFleet(five, { seed })
@@ -30,7 +30,7 @@ test('a machine that was suspended for long drops its entries, before it serves 
   t.pass()
 })
 
-test('a machine that was suspended for a moment keeps its entries, and they are older by that', async (t) => {
+test('after a short suspend a node keeps its entries, and its clock catches up on the suspended time', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const witness = witnesses[seed % 2] as Witness
     const fleet = runningFleet(five, { seed })
@@ -41,7 +41,7 @@ test('a machine that was suspended for a moment keeps its entries, and they are 
     victim.suspend(witness)
     fleet.run(ms)
     victim.resume()
-    if (serves(victim)) t.fail(say('it asks first'))
+    if (serves(victim)) t.fail(say('the node waits for a peer before it serves'))
     if (fleet.msUntil(() => serves(victim), 2_000) === undefined) t.fail(say('serves'))
     const lateMs = before - (victim.clock.now() - fleet.now)
     if (Math.abs(lateMs) > 10) t.fail(say(`its clock is late by ${lateMs} ms (${witness})`))
@@ -51,7 +51,7 @@ test('a machine that was suspended for a moment keeps its entries, and they are 
   t.pass()
 })
 
-test('machines that slept together, as five nodes on a laptop do, have missed nothing', async (t) => {
+test('nodes that are suspended together, such as five nodes on one laptop, keep their entries', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const witness = witnesses[seed % 3] as Witness
     const fleet = runningFleet(five, { seed })
@@ -61,12 +61,12 @@ test('machines that slept together, as five nodes on a laptop do, have missed no
     if (fleet.msUntil(() => fleet.up.every(serves), 2_000) === undefined) t.fail(say('all serve'))
     fleet.run(minute)
     if (dropped(fleet).length > 0) t.fail(say(`${dropped(fleet)} drop (${witness})`))
-    if (fleet.wrongVerdicts.length > 0) t.fail(say('nobody is held dead'), { verdicts: fleet.wrongVerdicts })
+    if (fleet.wrongVerdicts.length > 0) t.fail(say('no node is declared dead'), { verdicts: fleet.wrongVerdicts })
   })
   t.pass()
 })
 
-test('a wall clock that is set costs a question, and no entry', async (t) => {
+test('adjusting the wall clock stops serving only until a peer replies, and drops no entries', async (t) => {
   underSeeds(t, 3, (seed, say) => {
     const fleet = runningFleet(five, { seed })
     const set = seed % 2 ? fleet.up : fleet.up.slice(0, 1)
@@ -76,7 +76,7 @@ test('a wall clock that is set costs a question, and no entry', async (t) => {
     fleet.run(minute)
     if (dropped(fleet).length > 0) t.fail(say(`${dropped(fleet)} drop`))
     for (const [index, { clock }] of set.entries()) {
-      if (Math.abs(clock.now() - fleet.now - (before[index] as number)) > 1) t.fail(say('nothing is older by that'))
+      if (Math.abs(clock.now() - fleet.now - (before[index] as number)) > 1) t.fail(say('the node clock does not jump'))
     }
   })
   t.pass()

@@ -1,7 +1,7 @@
 /**
- * A large fleet that runs already. Letting a thousand processes join one by one costs a million records on the wire,
- * and is not what is to be measured: here each one reads the finished view from its seed, page by page, before the
- * network opens.
+ * Builds a large simulated fleet that has already converged. Joining a thousand processes one by one would send a
+ * million records, which is not what the tests measure. Instead, each process pulls the complete member list from a
+ * fake seed before the network starts.
  */
 import type { MembershipEffect } from '#node/membership/membership.js'
 import { type FleetOptions, SimFleet, type SimProcess, urlOf } from './fleet.ts'
@@ -23,7 +23,10 @@ export function warmFleet(count: number, options: FleetOptions): SimFleet {
   return fleet
 }
 
-/** Lets a process join by what a seed would say, and returns the effects that are left for the network. */
+/**
+ * Joins a process to the fleet by faking a seed's push/pull responses. Returns the remaining effects, which the network
+ * has yet to perform.
+ */
 function join(process: SimProcess, records: readonly Member[]): MembershipEffect[] {
   const { membership } = process
   const from = records.find(({ name }) => name !== process.name) as Member
