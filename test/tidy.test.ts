@@ -84,33 +84,33 @@ function foldersOf(files: Graph): Graph {
 }
 
 /** Returns one cycle in the graph as a path, or undefined if there is none. */
-function circleIn(graph: Graph): string[] | undefined {
+function findCycle(graph: Graph): string[] | undefined {
   const done = new Set<string>()
-  const visit = (at: string, way: readonly string[]): string[] | undefined => {
-    if (way.includes(at)) return [...way.slice(way.indexOf(at)), at]
+  const visit = (at: string, path: readonly string[]): string[] | undefined => {
+    if (path.includes(at)) return [...path.slice(path.indexOf(at)), at]
     if (done.has(at)) return undefined
     for (const next of graph.get(at) ?? []) {
-      const circle = visit(next, [...way, at])
-      if (circle) return circle
+      const cycle = visit(next, [...path, at])
+      if (cycle) return cycle
     }
     done.add(at)
     return undefined
   }
   for (const start of graph.keys()) {
-    const circle = visit(start, [])
-    if (circle) return circle
+    const cycle = visit(start, [])
+    if (cycle) return cycle
   }
   return undefined
 }
 
 /** Functions that set V8 flags or give access to Node.js internals. */
-const intoTheEngine = new Set(['setFlagsFromString', 'binding', 'getOwnPropertySymbols'])
+const internalApis = new Set(['setFlagsFromString', 'binding', 'getOwnPropertySymbols'])
 
 /** Returns one message for each use of V8 flags or undocumented Node.js internals in a source file. */
-function engineUses(source: ts.SourceFile): string[] {
+function internalApiUses(source: ts.SourceFile): string[] {
   const found = new Set<string>()
   const visit = (node: ts.Node): void => {
-    if (ts.isIdentifier(node) && intoTheEngine.has(node.text)) found.add(`${source.fileName} uses ${node.text}`)
+    if (ts.isIdentifier(node) && internalApis.has(node.text)) found.add(`${source.fileName} uses ${node.text}`)
     ts.forEachChild(node, visit)
   }
   visit(source)
@@ -122,10 +122,10 @@ for (const place of packages) {
     const sources = sourcesOf(place)
     t.ok(sources.length > 0, 'the sources were found')
     const files = importsOf(sources)
-    t.equal(circleIn(files), undefined, 'no cycle between files')
-    if (layered.has(place)) t.equal(circleIn(foldersOf(files)), undefined, 'no cycle between folders')
+    t.equal(findCycle(files), undefined, 'no cycle between files')
+    if (layered.has(place)) t.equal(findCycle(foldersOf(files)), undefined, 'no cycle between folders')
     const others = sources.filter(({ fileName }) => !fileName.includes('/tuning/'))
-    t.strictSame(others.flatMap(engineUses), [])
+    t.strictSame(others.flatMap(internalApiUses), [])
   })
 }
 
@@ -142,16 +142,16 @@ test('the codecs and the transport of the SDK do not import from near-cache, not
 test('the checks detect import cycles and uses of internals', async (t) => {
   const graph = (...files: [path: string, text: string][]) =>
     importsOf(files.map(([path, text]) => sourceOf(path, text)))
-  const circle = graph(['a/x.ts', "import { y } from '../b/y.ts'"], ['b/y.ts', "export { x } from '../a/x.ts'"])
-  t.strictSame(circleIn(circle), ['a/x.ts', 'b/y.ts', 'a/x.ts'])
+  const cycle = graph(['a/x.ts', "import { y } from '../b/y.ts'"], ['b/y.ts', "export { x } from '../a/x.ts'"])
+  t.strictSame(findCycle(cycle), ['a/x.ts', 'b/y.ts', 'a/x.ts'])
   const apart = graph(
     ['a/x.ts', "import { y } from '../b/y.ts'"],
     ['b/y.ts', "import type { X } from '../a/x.ts'\nimport { type Z } from '../a/x.ts'"],
     ['b/z.ts', "import { w } from '../a/w.ts'"],
     ['a/w.ts', ''],
   )
-  t.equal(circleIn(apart), undefined)
-  t.strictSame(circleIn(foldersOf(apart)), ['a', 'b', 'a'])
+  t.equal(findCycle(apart), undefined)
+  t.strictSame(findCycle(foldersOf(apart)), ['a', 'b', 'a'])
 
   const rows: [code: string, name: string | undefined][] = [
     ["setFlagsFromString('--no-maglev')", 'setFlagsFromString'],
@@ -159,5 +159,6 @@ test('the checks detect import cycles and uses of internals', async (t) => {
     ['Object.getOwnPropertySymbols(socket)', 'getOwnPropertySymbols'],
     ['// process.binding', undefined],
   ]
-  for (const [code, name] of rows) t.strictSame(engineUses(sourceOf('a', code)), name ? [`a uses ${name}`] : [], code)
+  for (const [code, name] of rows)
+    t.strictSame(internalApiUses(sourceOf('a', code)), name ? [`a uses ${name}`] : [], code)
 })

@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
 import { patienceMs, until } from '#support/until.js'
 import { noneDiesUnderLoad } from './cpu-load.ts'
-import { described, sighting, within } from './sighting.ts'
+import { described, waitForStatus, within } from './detection.ts'
 
 test('five nodes detect membership changes in time', { timeout: 5 * patienceMs }, async (t) => {
   const fleet = await Fleet.start({ size: 5 })
@@ -17,7 +17,7 @@ test('five nodes detect membership changes in time', { timeout: 5 * patienceMs }
     const joiner = fleet.spawn(5)
     // Start the clock when the new process first answers, so that its start-up time is not counted.
     await until(async () => (await fetch(`${joiner.url}/livez`)).ok, 'the new process answers')
-    const seen = await sighting(fleet.running, joiner.name, ['alive'], performance.now())
+    const seen = await waitForStatus(fleet.running, joiner.name, ['alive'], performance.now())
     t.comment(`join seen by all after ${described(seen)}`)
     t.ok(seen.ms <= within(1_000, seen), described(seen))
   })
@@ -28,13 +28,13 @@ test('five nodes detect membership changes in time', { timeout: 5 * patienceMs }
     const others = fleet.running.filter((node) => node !== victim)
     const since = performance.now()
     victim.signal('SIGSTOP')
-    const seen = await sighting(others, victim.name, ['dead'], since)
+    const seen = await waitForStatus(others, victim.name, ['dead'], since)
     t.comment(`SIGSTOP seen by all others after ${described(seen)}`)
     // A node that is short of CPU stretches its failure detection timeouts, so scale the bound by the same factor.
     t.ok(seen.ms <= within(7_000 * seen.stretch, seen), described(seen))
     const woken = performance.now()
     victim.signal('SIGCONT')
-    const back = await sighting(others, victim.name, ['alive'], woken)
+    const back = await waitForStatus(others, victim.name, ['alive'], woken)
     t.comment(`SIGCONT: alive again in all views after ${described(back)}`)
   })
 
@@ -43,7 +43,7 @@ test('five nodes detect membership changes in time', { timeout: 5 * patienceMs }
     const victim = fleet.node(1)
     const since = performance.now()
     await victim.end('SIGKILL')
-    const seen = await sighting(fleet.running, victim.name, ['dead'], since)
+    const seen = await waitForStatus(fleet.running, victim.name, ['dead'], since)
     t.comment(`SIGKILL seen by all survivors after ${described(seen)}`)
     t.ok(seen.ms <= within(2_500, seen), described(seen))
   })
@@ -54,10 +54,10 @@ test('five nodes detect membership changes in time', { timeout: 5 * patienceMs }
     const others = fleet.running.filter((node) => node !== leaver)
     const since = performance.now()
     const ended = leaver.end('SIGTERM')
-    const seen = await sighting(others, leaver.name, ['leaving', 'left'], since)
+    const seen = await waitForStatus(others, leaver.name, ['leaving', 'left'], since)
     t.comment(`planned leave seen by all others after ${described(seen)}`)
     t.ok(seen.ms <= within(500, seen), described(seen))
     t.equal(await ended, 0)
-    await sighting(others, leaver.name, ['left'], since)
+    await waitForStatus(others, leaver.name, ['left'], since)
   })
 })

@@ -15,14 +15,14 @@ import { type FleetUnderTest, startFleet } from '../cli/ringhold.ts'
 const entries = 5_000
 const keys = Array.from({ length: entries }, (_, at) => `key:${at + 1}`)
 
-interface Holdings {
+interface EntryCounts {
   readonly coordinated: number
   readonly replicas: number
   readonly strays: number
 }
 
 /** Computes from the ring how many keys each node should hold as coordinator and as replica. */
-function holdingsOf(ring: Ring): Map<string, Holdings> {
+function expectedCountsOf(ring: Ring): Map<string, EntryCounts> {
   const counts = new Map(ring.members.map(({ name }) => [name, { coordinated: 0, replicas: 0, strays: 0 }]))
   for (const key of keys) {
     const [coordinator, replica] = ring.owners(ring.token(key)).map((name) => counts.get(name))
@@ -44,7 +44,7 @@ interface Stats {
 async function countsAgree(t: Test, fleet: FleetUnderTest, names: readonly string[]): Promise<void> {
   t.equal(await readable(fleet), entries, 'every key is readable during rebalancing')
   const ring = ringOf(names)
-  const wanted = holdingsOf(ring)
+  const wanted = expectedCountsOf(ring)
   const since = performance.now()
   const same = async () => {
     const held = await heldBy(fleet)
@@ -63,12 +63,12 @@ async function countsAgree(t: Test, fleet: FleetUnderTest, names: readonly strin
   t.equal(await readable(fleet), entries, 'every key can be read')
 }
 
-async function heldBy(fleet: FleetUnderTest): Promise<Map<string, Holdings>> {
+async function heldBy(fleet: FleetUnderTest): Promise<Map<string, EntryCounts>> {
   const running = fleet.nodes.filter(({ phase }) => phase === 'running')
   const held = await Promise.all(
     running.map(async ({ name, url }) => {
       const reply = await fetch(`${url}/v1/stats`, { signal: AbortSignal.timeout(2_000) })
-      const { copies } = (await reply.json()) as { copies: { entries: Holdings } }
+      const { copies } = (await reply.json()) as { copies: { entries: EntryCounts } }
       return [name, copies.entries] as const
     }),
   )
@@ -98,7 +98,7 @@ test('the classic exercise: the total is 5,000 after each step', async (t) => {
   t.match(await fleet.json(['fill', `${entries}`]), { stored: entries, failed: 0 })
   await countsAgree(t, fleet, five)
   const mean = entries / five.length
-  for (const [node, { coordinated }] of holdingsOf(ringOf(five))) {
+  for (const [node, { coordinated }] of expectedCountsOf(ringOf(five))) {
     t.ok(Math.abs(coordinated - mean) < 0.1 * mean, `${node} has its share: ${coordinated}`)
   }
 

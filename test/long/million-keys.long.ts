@@ -10,8 +10,8 @@ import { stopwatch } from '../stopwatch.ts'
 
 const entries = 1_000_000
 const tagged = 50_000
-const portion = 20_000
-const momentMs = 50
+const batchSize = 20_000
+const constantTimeMs = 50
 const listingMs = 10_000
 const timeoutMs = patienceMs
 
@@ -23,8 +23,8 @@ test('a million keys are listed within 10 s and cleared within 50 ms, and none r
   await using client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs })
   const keyOf = (at: number) => `user:${at}`
   const fill = async (count: number, options: { readonly tags?: readonly string[] }) => {
-    for (let from = 0; from < count; from += portion)
-      await client.setMany(Array.from({ length: portion }, (_, at) => [keyOf(from + at), at, options] as const))
+    for (let from = 0; from < count; from += batchSize)
+      await client.setMany(Array.from({ length: batchSize }, (_, at) => [keyOf(from + at), at, options] as const))
   }
   /** Reads 20 evenly spaced keys through every node, and returns the number of hits. */
   const found = async (count: number) => {
@@ -39,7 +39,7 @@ test('a million keys are listed within 10 s and cleared within 50 ms, and none r
   await client.invalidateTag('list')
   const invalidatedMs = invalidation()
   t.equal(await found(tagged), 0)
-  t.ok(invalidatedMs <= momentMs, `${tagged} entries invalidated in ${Math.round(invalidatedMs)} ms`)
+  t.ok(invalidatedMs <= constantTimeMs, `${tagged} entries invalidated in ${Math.round(invalidatedMs)} ms`)
 
   await fill(entries, {})
   const listing = stopwatch(t)
@@ -54,7 +54,7 @@ test('a million keys are listed within 10 s and cleared within 50 ms, and none r
   await client.clear()
   const clearedMs = clearing()
   t.equal(await found(entries), 0)
-  t.ok(clearedMs <= momentMs, `cleared in ${Math.round(clearedMs)} ms`)
+  t.ok(clearedMs <= constantTimeMs, `cleared in ${Math.round(clearedMs)} ms`)
 
   fleet.spawn(3)
   await fleet.settle()

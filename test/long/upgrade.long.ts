@@ -9,11 +9,11 @@ import { RollingFleet } from '../fleet/rolling-fleet.ts'
 import { releasedBuild } from './released-build.ts'
 
 const entries = Array.from({ length: 3_000 }, (_, at) => [`key-${at}`, { at, text: 'x'.repeat(at % 300) }] as const)
-const portion = 500
+const batchSize = 500
 /** The test does not measure latency, and cores may be shared. */
 const timeoutMs = 30_000
 
-test('a rolling upgrade from the first release loses no data and fails no call', {
+test('a rolling upgrade from the oldest supported version loses no data and fails no call', {
   timeout: 10 * patienceMs,
 }, async (t) => {
   const released = await releasedBuild(t)
@@ -24,16 +24,16 @@ test('a rolling upgrade from the first release loses no data and fails no call',
   const before: Client = await old.Ringhold.connect({ nodes, timeoutMs })
   await using today = await Ringhold.connect({ nodes, timeoutMs })
   await using byPost = await Ringhold.connect({ nodes, timeoutMs, transport: 'post' })
-  for (let at = 0; at < entries.length; at += portion) {
-    const filled = () => before.setMany(entries.slice(at, at + portion)).then(() => true)
+  for (let at = 0; at < entries.length; at += batchSize) {
+    const filled = () => before.setMany(entries.slice(at, at + batchSize)).then(() => true)
     await until(filled, 'the fleet is filled: nodes that have just started may still be slow')
   }
   const uses = [new Application(before, 'before', entries), new Application(today, 'today', entries)]
   // RELEASED may name a later version, which already supports the newer commands.
   const isFirst = !('increment' in old.Ringhold.prototype)
-  if (isFirst) for (const client of [today, byPost]) await refusesWhatIsNew(t, client)
+  if (isFirst) for (const client of [today, byPost]) await rejectsNewCommands(t, client)
   for (const at of nodes.keys()) {
-    if (isFirst) await refusesWhatAllMustKnow(t, today)
+    if (isFirst) await rejectsFleetWideCommands(t, today)
     // Upgraded nodes have a secret, and RINGHOLD_INSECURE lets them accept the old nodes, which have none.
     await fleet.replace(at, { env: { RINGHOLD_SECRET: 'the-secret-of-the-fleet', RINGHOLD_INSECURE: '1' } })
     for (const client of [before, today]) {
@@ -57,7 +57,7 @@ test('a rolling upgrade from the first release loses no data and fails no call',
 
 const unsupported = { code: 'RINGHOLD_UNSUPPORTED' }
 
-async function refusesWhatIsNew(t: Test, client: Ringhold): Promise<void> {
+async function rejectsNewCommands(t: Test, client: Ringhold): Promise<void> {
   await t.rejects(client.increment('count'), unsupported, 'increment')
   await t.rejects(client.touch('key-1', { ttlMs: 1 }), unsupported, 'touch')
   await t.rejects(client.getAndTouch('key-1', { ttlMs: 1 }), unsupported, 'getAndTouch')
@@ -70,7 +70,7 @@ async function refusesWhatIsNew(t: Test, client: Ringhold): Promise<void> {
 }
 
 /** Asserts that commands that need support from every node are rejected while an old node remains. */
-async function refusesWhatAllMustKnow(t: Test, client: Ringhold): Promise<void> {
+async function rejectsFleetWideCommands(t: Test, client: Ringhold): Promise<void> {
   await t.rejects(client.clear(), unsupported, 'clear')
   await t.rejects(client.clear({ prefix: 'key' }), unsupported, 'clear with a prefix')
   await t.rejects(client.keys().next(), unsupported, 'keys')

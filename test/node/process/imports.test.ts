@@ -11,10 +11,10 @@ const listing = `
   session.connect()
   session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url))
   session.post('Debugger.enable')
-  // Some versions of Node load their HTTP client with this one, whoever imports it.
+  // Some Node.js versions always load their HTTP client with this module, so it is not counted.
   await import('node:http')
   const others = new Set(process.moduleLoadList)
-  // Those of whoever runs the tests.
+  // Discard the scripts that the test runner has loaded.
   urls.length = 0
   await import(${JSON.stringify(new URL(import.meta.resolve('#node/node-process.js')).href)})
   console.log(JSON.stringify({

@@ -9,7 +9,7 @@ test('maintenance idles three times as long as each slice takes, however much wo
   const begunAt = performance.now()
   let slices = 0
   const isDone = new Promise<void>((resolve) => {
-    const upkeep = new Maintenance(
+    const maintenance = new Maintenance(
       {
         sweep: () => 0,
         cleanUp: () => {
@@ -17,7 +17,7 @@ test('maintenance idles three times as long as each slice takes, however much wo
           while (performance.now() < until);
           slices++
           if (slices < 10) return true
-          upkeep.stop()
+          maintenance.stop()
           resolve()
           return false
         },
@@ -27,8 +27,8 @@ test('maintenance idles three times as long as each slice takes, however much wo
       new SharedTimer(),
       performance,
     )
-    upkeep.start()
-    t.teardown(() => upkeep.stop())
+    maintenance.start()
+    t.teardown(() => maintenance.stop())
   })
   await isDone
   const ms = performance.now() - begunAt
@@ -38,13 +38,13 @@ test('maintenance idles three times as long as each slice takes, however much wo
 test('pending work continues without waiting for the next poll, and compaction comes last', async (t) => {
   const done: string[] = []
   await new Promise<void>((resolve) => {
-    const upkeep = new Maintenance(
+    const maintenance = new Maintenance(
       {
         sweep: (_, budget) => (done.push('sweep') === 1 ? budget : 0),
         cleanUp: () => done.push('settle') < 4,
         compact: () => {
           done.push('compact')
-          upkeep.stop()
+          maintenance.stop()
           resolve()
           return false
         },
@@ -53,18 +53,18 @@ test('pending work continues without waiting for the next poll, and compaction c
       new SharedTimer(),
       performance,
     )
-    upkeep.start()
-    t.teardown(() => upkeep.stop())
+    maintenance.start()
+    t.teardown(() => maintenance.stop())
   })
   t.same(done, ['sweep', 'sweep', 'settle', 'sweep', 'settle', 'compact'])
 })
 
 test('a poll during the idle period does nothing', (t) => {
-  let look = () => {}
+  let poll = () => {}
   let slices = 0
   const timer = {
-    every: (_: number, play: () => void) => {
-      look = play
+    every: (_: number, run: () => void) => {
+      poll = run
       return () => {}
     },
   }
@@ -74,16 +74,16 @@ test('a poll during the idle period does nothing', (t) => {
     slices++
     return false
   }
-  const upkeep = new Maintenance(
+  const maintenance = new Maintenance(
     { sweep: () => 0, cleanUp: () => false, compact, isFragmented: true },
     timer,
     performance,
   )
-  t.teardown(() => upkeep.stop())
-  upkeep.start()
-  look()
+  t.teardown(() => maintenance.stop())
+  maintenance.start()
+  poll()
   const endedAt = performance.now()
-  while (slices === 1 && performance.now() < endedAt + deadlineMs) look()
+  while (slices === 1 && performance.now() < endedAt + deadlineMs) poll()
   t.equal(slices, 2, 'work resumes after the idle period')
   t.ok(performance.now() - endedAt >= 3 * sliceMs)
   t.end()

@@ -2,7 +2,7 @@ import { type Test, test } from 'tap'
 import { SharedTimer, tickMs } from '#node/runtime/shared-timer.js'
 
 /** Returns a shared timer that the test ticks manually, along with the intervals that it has registered. */
-function metronomeOf(t: Test) {
+function manualTimer(t: Test) {
   const timers = new Map<object, () => void>()
   t.intercept(globalThis, 'setInterval', {
     value: (run: () => void, ms: number) => {
@@ -13,74 +13,74 @@ function metronomeOf(t: Test) {
     },
   })
   t.intercept(globalThis, 'clearInterval', { value: (timer: object) => timers.delete(timer) })
-  const beat = (times = 1) => {
+  const tick = (times = 1) => {
     for (let count = 0; count < times; count++) for (const run of timers.values()) run()
   }
-  return { timer: new SharedTimer(), timers, beat }
+  return { timer: new SharedTimer(), timers, beat: tick }
 }
 
 test('periodic tasks share one timer', async (t) => {
-  const { timer, timers, beat } = metronomeOf(t)
-  const played: string[] = []
-  timer.every(100, () => played.push('often'))
-  timer.every(500, () => played.push('rarely'))
+  const { timer, timers, beat: tick } = manualTimer(t)
+  const calls: string[] = []
+  timer.every(100, () => calls.push('often'))
+  timer.every(500, () => calls.push('rarely'))
   t.equal(timers.size, 1)
-  beat(10)
+  tick(10)
   const often = ['often', 'often', 'often', 'often', 'often']
-  t.strictSame(played, [...often, 'rarely', ...often, 'rarely'], 'tasks on the same tick run in registration order')
+  t.strictSame(calls, [...often, 'rarely', ...often, 'rarely'], 'tasks on the same tick run in registration order')
 })
 
 test('a task that is added later first runs within its interval', async (t) => {
-  const { timer, beat } = metronomeOf(t)
+  const { timer, beat: tick } = manualTimer(t)
   timer.every(100, () => {})
-  beat(3)
-  let beats = 0
-  let isPlayed = false
+  tick(3)
+  let ticks = 0
+  let hasRun = false
   timer.every(500, () => {
-    isPlayed = true
+    hasRun = true
   })
-  for (; !isPlayed && beats < 5; beats++) beat()
-  t.ok(isPlayed, `after ${beats} ticks`)
+  for (; !hasRun && ticks < 5; ticks++) tick()
+  t.ok(hasRun, `after ${ticks} ticks`)
 })
 
 test('an interval is rounded to whole ticks, and is at least one tick', async (t) => {
-  const { timer, beat } = metronomeOf(t)
-  const played = { 1: 0, 240: 0, 260: 0 }
-  timer.every(1, () => played[1]++)
-  timer.every(240, () => played[240]++)
-  timer.every(260, () => played[260]++)
-  beat(6)
-  t.strictSame(played, { 1: 6, 240: 3, 260: 2 })
+  const { timer, beat: tick } = manualTimer(t)
+  const calls = { 1: 0, 240: 0, 260: 0 }
+  timer.every(1, () => calls[1]++)
+  timer.every(240, () => calls[240]++)
+  timer.every(260, () => calls[260]++)
+  tick(6)
+  t.strictSame(calls, { 1: 6, 240: 3, 260: 2 })
 })
 
 test('the timer exists only while there are tasks', async (t) => {
-  const { timer, timers, beat } = metronomeOf(t)
+  const { timer, timers, beat: tick } = manualTimer(t)
   t.equal(timers.size, 0)
-  let plays = 0
-  const endFirst = timer.every(100, () => plays++)
+  let runs = 0
+  const endFirst = timer.every(100, () => runs++)
   const endSecond = timer.every(100, () => endFirst())
-  beat()
-  beat()
-  t.equal(plays, 1, 'a task can cancel another during a tick')
+  tick()
+  tick()
+  t.equal(runs, 1, 'a task can cancel another during a tick')
   endSecond()
   t.equal(timers.size, 0)
   endSecond()
-  timer.every(100, () => plays++)
-  beat()
-  t.strictSame([timers.size, plays], [1, 2], 'the timer restarts for a new task')
+  timer.every(100, () => runs++)
+  tick()
+  t.strictSame([timers.size, runs], [1, 2], 'the timer restarts for a new task')
 })
 
 test('a late tick marks the event loop as lagging for a few seconds', async (t) => {
-  const { timer, beat } = metronomeOf(t)
+  const { timer, beat: tick } = manualTimer(t)
   let now = 1_000
   t.intercept(performance, 'now', { value: () => now })
   timer.every(100, () => {})
-  const beatAfter = (ms: number) => {
+  const tickAfter = (ms: number) => {
     now += ms
-    beat()
+    tick()
     return timer.isBehind
   }
-  t.strictSame([beatAfter(100), beatAfter(110), beatAfter(900), beatAfter(100)], [false, false, true, true])
-  for (let count = 0; count < 50; count++) beatAfter(100)
+  t.strictSame([tickAfter(100), tickAfter(110), tickAfter(900), tickAfter(100)], [false, false, true, true])
+  for (let count = 0; count < 50; count++) tickAfter(100)
   t.notOk(timer.isBehind)
 })

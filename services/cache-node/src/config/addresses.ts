@@ -34,7 +34,6 @@ async function ownHost(): Promise<string> {
   return addresses?.find((address) => !loopback.test(address)) ?? hostname()
 }
 
-/** Periodically checks that the host names in a node's advertised URLs resolve, and warns if they do not. */
 /** The interval between DNS checks. The first check also waits, because a new name may not have propagated yet. */
 const checkEveryMs = 10_000
 

@@ -22,8 +22,8 @@ export class Certificates {
   constructor({ cert, key, ca }: CertificateFiles) {
     this.files = new WatchedFiles({
       paths: { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, ...(ca !== undefined && { RINGHOLD_TLS_CA: ca }) },
-      use: (texts) => {
-        const { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca } = texts
+      use: (pems) => {
+        const { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca } = pems
         const options = { cert, key, ca, minVersion: 'TLSv1.2' } as const
         // Throws if the key does not match the certificate, which happens when only one file has been renewed so far.
         createSecureContext(options)

@@ -68,13 +68,17 @@ export const variables = Type.Object({
   }),
   RINGHOLD_TLS_CERT: Type.Optional(
     Type.String({
-      description: 'Path of the TLS certificate (PEM). Enables TLS on both ports. Reloaded when the file changes',
+      description:
+        'Path of the TLS certificate (PEM). Enables TLS on both ports. Reloaded when the file changes (default: none)',
     }),
   ),
-  RINGHOLD_TLS_KEY: Type.Optional(Type.String({ description: 'Path of the private key (PEM) for RINGHOLD_TLS_CERT' })),
+  RINGHOLD_TLS_KEY: Type.Optional(
+    Type.String({ description: 'Path of the private key (PEM) for RINGHOLD_TLS_CERT (default: none)' }),
+  ),
   RINGHOLD_TLS_CA: Type.Optional(
     Type.String({
-      description: 'Path of the CA certificate (PEM). Other nodes must present a certificate signed by this CA',
+      description:
+        'Path of the CA certificate (PEM). Other nodes must present a certificate signed by this CA (default: none)',
     }),
   ),
   RINGHOLD_TLS_MUTUAL: Type.Enum(['0', '1'], {
@@ -93,7 +97,7 @@ export const variables = Type.Object({
   RINGHOLD_SECRET_FILE: Type.Optional(
     Type.String({
       description:
-        'Path of a file with one secret per line, instead of RINGHOLD_SECRET. Reloaded when the file changes',
+        'Path of a file with one secret per line, instead of RINGHOLD_SECRET. Reloaded when the file changes (default: none)',
     }),
   ),
   RINGHOLD_INSECURE: Type.Enum(['0', '1'], {

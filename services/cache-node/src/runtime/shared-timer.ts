@@ -70,6 +70,6 @@ export class SharedTimer {
     this.delays.add(delayMs)
     this.#tickAt = now
     if (delayMs >= behindMs) this.#lateAt = now
-    for (const { everyTicks: everyBeats, run: play } of this.#tasks) if (this.#ticks % everyBeats === 0) play()
+    for (const { everyTicks, run } of this.#tasks) if (this.#ticks % everyTicks === 0) run()
   }
 }

@@ -67,7 +67,7 @@ test('the SDK and plain HTTP give the same results', async (t) => {
   await using stream = await Ringhold.connect({ nodes: urls, timeoutMs })
   await using post = await Ringhold.connect({ nodes: urls, timeoutMs, transport: 'post' })
   /** For each interface, a function that runs a case and returns its error code, if any. */
-  const faces: Record<string, (key: string, each: Case) => Promise<string | undefined>> = {
+  const interfaces: Record<string, (key: string, each: Case) => Promise<string | undefined>> = {
     http: async (key, { request: [method, path = '', body] }) => {
       const headers = body && { 'content-type': 'application/json' }
       const url = `${urls[0]}/v1/caches/default/keys/${key}${path}`
@@ -80,7 +80,7 @@ test('the SDK and plain HTTP give the same results', async (t) => {
   }
   for (const each of cases) {
     const { what, before, after } = each
-    for (const [face, run] of Object.entries(faces)) {
+    for (const [face, run] of Object.entries(interfaces)) {
       const key = `${face}-${cases.indexOf(each)}`
       if (before !== undefined) await stream.set(key, before)
       const code = await run(key, each)

@@ -7,7 +7,7 @@ import type { Topology } from '@ringhold/sdk/protocol'
 import type { NodeProcess } from '#support/node-process.js'
 import { until } from '#support/until.js'
 
-export interface Sighting {
+export interface Detection {
   /** Milliseconds until the last node saw the change. */
   readonly ms: number
   /** The slowest response during the measurement in milliseconds, as an estimate of the machine's scheduling delay. */
@@ -21,15 +21,15 @@ const everyMs = 20
  * The number of processes that must be scheduled in turn before the test sees a change: the member, a neighbour,
  * another node and the test itself.
  */
-const turns = 4
+const schedulingSteps = 4
 
 /** Waits until every node sees the member in one of the given statuses, and returns the timing. */
-export async function sighting(
+export async function waitForStatus(
   nodes: readonly NodeProcess[],
   member: string,
   statuses: readonly string[],
   since: number,
-): Promise<Sighting> {
+): Promise<Detection> {
   let latestMs = 0
   let stretch = 1
   const ask = async (node: NodeProcess): Promise<boolean> => {
@@ -58,10 +58,10 @@ async function statusAt({ url }: NodeProcess, member: string): Promise<string | 
 }
 
 /** Widens a time bound by the scheduling delay that was observed during a measurement. */
-export function within(boundMs: number, { latestMs }: Sighting): number {
-  return boundMs + turns * latestMs
+export function within(boundMs: number, { latestMs }: Detection): number {
+  return boundMs + schedulingSteps * latestMs
 }
 
-export function described({ ms, latestMs, stretch }: Sighting): string {
+export function described({ ms, latestMs, stretch }: Detection): string {
   return `${ms} ms (the slowest answer took ${latestMs} ms, timeouts were stretched by ${stretch})`
 }
