@@ -5,6 +5,15 @@ import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 
 const nodes = ['http://127.0.0.1:7001']
 
+test('the error for an invalid address never shows its password', async (t) => {
+  for (const address of ['redis://ada:hunter2@cache:6379', 'ada:hunter2@cache:6379', 'http://ada:hunter2@cache:port']) {
+    t.throws(() => settingsOf({ nodes: [address] }), {
+      code: 'RINGHOLD_BAD_OPTION',
+      message: /^(?!.*hunter2).*cache:/s,
+    })
+  }
+})
+
 test('every option has its documented default', async (t) => {
   t.strictSame(settingsOf({ nodes }), {
     seeds: nodes,

@@ -213,7 +213,8 @@ export function originOf(address: unknown, option: string): string {
   // Compare the whole URL, so that a path, query or user name is rejected instead of silently dropped.
   if (url && isOfHttp && url.href === `${url.origin}/`) return url.origin
   // Leave the credentials out of the message, so that a password cannot end up in a log.
-  const shown = url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)
+  const shown =
+    url && isOfHttp ? url.host + url.pathname : JSON.stringify(address)?.replace(/^("[a-z+]+:\/\/|").*@/i, '$1')
   throw badOption(
     `\`${option}\` must be a URL like http://127.0.0.1:7001, with no path, query or credentials, not ${shown}`,
   )
