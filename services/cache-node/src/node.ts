@@ -227,8 +227,8 @@ export class CacheNode {
 
   /** Gossip and failure detection statistics. */
   get gossip(): GossipCounters & Readonly<DetectorCounts> & { readonly stretch: number } {
-    const sightings = this.#membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
-    return { ...this.#gossip, ...sightings, stretch: this.#membership?.healthMultiplier ?? 1 }
+    const counts = this.#membership?.detectorCounts ?? { suspicions: 0, deaths: 0, refutations: 0 }
+    return { ...this.#gossip, ...counts, stretch: this.#membership?.healthMultiplier ?? 1 }
   }
 
   /** Replication status and statistics. */
