@@ -1,32 +1,33 @@
 /**
- * DigestBuckets: the tokens that one member coordinates and another owns too, put together many at a time, so that what two
- * nodes hold is compared by a few sums. Of some hundred tokens that were written to since the last comparison two or
- * three differ, by a write or an eviction that is on its way: only their blocks are looked into.
+ * Groups the ring tokens that a coordinator shares with one replica into buckets, so that anti-entropy repair can
+ * compare one digest sum per bucket instead of one digest per token, like a one-level Merkle tree. Of a few hundred
+ * tokens written since the last comparison, typically two or three differ because a write or an eviction is in flight.
+ * Only their buckets are then compared token by token.
  *
- *      tokens    0 ─────────── width ─────────── 2·width ─ …       of these only what both have to do with
- *      sums      │ Σ of their digests │ Σ of their digests │ …
+ *       tokens    0 ─────────── width ─────────── 2·width ─ …       only the tokens that the two nodes share
+ *       sums      │ Σ of their digests │ Σ of their digests │ …
  *
- * Both compute the same blocks, for they follow from ring and width. There are about twice as many as the square root
- * of the tokens: then sums and digests of what differs take the fewest bytes together.
+ * Both nodes derive the same buckets from the ring and the bucket width. The number of buckets is about twice the
+ * square root of the number of shared tokens, which minimizes the total bytes sent for sums and digests.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicatedStore } from '../../store/store.ts'
 import type { BucketSum, TokenDigest } from '../wire/messages.ts'
 
-/** DigestBuckets of a pair at most. */
+/** The maximum number of digest buckets for one coordinator and replica. */
 const blocksMax = 1_024
-/** So many changed tokens make it worth to ask for the sum of their block before their digests. */
+/** A bucket is compared by its digest sum only if at least this many of its tokens have changed. */
 const changedMin = 2
 
-/** Pair is whose tokens are meant. */
+/** A coordinator and one of its replicas, whose shared tokens are compared. */
 export interface Pair {
   readonly coordinator: string
   readonly owner: string
 }
 
-/** Choice says which of the tokens of a pair are to be compared, and which may be so in a block. */
+/** Selects the tokens to compare, and says which of them may be compared as part of a bucket. */
 export interface Choice {
-  /** In ascending order. */
+  /** The tokens that have changed since the last comparison, in ascending order. */
   readonly changed: readonly number[]
   readonly isWorthIt: (token: number) => boolean
 }
@@ -34,22 +35,22 @@ export interface Choice {
 type Tokens = readonly number[]
 
 export class DigestBuckets {
-  /** Token t is in block ⌊t / width⌋. */
+  /** The number of consecutive ring tokens that a bucket spans. Token t is in bucket ⌊t / width⌋. */
   readonly width: number
   readonly #tokens: ReadonlyMap<number, Tokens>
 
-  /** Of a width, all blocks of a pair. */
+  /** Takes the bucket width and a map from each bucket number to its tokens. */
   constructor(width: number, tokens: ReadonlyMap<number, Tokens>) {
     this.width = width
     this.#tokens = tokens
   }
 
-  /** all returns all blocks of this width that a pair has. */
+  /** Returns all buckets of the given width for the tokens that a coordinator shares with a replica. */
   static all(ring: Ring, pair: Pair, width: number): DigestBuckets {
     return new DigestBuckets(width, inBlocks(tokensOfPair(ring, pair), width))
   }
 
-  /** of returns the blocks in which enough has changed, and whose tokens are all worth it. */
+  /** Returns the buckets that have enough changed tokens and contain only tokens that may be compared by a sum. */
   static of(ring: Ring, pair: Pair, { changed, isWorthIt }: Choice): DigestBuckets {
     if (changed.length < changedMin) return new DigestBuckets(tokenCount, new Map())
     const tokens = tokensOfPair(ring, pair)
@@ -67,7 +68,7 @@ export class DigestBuckets {
     return this.#tokens.size
   }
 
-  /** covers tells whether a token of the pair is in one of these blocks. */
+  /** Returns whether a token that the two nodes share falls into one of these buckets. */
   covers(token: number): boolean {
     return this.#tokens.has(Math.floor(token / this.width))
   }
@@ -76,7 +77,7 @@ export class DigestBuckets {
     return this.#tokens.get(block) ?? []
   }
 
-  /** held is what a store holds now of each block, and of each token by the number of its block. */
+  /** Returns the store's current digest sum of each bucket, and the digests of its tokens by bucket number. */
   held(store: ReplicatedStore): { readonly sums: BucketSum[]; readonly digests: Map<number, readonly TokenDigest[]> } {
     const sums: BucketSum[] = []
     const digests = new Map<number, readonly TokenDigest[]>()
@@ -102,7 +103,7 @@ export class DigestBuckets {
   }
 }
 
-/** In ascending order. */
+/** Returns the tokens that the coordinator shares with the replica, in ascending order. */
 function tokensOfPair({ table, members, ownersPerToken }: Ring, { coordinator, owner }: Pair): number[] {
   const tokens: number[] = []
   const first = members.findIndex(({ name }) => name === coordinator)

@@ -136,7 +136,7 @@ export class PeerRequestHandler {
     return { type: 'compared-buckets', differing }
   }
 
-  /** Records that this replica holds the same as its coordinator. */
+  /** Records that this replica has the same entries for a token as the coordinator. */
   #confirmComplete(token: number): void {
     if (this.#options.ownership.state(token) === 'none') this.#core.store.floors.fixCeiling(token)
   }

@@ -251,7 +251,10 @@ export class Repair implements PullListener {
     return DigestBuckets.of(this.#core.ring, pair, { changed, isWorthIt })
   }
 
-  /** Compares blocks, then the tokens of those that differ, and what else is in the round. */
+  /**
+   * Compares bucket sums with a replica. It then compares the digests of the tokens in buckets that differ, together
+   * with the round's other tokens.
+   */
   #compareBlocks(round: RepairRound, buckets: DigestBuckets): void {
     const { peer, comparison, ring, tokens } = round
     const { width } = buckets
@@ -274,7 +277,7 @@ export class Repair implements PullListener {
     })
   }
 
-  /** An owner holds the same of these as was here when it was asked. */
+  /** Records that the replica's digests of these tokens equal the coordinator's digests at the time of the request. */
   #agree({ peer, comparison }: RepairRound, digests: readonly TokenDigest[]): void {
     this.#options.differences.equal(
       peer,
@@ -355,7 +358,10 @@ export class Repair implements PullListener {
     } else this.#confirmations.revoke(token, peer)
   }
 
-  /** Returns whether an owner has yet to pull a token. Listing its few entries before that would compete with the pull. */
+  /**
+   * Returns whether a replica is still waiting to pull a token's entries. Listing the few entries that it already has
+   * would compete with that pull.
+   */
   #isBeingFilled(peer: string, theirs: TokenDigest): boolean {
     const { floors, absences } = this.#core
     const isBehind = theirs.entries < floors.counterpart(theirs).entries
