@@ -1,11 +1,11 @@
 import { connect, Socket } from 'node:net'
 import { test } from 'tap'
-import { headersTo } from '#node/peers/replication-protocol.js'
+import { headersTo, requiredCapabilities } from '#node/peers/replication-protocol.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { CommandView, packTags } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
-import { asker, envelope, keyringOf, peerListener, pool } from './peer-listener.ts'
+import { asker, envelope, keyringOf, peerListener, pool, protocolOf } from './peer-listener.ts'
 
 const noted: PeerReply = { type: 'noted' }
 const reclaim = (token: number) => ({ type: 'reclaim' as const, tokens: TokenSet.of([token]) })
@@ -147,7 +147,7 @@ test('a malformed request gets a coded error and closes only its own connection'
       text += chunk.toString('latin1')
     })
     socket.on('close', () => resolve(text))
-    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}\r\n`)
+    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: 511\r\n\r\n`)
   })
   t.match(received, /101 Switching Protocols/)
   t.match(received, /RINGHOLD_BAD_REQUEST/)
@@ -246,24 +246,48 @@ test('both ends return their borrowed buffers when a connection breaks mid-trans
 })
 
 test('a request is sent only to peers that announce the capability for it', async (t) => {
-  const scan: PeerRequest = {
-    type: 'scan',
-    ring: '',
-    cache: 'default',
-    prefix: new Uint8Array(0),
-    from: { token: 0, after: undefined },
-    keysMax: 1,
-  }
-  const today = await peerListener(t, (_request, reply) => reply({ type: 'noted' }))
-  t.match(await asker(t, today.url).ask(scan), { type: 'reply', message: { reply: { type: 'noted' } } })
+  const missed: PeerRequest = { type: 'missed-cuts', from: 0, isWholeLog: false }
+  const today = await peerListener(t, (_request, reply) => reply(noted))
+  t.match(await asker(t, today.url).ask(missed), { type: 'reply', message: { reply: noted } })
 
-  const released = await peerListener(t, () => t.fail('the unsupported request was sent'), { knows: 0 })
+  const released = await peerListener(t, () => t.fail('the unsupported request was sent'), { knows: 511 })
   const { ask, problems } = asker(t, released.url)
   const unsupported = {
     type: 'reply',
     message: { reply: { type: 'refused', error: { code: 'RINGHOLD_UNSUPPORTED' } } },
   }
-  t.match(await ask(scan), unsupported, 'before the connection is open')
-  t.match(await ask(scan), unsupported, 'on an open connection')
+  t.match(await ask(missed), unsupported, 'before the connection is open')
+  t.match(await ask(missed), unsupported, 'on an open connection')
   t.strictSame(problems, [])
+})
+
+test('an invalidation or a scan succeeds as the first request to a peer of version 0.1.0', async (t) => {
+  t.equal(requiredCapabilities, 511)
+  const { url } = await peerListener(t, (_request, reply) => reply(noted), { knows: 511 })
+  const from = { token: 0, after: undefined }
+  const requests: PeerRequest[] = [
+    { type: 'cut', cuts: [] },
+    { type: 'scan', ring: '', cache: 'default', prefix: new Uint8Array(0), from, keysMax: 1 },
+  ]
+  for (const request of requests) {
+    t.match(await asker(t, url).ask(request), { type: 'reply', message: { reply: noted } }, request.type)
+  }
+})
+
+test('a link refuses peers older than version 0.1.0, and reports only the first within a minute', async (t) => {
+  const reports: string[] = []
+  const protocol = protocolOf(({ message }) => reports.push(message))
+  for (const knows of [0, 255]) {
+    const { url } = await peerListener(t, () => t.fail('a request was sent'), { knows })
+    t.same(await asker(t, url, { protocol }).ask(reclaim(1)), { type: 'refused' })
+  }
+  t.equal(reports.length, 1)
+  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.1\.0 \(commit 1fa0586\) first/)
+})
+
+test('a server refuses a peer that announces no capabilities', async (t) => {
+  const { url } = await peerListener(t, () => t.fail('a request was received'))
+  const { ask, problems } = asker(t, url, { headers: { 'ringhold-fleet': 'f', 'ringhold-to': 'b' } })
+  t.same(await ask(reclaim(1)), { type: 'refused' })
+  t.equal(problems.length, 1)
 })

@@ -34,7 +34,9 @@ export const keyringOf = (secrets: readonly string[], options: Partial<KeyringOp
 
 /** The buffer pool that the test's client and server share. */
 export const pool = new PeerBufferPool(0)
-const protocol = replicationProtocol({ self: 'b', limits: defaultLimits, pool })
+export const protocolOf = (onPeerTooOld: (error: RingholdError) => void = () => {}) =>
+  replicationProtocol({ self: 'b', limits: defaultLimits, pool, onPeerTooOld })
+const protocol = protocolOf()
 
 type Answer = (request: PeerRequest, reply: (reply: PeerReply) => void) => void
 

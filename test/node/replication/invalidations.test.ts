@@ -1,4 +1,4 @@
-import { capabilities, defaultLimits, encodeTag, packTags, RingholdError } from '@ringhold/sdk/protocol'
+import { defaultLimits, encodeTag, packTags, type RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
 import { broadcastMsMax } from '#node/replication/invalidation/broadcasts.js'
@@ -7,10 +7,7 @@ import { tagHash } from '#node/store/tag-log.js'
 import { SmallNet } from './small-net.ts'
 
 const keys = Array.from({ length: 60 }, (_, at) => `key-${at}`)
-/**
- * The time for three round trips. The first invalidation needs the third one to check that all members support
- * invalidations.
- */
+/** Enough time for the two round trips of an invalidation. */
 const invalidationMs = 7
 
 function fleetWithKeys(names: readonly string[]): SmallNet {
@@ -139,56 +136,18 @@ test('invalidating a tag removes its entries on every node, and older values of 
   t.strictSame(remainingKeys(net, 'a'), ['key-3', ...keys.slice(20)])
 })
 
-test('tagged writes wait for the capability check, and are rejected if a member does not support tags', async (t) => {
+test('writes with tags or values above 1 MiB are replicated like any other', async (t) => {
   const net = fleetWithKeys(['a', 'b'])
-  const tags = packTags(['list'])
-  const first = net.node('a').set('key-1', 'new', { tags })
-  t.equal(first.answer, undefined)
-  net.run(60)
-  t.match(first.answer, { outcome: { type: 'replaced' } })
-
-  const older = net.add('c').copies
-  const receive = older.receive.bind(older)
-  older.receive = (requestId, envelope, request, moment) => {
-    const reply = { type: 'refused', error: new RingholdError('RINGHOLD_UNSUPPORTED') } as const
-    return request.type === 'cut'
-      ? [{ type: 'answer', requestId, envelope, reply }]
-      : receive(requestId, envelope, request, moment)
-  }
-  net.setView(net.all)
-  net.run(100)
-  const [tagged, plain] = [net.node('a').set('key-1', 'newer', { tags }), net.node('a').set('key-2', 'newer')]
-  const invalidated = invalidate(net, 'a', 'list')
-  net.run(100)
-  t.match([tagged.answer, invalidated.error], [{ code: 'RINGHOLD_UNSUPPORTED' }, { code: 'RINGHOLD_UNSUPPORTED' }])
-  t.match(plain.answer, { outcome: { type: 'replaced' } })
-  const cleared = clear(net, 'b')
-  net.run(100)
-  t.match(cleared.error, { code: 'RINGHOLD_UNSUPPORTED' })
-  t.strictSame(remainingKeys(net, 'a'), keys, 'the rejected requests deleted nothing')
+  const tagged = net.node('a').set('key-1', 'new', { tags: packTags(['list']) })
+  const large = net.node('a').set('key-2', 'x'.repeat(defaultLimits.valueBytesMax + 1))
+  net.run(invalidationMs)
+  for (const { answer } of [tagged, large]) t.match(answer, { outcome: { type: 'replaced', copies: 2 } })
 })
 
-test('values above 1 MiB wait for the capability check, and are rejected if a member does not support them', async (t) => {
-  const net = fleetWithKeys(['a', 'b'])
-  const large = 'x'.repeat(defaultLimits.valueBytesMax + 1)
-  const first = net.node('a').set('key-1', large)
-  net.run(60)
-  t.match(first.answer, { outcome: { type: 'replaced', copies: 2 } })
-  const older = net.add('c').copies
-  const receive = older.receive.bind(older)
-  older.receive = (requestId, envelope, request, moment) => {
-    const reply = { type: 'refused', error: new RingholdError('RINGHOLD_UNSUPPORTED') } as const
-    return request.type === 'cut' && request.needs === capabilities.largeValues
-      ? [{ type: 'answer', requestId, envelope, reply }]
-      : receive(requestId, envelope, request, moment)
-  }
-  net.setView(net.all)
-  net.run(100)
-  const tags = packTags(['list'])
-  const [refused, tagged] = [net.node('a').set('key-1', large), net.node('a').set('key-2', 'new', { tags })]
-  net.run(100)
-  t.match(refused.answer, { code: 'RINGHOLD_UNSUPPORTED', message: /more than 1048576 bytes/ })
-  t.match(tagged.answer, { outcome: { type: 'replaced' } })
+test('a node answers the empty invalidation request with which version 0.1.0 checks capabilities', async (t) => {
+  const { copies, moment } = fleetWithKeys(['a']).node('a')
+  const effects = copies.receive(1, { from: 'b', incarnation: 1, clock: 1 }, { type: 'cut', cuts: [] }, moment)
+  t.match(effects, [{ type: 'answer', requestId: 1, reply: { type: 'noted' } }])
 })
 
 test('a touch misses during a pending invalidation, because its new version would escape the invalidation', async (t) => {

@@ -256,8 +256,8 @@ export class PeerLink<Request, Reply> {
   }
 
   /**
-   * Connects to the peer and performs the handshake. If authentication is required and the peer fails it, the socket is
-   * closed before any request is sent.
+   * Connects to the peer and performs the handshake. If the peer fails a required authentication or is too old, the
+   * socket is closed before any request is sent.
    */
   async #upgrade(): Promise<Exclude<Upgraded, { type: 'upgraded' }> | Established> {
     const { url, protocol, headers = {}, keyring, connectTimeoutMs } = this.#options
@@ -269,9 +269,13 @@ export class PeerLink<Request, Reply> {
     const upgraded = await upgrade(url, options)
     if (upgraded.type !== 'upgraded') return upgraded
     const sessionKeys = handshake?.finish(upgraded.headers, upgraded.knows)
-    if (sessionKeys !== undefined || keyring.acceptsUnauthenticated) return { ...upgraded, sessionKeys }
+    const error =
+      sessionKeys !== undefined || keyring.acceptsUnauthenticated
+        ? protocol.additions?.refuseIfTooOld(upgraded.knows, url)
+        : keyring.rejectUnauthenticated(url)
+    if (error === undefined) return { ...upgraded, sessionKeys }
     upgraded.socket.destroy()
-    return { type: 'declined', error: keyring.rejectUnauthenticated(url) }
+    return { type: 'declined', error }
   }
 
   #giveUpUnsent(type: 'refused' | 'failed'): void {

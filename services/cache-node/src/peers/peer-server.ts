@@ -98,7 +98,8 @@ export class PeerServer<Request, Reply> {
       return keyring.rejectUnauthenticated(request.socket.remoteAddress)
     const peerCapabilities = Number(request.headers['ringhold-knows'] ?? 0)
     return (
-      refusal(request) ?? {
+      refusal(request) ??
+      protocol.additions?.refuseIfTooOld(peerCapabilities, request.socket.remoteAddress) ?? {
         headers: { ...(knows > 0 && { 'Ringhold-Knows': String(knows) }), ...accepted?.headers },
         open: (socket, head) => this.#open(socket, head, { peerCapabilities, sessionKeys: accepted?.sessionKeys }),
       }

@@ -40,6 +40,11 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
 export interface ProtocolExtensions<Request, Reply> {
   /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
   readonly known: number
+  /**
+   * Returns the error with which to refuse a peer that announced these capability bits, or undefined if its version is
+   * supported. `address` identifies the peer in the log.
+   */
+  readonly refuseIfTooOld: (peerCapabilities: number, address: string | undefined) => RingholdError | undefined
   /** Returns the capability bits that a request needs, or 0 if every version supports it. */
   readonly bitsOf: (request: Request) => number
   /** The reply that is generated locally when the peer does not support a request. */

@@ -5,11 +5,12 @@
  *       Upgrade: ringhold-peer/1
  *       Ringhold-Fleet: ringhold
  *       Ringhold-To: node-2
- *       Ringhold-Knows: 15
+ *       Ringhold-Knows: 2047
  *
  * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
  * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
- * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts).
+ * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.1.0 are
+ * refused.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { allCapabilities, capabilities, capabilityOf, type Limits, RingholdError } from '@ringhold/sdk/protocol'
@@ -35,11 +36,23 @@ export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
   readonly pool: PeerBufferPool
+  /** Called when a peer older than version 0.1.0 is refused, at most once a minute. */
+  readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
-export function replicationProtocol({ self, limits, pool }: ReplicationProtocolOptions): ReplicationProtocol {
+/** The capabilities of version 0.1.0, which every peer must have. They are all the bits below `floors`. */
+export const requiredCapabilities = capabilities.floors - 1
+const tooOldReportGapMs = 60_000
+
+export function replicationProtocol({
+  self,
+  limits,
+  pool,
+  onPeerTooOld,
+}: ReplicationProtocolOptions): ReplicationProtocol {
   const envelope = { from: self, incarnation: 0, clock: 0 }
   const refusalOf = (error: RingholdError): ReplicationReply => ({ envelope, reply: { type: 'refused', error } })
+  let reportedAt = Number.NEGATIVE_INFINITY
   return {
     name: 'ringhold-peer/1',
     path: '/v1/peer/stream',
@@ -47,9 +60,25 @@ export function replicationProtocol({ self, limits, pool }: ReplicationProtocolO
     declined: 'refused',
     additions: {
       known: allCapabilities,
+      refuseIfTooOld: (peerCapabilities, address) => {
+        if ((peerCapabilities & requiredCapabilities) === requiredCapabilities) return undefined
+        const error = new RingholdError('RINGHOLD_UNSUPPORTED', {
+          detail:
+            'the peer is older than version 0.1.0; stop that node, because it can still join the ring, ' +
+            'and upgrade the fleet to version 0.1.0 (commit 1fa0586) first',
+        })
+        const now = performance.now()
+        if (now - reportedAt >= tooOldReportGapMs) {
+          reportedAt = now
+          onPeerTooOld(error, address)
+        }
+        return error
+      },
+      // Every peer supports invalidations and scans. Their bits make a link hold these requests until the handshake,
+      // because requests that were encoded earlier fail if the peer turns out to run version 0.1.0.
       bitsOf: ({ request }) => {
         if (request.type === 'command') return capabilityOf(request.command)
-        if (request.type === 'cut') return capabilities.cuts | (request.needs ?? 0)
+        if (request.type === 'cut') return capabilities.cuts
         if (request.type === 'missed-cuts') return capabilities.floors
         return request.type === 'scan' ? capabilities.scans : 0
       },

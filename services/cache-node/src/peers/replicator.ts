@@ -76,7 +76,12 @@ export class Replicator {
   constructor(options: ReplicatorOptions) {
     this.#options = options
     const { self, fleet, limits, copies, pool, keyring, logger } = options
-    this.#protocol = replicationProtocol({ self, limits, pool })
+    this.#protocol = replicationProtocol({
+      self,
+      limits,
+      pool,
+      onPeerTooOld: ({ code, facts }, address) => logger.error({ code, address }, `refused a peer: ${facts.detail}`),
+    })
     this.server = new PeerServer({
       protocol: this.#protocol,
       pool,

@@ -149,7 +149,6 @@ export class ReplicationEngine {
       sync,
       waiting,
       execution,
-      invalidator,
       failovers: this.#failovers,
       counters,
       answers,
@@ -187,7 +186,7 @@ export class ReplicationEngine {
     if (command.token < 0) command.token = this.#context.ring.tokenOfRange(command)
     const { token } = command
     const isNext = this.#waiting.order.blockingQueue(command, origin) === undefined
-    if (isNext && this.#isReady(token) && this.#invalidator.isSupportedByAll(command)) {
+    if (isNext && this.#isReady(token)) {
       const executed = this.#execution.tryExecute(command, done, sink)
       if (executed !== 'must-wait') return executed
     }

@@ -307,18 +307,6 @@ test('an oversized frame or value, or an invalid key, cache name or token, is re
   }
 })
 
-test('a value that is too large for the peer is sent as a tombstone', async (t) => {
-  const writer = newWriter()
-  writer.knows = allCapabilities & ~capabilities.largeValues
-  const copy = { type: 'entry' as const, cache: 'c', key: new Uint8Array(1), version: 7, contentType: 'a/b', ttlMs: 5 }
-  const values = [1, 0].map((more) => new Uint8Array(defaultLimits.valueBytesMax + more))
-  writer.request(1, { envelope, request: { type: 'apply', copies: values.map((value) => ({ ...copy, value })) } })
-  const reader = newReader()
-  reader.feed(writer.take())
-  reader.next()
-  t.match(reader.request().request, { copies: [{ type: 'tombstone', version: 7, ttlMs: 5 }, { type: 'entry' }] })
-})
-
 test('the value limit of a take and wide increment operands are sent only to peers that support them', async (t) => {
   const place = { cache: 'c', key: new Uint8Array(1) }
   const limits = [allCapabilities, allCapabilities & ~capabilities.exactReplies].map((knows) => {

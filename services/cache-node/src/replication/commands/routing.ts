@@ -13,7 +13,6 @@
  */
 import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
-import type { Invalidator } from '../invalidation/invalidations.ts'
 import type { Claims } from '../ownership/claims.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
@@ -43,7 +42,6 @@ export interface RoutingOptions {
   readonly sync: Pick<TokenSync, 'isSettled' | 'fetchKey'>
   readonly waiting: WaitingCommands
   readonly execution: LocalExecution
-  readonly invalidator: Invalidator
   readonly failovers: Failover
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
@@ -88,7 +86,7 @@ export class Routing {
   }
 
   #route(pending: PendingCommand): CommandResult | undefined {
-    const { waiting, ownership, answers, execution, invalidator } = this.#options
+    const { ownership, answers, execution } = this.#options
     const { self, ring, now } = this.#context
     const { token, origin } = pending
     const owners = ring.owners(token)
@@ -96,13 +94,7 @@ export class Routing {
     if (decision.type === 'refuse') throw this.#refusal(decision)
     // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
     if (decision.type !== 'pass-on') pending.rank = 0
-    if (decision.type === 'here') {
-      if (!this.#fetch(pending)) return undefined
-      if (invalidator.isSupportedByAll(pending.command)) return execution.run(pending)
-      pending.waitReason = 'not all members have confirmed that they support its tags or value size'
-      waiting.backOff(pending)
-      return undefined
-    }
+    if (decision.type === 'here') return this.#fetch(pending) ? execution.run(pending) : undefined
     pending.isFetched = false
     if (decision.type === 'pass-on') return this.#forward(pending, owners)
     this.#awaitClaim(pending)
@@ -336,8 +328,8 @@ function markInDoubt(pending: PendingCommand): void {
 }
 
 /**
- * Returns whether executing a command twice could give a different result. Conditional writes could, because nodes of
- * version 0.1.0 do not deduplicate retries.
+ * Returns whether executing a command twice could give a different result. A conditional write could, if the node that
+ * receives the retry has no record of the first attempt.
  */
 function isUnsafeToRepeat({ command }: PendingCommand): boolean {
   return command.condition !== undefined

@@ -8,10 +8,6 @@ export type BroadcastDone = (error: RingholdError | undefined, isComplete: boole
 
 interface Broadcast {
   readonly invalidations: readonly ReplicatedInvalidation[]
-  /** The capabilities that each member must have. */
-  readonly requiredCapabilities: number
-  /** Whether the broadcast goes to all members, including those that join while it is in progress. */
-  readonly isToAll: boolean
   readonly addressed: Set<string>
   /** The members that have not confirmed, and when to retry each. The time is Infinity while a request is in flight. */
   readonly pending: Map<string, number>
@@ -36,19 +32,23 @@ export class Broadcasts {
   }
 
   /**
-   * Sends invalidations to all members. Each must confirm under this node's ring, because a member with another ring
-   * may have handed entries to a node that this one does not know yet.
+   * Sends invalidations to all members, including those that join meanwhile. Each must confirm under this node's ring,
+   * because a member with another ring may have handed entries to a node that this one does not know yet.
    */
   toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
-    this.#begin({ invalidations, requiredCapabilities: 0, isToAll: true, done }, this.#context.peers)
-  }
-
-  /**
-   * Checks that the named members have certain capabilities, by sending them an empty invalidation request that
-   * requires those capabilities.
-   */
-  checkCapabilities(names: readonly string[], requiredCapabilities: number, done: BroadcastDone): void {
-    this.#begin({ invalidations: [], requiredCapabilities, isToAll: false, done }, names)
+    const { now, peers } = this.#context
+    const dueAt = now + broadcastMsMax
+    const broadcast: Broadcast = {
+      invalidations,
+      done,
+      addressed: new Set(),
+      pending: new Map(),
+      dueAt,
+      isComplete: true,
+    }
+    this.#open.add(broadcast)
+    for (const name of peers) this.#send(broadcast, name)
+    if (peers.length === 0) this.#end(broadcast)
   }
 
   tick(): void {
@@ -71,25 +71,14 @@ export class Broadcasts {
     }
   }
 
-  #begin(options: Omit<Broadcast, 'addressed' | 'pending' | 'dueAt' | 'isComplete'>, names: readonly string[]): void {
-    const dueAt = this.#context.now + broadcastMsMax
-    const broadcast: Broadcast = { ...options, addressed: new Set(), pending: new Map(), dueAt, isComplete: true }
-    this.#open.add(broadcast)
-    for (const name of names) this.#send(broadcast, name)
-    if (names.length === 0) this.#end(broadcast)
-  }
-
   #send(broadcast: Broadcast, name: string): void {
     const { ring, view } = this.#context
-    const { invalidations, requiredCapabilities, isToAll } = broadcast
     broadcast.addressed.add(name)
     broadcast.pending.set(name, Number.POSITIVE_INFINITY)
     // Skip the ring check for a joining member, which has handed over no entries and may not know the whole ring yet.
-    const checked = isToAll && view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
-    this.#context.sendRequest(
-      name,
-      { type: 'cut', cuts: invalidations, needs: requiredCapabilities, ...checked },
-      (outcome) => this.#answered(broadcast, name, outcome),
+    const checked = view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
+    this.#context.sendRequest(name, { type: 'cut', cuts: broadcast.invalidations, ...checked }, (outcome) =>
+      this.#answered(broadcast, name, outcome),
     )
   }
 
@@ -108,9 +97,7 @@ export class Broadcasts {
   }
 
   #endIfConfirmed(broadcast: Broadcast): void {
-    if (broadcast.isToAll) {
-      for (const name of this.#context.peers) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
-    }
+    for (const name of this.#context.peers) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
     if (broadcast.pending.size === 0) this.#end(broadcast)
   }
 

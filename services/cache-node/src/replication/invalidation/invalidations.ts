@@ -12,12 +12,11 @@
  * marked as missed. A node that was away then fetches it before it coordinates anything (catch-up.ts), and a version
  * floor replaces it if it has to be dropped before its grace period ends.
  */
-import { type CommandView, capabilities, defaultLimits, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import { type CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerReply, PeerRequest, ReplicatedInvalidation } from '../wire/messages.ts'
 import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
-import { CapabilityCheck } from './capability-check.ts'
 import { CatchUp, missedInvalidations } from './catch-up.ts'
 
 /** A request to delete all entries in a cache, or those that have any of the given tags. */
@@ -63,8 +62,6 @@ export class Invalidator {
   readonly #clears = new Map<string, Clear>()
   readonly #broadcasts: Broadcasts
   readonly #catchUp: CatchUp
-  readonly #tagSupport: CapabilityCheck
-  readonly #largeValueSupport: CapabilityCheck
   #queue: QueuedRequest[] = []
   #rounds = 0
   #nextGossipAt = 0
@@ -73,13 +70,6 @@ export class Invalidator {
     this.#context = context
     this.#broadcasts = new Broadcasts(context)
     this.#catchUp = new CatchUp(context, (invalidations) => this.#applyMissed(invalidations))
-    const checkOf = (feature: string, required: number) =>
-      new CapabilityCheck(context, feature, (names, done) => this.#broadcasts.checkCapabilities(names, required, done))
-    this.#tagSupport = checkOf('tags', capabilities.cuts)
-    this.#largeValueSupport = checkOf(
-      `values of more than ${defaultLimits.valueBytesMax} bytes`,
-      capabilities.largeValues,
-    )
   }
 
   /** Whether no invalidation broadcast is in flight. */
@@ -93,7 +83,10 @@ export class Invalidator {
     this.#beginRounds()
   }
 
-  /** Handles a peer's request to apply invalidations, or to read those that it missed. */
+  /**
+   * Handles a peer's request to apply invalidations, or to read those that it missed. Nodes of version 0.1.0 also send
+   * requests without any invalidations, to check that this node supports tags and large values.
+   */
   serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
     if (request.type === 'missed-cuts') return this.#catchUp.serve(request)
     this.#apply(request.cuts)
@@ -130,16 +123,6 @@ export class Invalidator {
   ): void {
     this.#applyMissed(invalidations)
     this.#catchUp.until(peer, missedCutsEnd, done)
-  }
-
-  /**
-   * Returns whether all members support the tags and value size of a write, or false while they are still being asked.
-   * Throws RINGHOLD_UNSUPPORTED if one does not.
-   */
-  isSupportedByAll({ type, tags, value }: CommandView): boolean {
-    if (type !== 'set') return true
-    const areTagsSupported = tags === undefined || this.#tagSupport.isConfirmed()
-    return areTagsSupported && (value.length <= defaultLimits.valueBytesMax || this.#largeValueSupport.isConfirmed())
   }
 
   viewChanged(): void {
@@ -192,14 +175,9 @@ export class Invalidator {
       for (const { done } of requests) done(error)
       this.#beginRounds()
     }
-    // Check that all members support invalidations first, so that a refused one has not deleted anything on the other
-    // nodes.
-    this.#tagSupport.ensure((unsupported) => {
-      if (unsupported !== undefined) return end(unsupported)
-      this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
-        if (error !== undefined) return end(error)
-        this.#runPhase(requests, { isDelivered: isComplete && !this.#context.absences.isAnyAbsent }, end)
-      })
+    this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
+      if (error !== undefined) return end(error)
+      this.#runPhase(requests, { isDelivered: isComplete && !this.#context.absences.isAnyAbsent }, end)
     })
   }
 

@@ -3,9 +3,7 @@
  * digests and token sets. See layout.ts for the format.
  */
 import {
-  capabilities,
   checkCacheName,
-  defaultLimits,
   FrameReader,
   FrameWriter,
   type Limits,
@@ -14,7 +12,6 @@ import {
   RingholdError,
   readAnswer,
   tagsBytes,
-  ttlMsMax,
   type Version,
   writeOutcome,
   writeTags,
@@ -75,21 +72,10 @@ export function recordBytes(record: ReplicatedRecord): number {
   return head + own + savedReplyBytes(record.identity)
 }
 
-/**
- * Encodes a record for a peer, leaving out the fields that `peerCapabilities` does not include (see capabilities.ts).
- */
-export function writeRecord(writer: FrameWriter, record: ReplicatedRecord, peerCapabilities: number): void {
+export function writeRecord(writer: FrameWriter, record: ReplicatedRecord): void {
   const { cache, key, version, ttlMs } = record
   const tags = record.type === 'tombstone' ? undefined : record.tags
-  const isLarge = record.type === 'entry' && record.value.length > defaultLimits.valueBytesMax
-  // Send a tombstone to a peer that cannot store this entry. Without tag support it would keep the entry after an
-  // invalidation, and without large-value support it would stop reading the connection.
-  const needed = (tags === undefined ? 0 : capabilities.cuts) | (isLarge ? capabilities.largeValues : 0)
-  if ((peerCapabilities & needed) !== needed) {
-    writeRecord(writer, { type: 'tombstone', cache, key, version, ttlMs: ttlMs ?? ttlMsMax }, peerCapabilities)
-    return
-  }
-  const idempotencyKey = (peerCapabilities & capabilities.identity) === 0 ? undefined : record.identity
+  const idempotencyKey = record.identity
   const contentType = record.type === 'tombstone' ? '' : record.contentType
   const flags = (record.type === 'tombstone' ? recordFlags.tombstone : 0) | (ttlMs === undefined ? 0 : recordFlags.ttl)
   const hasSavedReply = idempotencyKey?.savedReply !== undefined

@@ -153,13 +153,11 @@ export type PeerRequest =
    */
   | { readonly type: 'evict'; readonly keyVersions: readonly KeyVersion[] }
   /**
-   * Asks the receiver to apply invalidations. It replies with 'noted', whose envelope carries its clock. `needs` lists
-   * further capabilities that the receiver must have (see capabilities.ts).
+   * Asks the receiver to apply invalidations. It replies with 'noted', whose envelope carries its clock.
    */
   | {
       readonly type: 'cut'
       readonly cuts: readonly ReplicatedInvalidation[]
-      readonly needs?: number
       /**
        * The checksum of the sender's ring. A receiver with a different ring still applies the invalidations, but
        * replies with 'other-ring'.

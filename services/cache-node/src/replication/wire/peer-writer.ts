@@ -63,7 +63,7 @@ interface Extras {
 
 const none: Extras = {}
 const noBytes = new Uint8Array(0)
-/** The values to encode for a command without an idempotency key, or for a peer that does not support them. */
+/** The values to encode for a command without an idempotency key. */
 const withoutIdempotencyKey = { client: 0, sequence: 0, leftMs: 0, reserved: 0 }
 const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 
@@ -154,16 +154,12 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  get #supportsIdempotencyKeys(): boolean {
-    return (this.knows & capabilities.identity) !== 0
-  }
-
   get #supportsFloors(): boolean {
     return (this.knows & capabilities.floors) !== 0
   }
 
   #command(command: ByteCommand, flags: number): boolean {
-    const view = command instanceof CommandView && this.#supportsIdempotencyKeys ? command : withoutIdempotencyKey
+    const view = command instanceof CommandView ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
     const hasValueLimit = (this.knows & capabilities.exactReplies) !== 0
@@ -194,7 +190,7 @@ export class PeerWriter extends FrameWriter {
     let bytes = 0
     for (const record of copies) bytes += recordBytes(record)
     if (!this.#begin(kind, bytes, extras)) return false
-    for (const record of copies) writeRecord(this, record, this.knows)
+    for (const record of copies) writeRecord(this, record)
     return this.#end()
   }
 
@@ -221,25 +217,24 @@ export class PeerWriter extends FrameWriter {
    */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
     const { held, digests, outcomes: dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
-    const entries = this.#supportsIdempotencyKeys ? readableBy(this.knows, dedupEntries) : []
-    const supported = (this.knows & capabilities.cuts) === 0 ? [] : invalidations
+    const entries = readableBy(this.knows, dedupEntries)
     const entriesBytes = entries.reduce(
       (sum, entry) => sum + dedupEntryBytes + savedReplyBytes(entry),
       entries.length > 0 ? 4 : 0,
     )
     const bytes =
-      tokenSetBytes + digestsBytes(digests) + entriesBytes + countBytes + invalidationsBytes(supported) + u53Bytes
+      tokenSetBytes + digestsBytes(digests) + entriesBytes + countBytes + invalidationsBytes(invalidations) + u53Bytes
     const flags =
-      (entries.length > 0 ? frameFlags.idempotencyKey : 0) | (supported.length > 0 ? frameFlags.invalidations : 0)
+      (entries.length > 0 ? frameFlags.idempotencyKey : 0) | (invalidations.length > 0 ? frameFlags.invalidations : 0)
     const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedInvalidations
     if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
       const newer = halved(entries)
       return entries.length > 0 && this.#released({ ...reply, outcomes: newer })
     }
     if (missedCutsEnd !== undefined) this.u53(missedCutsEnd)
-    if (supported.length > 0) {
-      this.u16(supported.length)
-      writeInvalidations(this, supported)
+    if (invalidations.length > 0) {
+      this.u16(invalidations.length)
+      writeInvalidations(this, invalidations)
     }
     this.raw(held.bits)
     if (entries.length > 0) writeDedupEntries(this, entries)
