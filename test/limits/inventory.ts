@@ -309,7 +309,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'session/session#outputBytes',
     ],
   },
-  'sim/apart': {
+  'sim/partition': {
     'after a partition of more than five minutes, the smaller side drops its entries before the fleet converges': [
       'membership/settings#apartMsMax',
     ],

@@ -40,9 +40,9 @@ export type Condition = 'up' | 'down' | 'silent' | 'frozen'
  * Which clock reveals that a machine was suspended: the system uptime (a laptop that slept), the wall clock (a paused
  * VM), or none (a paused VM whose clock was not corrected). The monotonic clock never reveals it.
  */
-export type Witness = 'uptime' | 'wall clock' | 'nothing'
+export type RevealingClock = 'uptime' | 'wall clock' | 'nothing'
 
-export interface Happening {
+export interface RecordedEffect {
   readonly at: number
   readonly effect: MembershipEffect
 }
@@ -71,7 +71,7 @@ export class SimFleet {
   /** Descriptions of false positives, in which a running or frozen process was declared dead. */
   readonly wrongVerdicts: string[] = []
   /** Called when the member list of a process has changed. */
-  onView: (process: SimProcess) => void = (process) => this.#lookForWrongVerdicts(process)
+  onView: (process: SimProcess) => void = (process) => this.#recordFalsePositives(process)
   readonly #options: FleetOptions
 
   constructor(options: FleetOptions) {
@@ -209,7 +209,7 @@ export class SimFleet {
     return !this.cuts.has(`${from.url}>${to.url}`) && !(this.loss > 0 && this.random() < this.loss)
   }
 
-  #lookForWrongVerdicts(observer: SimProcess): void {
+  #recordFalsePositives(observer: SimProcess): void {
     for (const { name, status, instance } of observer.membership.view.values()) {
       if (status !== 'dead') continue
       const accused = this.processes.find((process) => process.instance === instance)
@@ -229,7 +229,7 @@ export class SimProcess {
   condition: Condition = 'up'
   onRequest: ((message: PeerMessage) => void) | undefined
   /** The effects that the process emitted, with their times. Network effects and log lines are left out. */
-  readonly happenings: Happening[] = []
+  readonly happenings: RecordedEffect[] = []
   bytesSent = 0
   messagesSent = 0
   bytesMax = 0
@@ -239,7 +239,7 @@ export class SimProcess {
   #lateTick: (() => void) | undefined
   readonly #answers = new Map<number, (message: PeerMessage) => void>()
   #lastRequest = 0
-  #suspended: { readonly at: number; readonly witness: Witness } | undefined
+  #suspended: { readonly at: number; readonly witness: RevealingClock } | undefined
   /** How far each clock of this process lags behind the simulation's time. */
   readonly #behind = { monotonicMs: 0, uptimeMs: 0, wallMs: 0 }
 
@@ -300,7 +300,7 @@ export class SimProcess {
   }
 
   /** Suspends the machine of this process, which also stops its clocks. */
-  suspend(witness: Witness): void {
+  suspend(witness: RevealingClock): void {
     this.freeze()
     this.#suspended = { at: this.#fleet.now, witness }
   }
@@ -339,8 +339,8 @@ export class SimProcess {
 
   #now(): number {
     const now = this.clock.now()
-    const doubtMs = this.clock.takeSuspectedPause()
-    if (doubtMs > 0) this.perform(this.membership.possibleSuspend(doubtMs, now))
+    const suspendedMs = this.clock.takeSuspectedPause()
+    if (suspendedMs > 0) this.perform(this.membership.possibleSuspend(suspendedMs, now))
     return now
   }
 

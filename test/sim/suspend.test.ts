@@ -1,9 +1,9 @@
 import { test } from 'tap'
-import type { SimFleet, SimProcess, Witness } from './fleet.ts'
+import type { RevealingClock, SimFleet, SimProcess } from './fleet.ts'
 import { describe, five, runningFleet, underSeeds } from './scenario.ts'
 
 const minute = 60_000
-const witnesses: readonly Witness[] = ['uptime', 'wall clock', 'nothing']
+const witnesses: readonly RevealingClock[] = ['uptime', 'wall clock', 'nothing']
 
 const serves = (process: SimProcess) => process.answers === 'yes'
 
@@ -14,7 +14,7 @@ function dropped(fleet: SimFleet): string[] {
 
 test('after a long suspend a node drops its entries, and does so before serving if a clock reveals the suspend', async (t) => {
   underSeeds(t, 3, (seed, say) => {
-    const witness = witnesses[seed % 3] as Witness
+    const witness = witnesses[seed % 3] as RevealingClock
     const fleet = runningFleet(five, { seed })
     const victim = fleet.process('node-2')
     victim.suspend(witness)
@@ -32,7 +32,7 @@ test('after a long suspend a node drops its entries, and does so before serving 
 
 test('after a short suspend a node keeps its entries, and its clock catches up on the suspended time', async (t) => {
   underSeeds(t, 3, (seed, say) => {
-    const witness = witnesses[seed % 2] as Witness
+    const witness = witnesses[seed % 2] as RevealingClock
     const fleet = runningFleet(five, { seed })
     const victim = fleet.process('node-2')
     const before = victim.clock.now() - fleet.now
@@ -53,7 +53,7 @@ test('after a short suspend a node keeps its entries, and its clock catches up o
 
 test('nodes that are suspended together, such as five nodes on one laptop, keep their entries', async (t) => {
   underSeeds(t, 3, (seed, say) => {
-    const witness = witnesses[seed % 3] as Witness
+    const witness = witnesses[seed % 3] as RevealingClock
     const fleet = runningFleet(five, { seed })
     for (const process of fleet.up) process.suspend(witness)
     fleet.run(600 * minute)

@@ -115,15 +115,15 @@ test('a probe round probes directly, then indirectly, and needs at least three f
     ],
   ]
   for (const [name, moves, expected] of rows) {
-    const investigation = new ProbeRound({ name: 'node-2', incarnation: 1 }, 3)
+    const probeRound = new ProbeRound({ name: 'node-2', incarnation: 1 }, 3)
     let relays = 2
     const steps = moves.map((move) => {
       if (move[0] === 'begin') {
         relays = move[2] ?? relays
-        return investigation.begin(move[1])
+        return probeRound.begin(move[1])
       }
-      const step = move[0] === 'missed' ? investigation.missed(move[1]) : investigation.indirectResult(move[1])
-      if (step === 'probe-and-ask-relays') investigation.expectIndirect(relays)
+      const step = move[0] === 'missed' ? probeRound.missed(move[1]) : probeRound.indirectResult(move[1])
+      if (step === 'probe-and-ask-relays') probeRound.expectIndirect(relays)
       return step
     })
     t.same(steps, expected, name)

@@ -10,7 +10,7 @@ import { holds } from '../../property.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { anyMember, memberOf } from './members.ts'
 
-function rosterOf(options: { membersMax?: number; rememberMs?: number } = {}): MemberList {
+function memberListOf(options: { membersMax?: number; rememberMs?: number } = {}): MemberList {
   return new MemberList({ self: memberOf('self'), membersMax: 100, rememberMs: 1_000, ...options })
 }
 
@@ -25,7 +25,7 @@ test('a member list merges like mergeViews, and its digest does not depend on th
     fc.tuple(fc.constant(list), fc.shuffledSubarray(list, { minLength: list.length })),
   )
   const property = fc.property(orders, ([list, shuffled]) => {
-    const [one, other] = [rosterOf(), rosterOf()]
+    const [one, other] = [memberListOf(), memberListOf()]
     for (const record of list) one.merge(record, { now: 0, adoptGone: true })
     for (const record of shuffled) other.merge(record, { now: 0, adoptGone: true })
     const expected = list.reduce<View>(
@@ -42,9 +42,9 @@ test('a member list merges like mergeViews, and its digest does not depend on th
 
 test('the digest changes with any field of a live member, and ignores dead members', async (t) => {
   const digestWith = (record: Member): number => {
-    const roster = rosterOf()
-    roster.merge(record, { now: 0, adoptGone: true })
-    return roster.digest
+    const memberList = memberListOf()
+    memberList.merge(record, { now: 0, adoptGone: true })
+    return memberList.digest
   }
   const record = memberOf('a')
   const others = [
@@ -56,47 +56,51 @@ test('the digest changes with any field of a live member, and ignores dead membe
     { name: 'b' },
   ]
   for (const change of others) t.not(digestWith({ ...record, ...change }), digestWith(record), JSON.stringify(change))
-  t.equal(digestWith({ ...record, status: 'dead' }), rosterOf().digest)
+  t.equal(digestWith({ ...record, status: 'dead' }), memberListOf().digest)
 })
 
 test('dead and left members are kept for rememberMs, and unknown ones are added only by a push/pull', async (t) => {
-  const roster = rosterOf()
+  const memberList = memberListOf()
   const dead = memberOf('a', { status: 'dead' })
-  t.equal(roster.merge(dead, { now: 0 }).type, 'unwanted', 'an unknown dead member in regular gossip')
-  t.equal(roster.merge(dead, { now: 0, adoptGone: true, ageMs: 1_000 }).type, 'unwanted', 'too old')
-  t.equal(roster.merge(dead, { now: 0, adoptGone: true, ageMs: 400 }).type, 'news')
-  t.equal(roster.goneMs('a', 100), 500)
+  t.equal(memberList.merge(dead, { now: 0 }).type, 'unwanted', 'an unknown dead member in regular gossip')
+  t.equal(memberList.merge(dead, { now: 0, adoptGone: true, ageMs: 1_000 }).type, 'unwanted', 'too old')
+  t.equal(memberList.merge(dead, { now: 0, adoptGone: true, ageMs: 400 }).type, 'news')
+  t.equal(memberList.goneMs('a', 100), 500)
   t.same(
-    [...roster.dead()].map(({ name }) => name),
+    [...memberList.dead()].map(({ name }) => name),
     ['a'],
   )
-  t.equal(roster.merge(memberOf('a'), { now: 100 }).type, 'older', 'old gossip')
-  t.same(roster.forget(599), [])
-  t.same(roster.forget(600), ['a'])
-  t.equal(roster.get('a'), undefined)
-  roster.merge(memberOf('b'), { now: 0 })
+  t.equal(memberList.merge(memberOf('a'), { now: 100 }).type, 'older', 'old gossip')
+  t.same(memberList.forget(599), [])
+  t.same(memberList.forget(600), ['a'])
+  t.equal(memberList.get('a'), undefined)
+  memberList.merge(memberOf('b'), { now: 0 })
   t.equal(
-    roster.merge(memberOf('b', { status: 'left' }), { now: 0 }).type,
+    memberList.merge(memberOf('b', { status: 'left' }), { now: 0 }).type,
     'news',
     'a known member that left is updated',
   )
-  t.same([...roster.live], ['self'])
+  t.same([...memberList.live], ['self'])
   t.equal(
-    roster.merge(memberOf('b', { incarnation: 2 }), { now: 0 }).type,
+    memberList.merge(memberOf('b', { incarnation: 2 }), { now: 0 }).type,
     'news',
     'a higher incarnation revives the member',
   )
-  t.equal(roster.goneMs('b', 0), undefined)
+  t.equal(memberList.goneMs('b', 0), undefined)
 })
 
 test('a full member list evicts the oldest dead member for a new one, but never a live member', async (t) => {
-  const roster = rosterOf({ membersMax: 3 })
-  roster.merge(memberOf('a', { status: 'dead' }), { now: 0, adoptGone: true })
-  roster.merge(memberOf('b'), { now: 0 })
-  t.equal(roster.merge(memberOf('c'), { now: 0 }).type, 'news')
-  t.same(roster.names, ['b', 'c', 'self'])
-  t.equal(roster.merge(memberOf('d'), { now: 0 }).type, 'unwanted')
-  t.equal(roster.merge(memberOf('c', { incarnation: 2 }), { now: 0 }).type, 'news', 'known members are still updated')
+  const memberList = memberListOf({ membersMax: 3 })
+  memberList.merge(memberOf('a', { status: 'dead' }), { now: 0, adoptGone: true })
+  memberList.merge(memberOf('b'), { now: 0 })
+  t.equal(memberList.merge(memberOf('c'), { now: 0 }).type, 'news')
+  t.same(memberList.names, ['b', 'c', 'self'])
+  t.equal(memberList.merge(memberOf('d'), { now: 0 }).type, 'unwanted')
+  t.equal(
+    memberList.merge(memberOf('c', { incarnation: 2 }), { now: 0 }).type,
+    'news',
+    'known members are still updated',
+  )
 })
 
 test('a heartbeat is accepted only if it is higher and belongs to the current incarnation of a known member', async (t) => {
@@ -213,8 +217,8 @@ test('a node ignores, refutes or contests a record with its name, depending on t
     ['any record after this node has left', { status: 'left' }, { status: 'suspect', incarnation: 9 }, 'ignore'],
   ]
   for (const [name, own, heard, type, incarnation] of rows) {
-    const judgement = reactionTo({ ...self, ...own }, { ...self, ...heard })
-    t.match(judgement, { type, ...(incarnation && { incarnation }) }, name)
+    const reaction = reactionTo({ ...self, ...own }, { ...self, ...heard })
+    t.match(reaction, { type, ...(incarnation && { incarnation }) }, name)
   }
   t.match(reactionTo(self, { ...self, status: 'dead' }), { declaredDead: true })
   t.match(reactionTo(self, { ...self, status: 'suspect' }), { declaredDead: false })

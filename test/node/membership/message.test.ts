@@ -93,14 +93,14 @@ test('JSON sizes are measured exactly', async (t) => {
     'JSON',
     fc.property(fc.jsonValue(), (value) => jsonBytes(value) === Buffer.byteLength(JSON.stringify(value))),
   )
-  const rumour = fc.record(
+  const update = fc.record(
     { member: anyMember, accusers: fc.array(fc.string()), ageMs: fc.nat() },
     { requiredKeys: ['member'] },
   )
   holds(
     t,
     'rumours',
-    fc.property(rumour, (one) => updateBytes(one) === Buffer.byteLength(JSON.stringify(one))),
+    fc.property(update, (one) => updateBytes(one) === Buffer.byteLength(JSON.stringify(one))),
   )
 })
 

@@ -14,13 +14,13 @@ type Changes = (headers: Record<string, string>) => void
 
 /** Runs a handshake and returns the session keys of both sides. `onTheWay` can modify the headers in transit. */
 function handshake(asks: Keyring, answers: Keyring, onTheWay: { there?: Changes; back?: Changes } = {}) {
-  const greeting = asks.beginHandshake('ringhold-peer/1', head)
-  const request: Record<string, string> = { ...head, ...greeting?.headers }
+  const outgoing = asks.beginHandshake('ringhold-peer/1', head)
+  const request: Record<string, string> = { ...head, ...outgoing?.headers }
   onTheWay.there?.(request)
-  const welcomed = answers.acceptHandshake('ringhold-peer/1', request, knows)
-  const answer: Record<string, string> = { ...welcomed?.headers }
+  const accepted = answers.acceptHandshake('ringhold-peer/1', request, knows)
+  const answer: Record<string, string> = { ...accepted?.headers }
   onTheWay.back?.(answer)
-  return { asking: greeting?.finish(answer, knows), answering: welcomed?.sessionKeys }
+  return { asking: outgoing?.finish(answer, knows), answering: accepted?.sessionKeys }
 }
 
 function talk({ signer: sealer }: SessionKeys, { verifier: unsealer }: SessionKeys): string {
@@ -95,8 +95,8 @@ test('a replayed handshake gets a proof, but the replayed data fails MAC verific
 })
 
 test('a handshake for another protocol is rejected', async (t) => {
-  const greeting = keyringOf([older]).beginHandshake('ringhold-gossip/1', head)
-  t.equal(keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...greeting?.headers }, knows), undefined)
+  const outgoing = keyringOf([older]).beginHandshake('ringhold-gossip/1', head)
+  t.equal(keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...outgoing?.headers }, knows), undefined)
 })
 
 test('unauthenticated peers are reported at most once per minute, with their count', async (t) => {

@@ -129,11 +129,11 @@ export class Detector {
   }
 
   #expireSuspicions(): void {
-    const { suspicions, memberList: roster, settings, health, heartbeats, awake, liveCount } = this.#core
+    const { suspicions, memberList, settings, health, heartbeats, awake, liveCount } = this.#core
     for (const [name, suspicion] of suspicions) {
       const timeoutMs = suspicionMs(settings, suspicion.accusers.length, liveCount) * health.multiplier
       if (awake - suspicion.since < timeoutMs) continue
-      const member = roster.get(name)
+      const member = memberList.get(name)
       if (!member) suspicions.delete(name)
       else if ((heartbeats.progressedAt(name) ?? 0) > suspicion.since) {
         // The suspect's heartbeat is still advancing, so it is running but has not yet learned that it is suspected.
@@ -144,10 +144,10 @@ export class Detector {
   }
 
   #checkHeartbeats(): void {
-    const { memberList: roster, heartbeats, settings, awake, liveCount } = this.#core
+    const { memberList, heartbeats, settings, awake, liveCount } = this.#core
     const staleMs = Math.max(settings.staleAfterMs * Math.max(1, Math.log2(liveCount) / 3), 8 * heartbeats.refreshMs)
     for (let checked = 0; checked < Math.min(heartbeatsPerTick, liveCount); checked++) {
-      this.#rotation ??= roster.live.values()
+      this.#rotation ??= memberList.live.values()
       const { value: name, done } = this.#rotation.next()
       if (done) this.#rotation = undefined
       else if (awake - (heartbeats.progressedAt(name) ?? awake) >= staleMs) this.hint(name)
@@ -162,8 +162,8 @@ export class Detector {
   }
 
   #startProbeRound(name: string, cause?: ProbeFailure): void {
-    const { memberList: roster, self, settings, suspicions } = this.#core
-    const member = roster.livePeer(name)
+    const { memberList, self, settings, suspicions } = this.#core
+    const member = memberList.livePeer(name)
     if (!member || this.#probeRounds.has(name) || this.#probeRounds.size >= settings.investigationsMax) return
     if (suspicions.get(name)?.accusers.includes(self.name)) return
     const round = new ProbeRound(member, settings.missesMin)
@@ -212,11 +212,11 @@ export class Detector {
   }
 
   #probeIndirectly(round: ProbeRound, member: Member): void {
-    const { memberList: roster, settings, random, deadlineMs } = this.#core
+    const { memberList, settings, random, deadlineMs } = this.#core
     const { name } = member
     const accept = (relay: string): boolean =>
-      relay !== name && roster.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
-    for (const relay of sample([...roster.live], settings.relayCount, { random, accept })) {
+      relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
+    for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
       const target = { name, peer: member.urls.peer }
       const message = {
         type: 'probe',
@@ -224,7 +224,7 @@ export class Detector {
         target,
         deadlineMs: Math.round(deadlineMs),
       } as const
-      const to = roster.livePeer(relay)?.urls.peer
+      const to = memberList.livePeer(relay)?.urls.peer
       let isCounted = false
       const sent =
         to !== undefined &&

@@ -65,12 +65,12 @@ export class Disseminator {
   }
 
   broadcastNow(): void {
-    const { awake, settings, memberList: roster, random } = this.#core
+    const { awake, settings, memberList, random } = this.#core
     this.#hasUrgent = false
     this.#broadcastAt = awake
-    const count = roster.live.size - 1 <= fewPeers ? fewPeers : settings.fanout
-    const accept = (name: string): boolean => roster.livePeer(name) !== undefined
-    for (const name of sample([...roster.live], count, { random, accept })) this.contact(name)
+    const count = memberList.live.size - 1 <= fewPeers ? fewPeers : settings.fanout
+    const accept = (name: string): boolean => memberList.livePeer(name) !== undefined
+    for (const name of sample([...memberList.live], count, { random, accept })) this.contact(name)
   }
 
   /**

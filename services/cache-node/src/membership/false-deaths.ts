@@ -22,8 +22,8 @@ export class FalseDeathNotices {
    */
   note(before: Member | undefined, after: Member): boolean {
     if (before?.status !== 'dead' || before.instance !== after.instance) return false
-    const { awake, settings, partition: separation } = this.#core
-    const update = { member: before, ageMs: separation.markedDeadMs(after.name) }
+    const { awake, settings, partition } = this.#core
+    const update = { member: before, ageMs: partition.markedDeadMs(after.name) }
     this.#records.set(after.name, { update, until: awake + settings.revisitMs })
     return true
   }

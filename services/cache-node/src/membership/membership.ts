@@ -285,8 +285,9 @@ export class Membership {
    */
   disconnected(peerUrl: string, now: number): MembershipEffect[] {
     return this.#handle(now, () => {
-      const { memberList: roster } = this.#core
-      for (const name of roster.live) if (roster.livePeer(name)?.urls.peer === peerUrl) this.#detector.hint(name)
+      const { memberList } = this.#core
+      for (const name of memberList.live)
+        if (memberList.livePeer(name)?.urls.peer === peerUrl) this.#detector.hint(name)
     })
   }
 
@@ -358,8 +359,8 @@ export class Membership {
    * duration and checks whether the local entries are outdated.
    */
   #resolveSuspend(): void {
-    const { partition: separation, effects, now } = this.#core
-    const ms = separation.resolveSuspend()
+    const { partition, effects, now } = this.#core
+    const ms = partition.resolveSuspend()
     if (ms === 0) return
     effects.push({ type: 'missed', ms })
     this.#fence.tick(now + ms)

@@ -45,7 +45,7 @@ export class MessageBuilder {
    * broadcasts.
    */
   gossip(to: string, lead: Iterable<string> = []): Gossip {
-    const { broadcasts: rumours, settings, liveCount, self } = this.#core
+    const { broadcasts, settings, liveCount, self } = this.#core
     const draft = new MessageDraft(this.#emptyBytes())
     this.#addFalseDeathNotice(draft, to)
     const added = new Set([self.name])
@@ -55,10 +55,10 @@ export class MessageBuilder {
       if (!this.#addRecord(draft, name, heartbeatBytesMin)) break
     }
     const limit = retransmitLimit(settings, liveCount)
-    if (rumours.size > 0) {
-      for (const name of rumours.next()) {
+    if (broadcasts.size > 0) {
+      for (const name of broadcasts.next()) {
         if (!added.has(name) && !this.#addRecord(draft, name, heartbeatBytesMin)) break
-        rumours.sent(name, limit)
+        broadcasts.sent(name, limit)
       }
     }
     this.#addHeartbeats(draft)
@@ -121,14 +121,14 @@ export class MessageBuilder {
   }
 
   #addRecord(draft: MessageDraft, name: string, reserve: number): boolean {
-    const { memberList: roster, suspicions, now } = this.#core
-    const member = roster.get(name)
+    const { memberList, suspicions, now } = this.#core
+    const member = memberList.get(name)
     if (!member) return true
     if (member.status === 'suspect') {
       const accusers = suspicions.get(name)?.accusers
       return draft.addUpdate(accusers?.length ? { member, accusers: [...accusers] } : { member }, reserve)
     }
-    if (isGone(member.status)) return draft.addUpdate({ member, ageMs: roster.goneMs(name, now) ?? 0 }, reserve)
+    if (isGone(member.status)) return draft.addUpdate({ member, ageMs: memberList.goneMs(name, now) ?? 0 }, reserve)
     return draft.addUpdate({ member }, reserve)
   }
 

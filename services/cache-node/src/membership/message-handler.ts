@@ -72,12 +72,12 @@ export class MessageHandler {
   }
 
   #mergeUpdate({ member, accusers, ageMs }: MemberUpdate, { heard = true, full = false, outdated }: Source): void {
-    const { memberList: roster, self, now } = this.#core
+    const { memberList, self, now } = this.#core
     if (member.name === self.name) {
       this.#events.ownName(member, ageMs ?? 0)
       return
     }
-    const merged = roster.merge(member, { now, adoptGone: full, ...(ageMs !== undefined && { ageMs }) })
+    const merged = memberList.merge(member, { now, adoptGone: full, ...(ageMs !== undefined && { ageMs }) })
     if (merged.type === 'older') outdated?.add(member.name)
     if (merged.type === 'news') {
       this.#onChanged(member, merged.before)
@@ -91,24 +91,17 @@ export class MessageHandler {
   }
 
   #onChanged(member: Member, before: Member | undefined): void {
-    const {
-      heartbeats,
-      peerOrder: order,
-      falseDeaths,
-      partition: separation,
-      detectorCounts: sightings,
-      awake,
-    } = this.#core
+    const { heartbeats, peerOrder, falseDeaths, partition, detectorCounts, awake } = this.#core
     const { name, incarnation, status } = member
-    if (status === 'suspect') sightings.suspicions++
+    if (status === 'suspect') detectorCounts.suspicions++
     if (status === 'dead' && before && !isGone(before.status)) {
-      sightings.deaths++
-      separation.died(name)
+      detectorCounts.deaths++
+      partition.died(name)
     }
     if (isGone(status)) heartbeats.forget(name)
     else {
       if (before?.incarnation !== incarnation) heartbeats.begin(name, incarnation, awake)
-      if (!before || isGone(before.status)) order.add(name)
+      if (!before || isGone(before.status)) peerOrder.add(name)
     }
     this.#events.viewChanged()
     if (!falseDeaths.note(before, member)) return

@@ -48,12 +48,12 @@ export class NameConflict {
   #probe(rival: Member): void {
     this.#attempt++
     this.#awaited = 1
-    const { memberList: roster, settings, random, deadlineMs } = this.#core
+    const { memberList, settings, random, deadlineMs } = this.#core
     const target = { name: rival.name, peer: rival.urls.peer }
     const probe = { type: 'probe', ...this.#builder.envelope(), target, deadlineMs: Math.round(deadlineMs) } as const
-    const accept = (name: string): boolean => roster.livePeer(name) !== undefined
-    for (const relay of sample([...roster.live], settings.relayCount, { random, accept })) {
-      const to = roster.livePeer(relay)?.urls.peer
+    const accept = (name: string): boolean => memberList.livePeer(name) !== undefined
+    for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
+      const to = memberList.livePeer(relay)?.urls.peer
       if (to !== undefined && this.#core.send(to, probe, this.#listen(rival, relayedMember))) this.#awaited++
     }
     const direct = this.#listen(rival, repliedMember)

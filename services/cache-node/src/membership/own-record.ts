@@ -23,10 +23,10 @@ export class OwnRecord {
   }
 
   update(change: Partial<Pick<Member, 'incarnation' | 'status'>>): void {
-    const { self, memberList: roster } = this.#core
+    const { self, memberList } = this.#core
     const after = { ...self, ...change }
     if (compareMembers(after, self) === 0) return
-    roster.setSelf(after)
+    memberList.setSelf(after)
     this.#events.changed()
   }
 
@@ -68,10 +68,10 @@ export class OwnRecord {
    * outage.
    */
   dropIfOutdated(): void {
-    const { partition: separation, effects, self } = this.#core
-    const outage = separation.outage
+    const { partition, effects, self } = this.#core
+    const outage = partition.outage
     if (!outage?.isOutdated || self.status === 'joining') return
-    separation.forget()
+    partition.forget()
     effects.push({
       type: 'drop-entries',
       why: `this node was paused or partitioned from the fleet for ${Math.round(outage.ms)} ms`,
@@ -80,12 +80,12 @@ export class OwnRecord {
 
   /** Emits 'declared-dead', once for each incarnation of this node that peers marked dead or left. */
   #onDeclaredDead({ status, incarnation }: Member): void {
-    const { self, effects, partition: separation } = this.#core
+    const { self, effects, partition } = this.#core
     if (incarnation <= this.#goneUpTo || self.status === 'joining') return
     this.#goneUpTo = incarnation
-    separation.declaredDead()
+    partition.declaredDead()
     const why = `other nodes marked this node as ${status} in incarnation ${incarnation}`
-    effects.push({ type: 'declared-dead', why, apartMs: separation.outage?.ms ?? 0 })
+    effects.push({ type: 'declared-dead', why, apartMs: partition.outage?.ms ?? 0 })
     this.dropIfOutdated()
   }
 }

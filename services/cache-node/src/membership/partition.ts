@@ -133,10 +133,10 @@ export class PartitionTracker {
   }
 
   tick(): void {
-    const { now, memberList: roster } = this.#core
+    const { now, memberList } = this.#core
     for (const [name, { at }] of this.#returned) if (now - at > healingWindowMs) this.#returned.delete(name)
     for (const name of this.#markedDeadAt.keys())
-      if (roster.get(name)?.status !== 'dead') this.#markedDeadAt.delete(name)
+      if (memberList.get(name)?.status !== 'dead') this.#markedDeadAt.delete(name)
   }
 
   /**
@@ -170,10 +170,11 @@ export class PartitionTracker {
   }
 
   #isSmallerThan(others: readonly string[]): boolean {
-    const { now, memberList: roster } = this.#core
-    const outage = new Set(others)
-    const ours = [...roster.live].filter((name) => !outage.has(name))
-    for (const [name, at] of this.#markedDeadAt) if (now - at <= healingWindowMs && !outage.has(name)) ours.push(name)
+    const { now, memberList } = this.#core
+    const otherSide = new Set(others)
+    const ours = [...memberList.live].filter((name) => !otherSide.has(name))
+    for (const [name, at] of this.#markedDeadAt)
+      if (now - at <= healingWindowMs && !otherSide.has(name)) ours.push(name)
     if (ours.length !== others.length) return ours.length < others.length
     return smallest(others) < smallest(ours)
   }

@@ -54,8 +54,8 @@ export class PushPull {
    * or a push/pull was recent.
    */
   compare(peer: Member, digest: number): void {
-    const { memberList: roster, settings, liveCount, awake } = this.#core
-    if (digest === roster.digest) return
+    const { memberList, settings, liveCount, awake } = this.#core
+    if (digest === memberList.digest) return
     const quietMs = spreadMs(settings, liveCount)
     if (awake - this.#changedAt < quietMs || awake - this.#startedAt < quietMs) return
     this.#core.log('debug', 'member lists differ; starting a push/pull', { peer: peer.name })
@@ -68,11 +68,11 @@ export class PushPull {
   }
 
   tick(): void {
-    const { awake, settings, liveCount, peerOrder: order, memberList: roster } = this.#core
+    const { awake, settings, liveCount, peerOrder, memberList } = this.#core
     if (awake < this.#dueAt) return
     this.#dueAt = awake + pushPullIntervalMs(settings, liveCount)
-    const [name] = order.next(1, roster.live, (name) => roster.livePeer(name) !== undefined)
-    const peer = name === undefined ? undefined : roster.livePeer(name)
+    const [name] = peerOrder.next(1, memberList.live, (name) => memberList.livePeer(name) !== undefined)
+    const peer = name === undefined ? undefined : memberList.livePeer(name)
     if (peer) this.#start(peer.urls.peer)
   }
 

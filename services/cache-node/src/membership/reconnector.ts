@@ -22,12 +22,13 @@ export class Reconnector {
   }
 
   tick(): void {
-    const { awake, memberList: roster, settings } = this.#core
+    const { awake, memberList, settings } = this.#core
     if (awake < this.#dueAt) return
     this.#dueAt = awake + 1_000
-    for (const name of this.#contactedAt.keys()) if (roster.get(name)?.status !== 'dead') this.#contactedAt.delete(name)
+    for (const name of this.#contactedAt.keys())
+      if (memberList.get(name)?.status !== 'dead') this.#contactedAt.delete(name)
     const due: { member: Member; contactedAt: number }[] = []
-    for (const member of roster.dead()) {
+    for (const member of memberList.dead()) {
       const contactedAt = this.#contactedAt.get(member.name) ?? Number.NEGATIVE_INFINITY
       if (awake - contactedAt >= settings.revisitMs) due.push({ member, contactedAt })
     }

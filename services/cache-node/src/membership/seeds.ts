@@ -172,19 +172,19 @@ export class Seeds {
    * replied there recently. It is checked again later, since a node from a separate group may take over the address.
    */
   #canSkip(address: SeedAddress): boolean {
-    const { memberList: roster, self, settings, awake, liveCount } = this.#core
+    const { memberList, self, settings, awake, liveCount } = this.#core
     if (self.status === 'joining') return false
     const { url, answeredBy, triedAt = awake } = address
     const visitMs = pushPullIntervalMs(settings, liveCount) * this.#addresses.size
-    const isKnown = answeredBy !== undefined && roster.livePeer(answeredBy.name) !== undefined
+    const isKnown = answeredBy !== undefined && memberList.livePeer(answeredBy.name) !== undefined
     if (!(isKnown && awake - triedAt < visitMs) && !this.#isAddressOfMember(url)) return false
     address.dueAt = awake + settings.revisitMs
     return true
   }
 
   #isAddressOfMember(url: string): boolean {
-    const { memberList: roster } = this.#core
-    for (const peer of roster.live) if (roster.livePeer(peer)?.urls.peer === url) return true
+    const { memberList } = this.#core
+    for (const peer of memberList.live) if (memberList.livePeer(peer)?.urls.peer === url) return true
     return false
   }
 }

@@ -112,10 +112,10 @@ export class Connection {
   #receive(bytes: Uint8Array): void {
     if (this.#isOver) return
     this.reads++
-    const { sessionKeys: bond } = this.#options
+    const { sessionKeys } = this.#options
     try {
-      if (bond === undefined) this.#chunks.push(bytes)
-      else this.#chunks.push(...bond.verifier.verify(bytes))
+      if (sessionKeys === undefined) this.#chunks.push(bytes)
+      else this.#chunks.push(...sessionKeys.verifier.verify(bytes))
     } catch (error) {
       this.#fail(error)
     }
@@ -168,9 +168,9 @@ export class Connection {
    * segments go out in one write.
    */
   #write(bytes: Uint8Array, written?: () => void): void {
-    const { socket, sessionKeys: bond } = this.#options
-    if (bond === undefined) return void socket.write(bytes, written)
-    const parts = bond.signer.sign(bytes)
+    const { socket, sessionKeys } = this.#options
+    if (sessionKeys === undefined) return void socket.write(bytes, written)
+    const parts = sessionKeys.signer.sign(bytes)
     if (parts.length === 1) return void socket.write(parts[0], written)
     socket.cork()
     for (const part of parts) socket.write(part, part === parts.at(-1) ? written : undefined)

@@ -66,7 +66,7 @@ export class GossipLinks {
   }
 
   #linkTo(peerUrl: string): GossipLink {
-    const { protocol, pool, keyring, connectTimeoutMs, onCompleted: onSettled, onLost, onProblem } = this.#options
+    const { protocol, pool, keyring, connectTimeoutMs, onCompleted, onLost, onProblem } = this.#options
     const link: GossipLink = new PeerLink({
       url: peerUrl,
       protocol,
@@ -74,7 +74,7 @@ export class GossipLinks {
       keyring,
       connectTimeoutMs,
       onCompleted: (id, outcome) => {
-        if (!this.#isDestroyed) onSettled(id, outcome)
+        if (!this.#isDestroyed) onCompleted(id, outcome)
       },
       onLost: () => {
         if (!this.#retired.includes(link)) onLost(peerUrl)

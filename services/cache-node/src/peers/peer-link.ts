@@ -171,7 +171,7 @@ export class PeerLink<Request, Reply> {
     const isIdle = this.#pending.size === 0 && this.#ticks - this.#lastRequestTick > idleTicksMax
     if (isIdle || this.#silentTicks > silentTicksMax) this.#closeConnection()
     this.#renew()
-    const overdue = this.#pending.numbers(({ tick: look }) => this.#ticks - look > replyTicksMax)
+    const overdue = this.#pending.numbers(({ tick }) => this.#ticks - tick > replyTicksMax)
     if (overdue.length === 0) return
     // Without request ids, a late reply would be mistaken for the reply to the next request, so the connection must be
     // closed.
@@ -294,13 +294,13 @@ export class PeerLink<Request, Reply> {
     for (const { id } of this.#held.splice(0)) this.#options.onCompleted(id, { type })
   }
 
-  #open({ socket, head, sessionKeys: bond }: Established): void {
+  #open({ socket, head, sessionKeys }: Established): void {
     if (this.#isClosed) return void socket.destroy()
     const { protocol, pool, onProblem } = this.#options
     const reader = protocol.newReader('RINGHOLD_BAD_REPLY')
     this.#isClosedLocally = false
     this.#isRenewing = false
-    this.#sessionKeys = bond
+    this.#sessionKeys = sessionKeys
     this.#openedTick = this.#ticks
     this.#failure = undefined
     this.#silentTicks = 0
@@ -310,7 +310,7 @@ export class PeerLink<Request, Reply> {
       reader,
       writer: this.#writer,
       pool,
-      sessionKeys: bond,
+      sessionKeys,
       side: 'asks',
       onMessage: () => this.#takeReply(reader),
       sent: () => {

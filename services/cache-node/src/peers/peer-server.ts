@@ -85,8 +85,8 @@ export class PeerServer<Request, Reply> {
 
   #endOutdated(): void {
     const { keyring } = this.#options
-    for (const { sessionKeys: bond, connection } of this.#peers) {
-      if (bond !== undefined && !keyring.hasSecretOf(bond)) connection.destroy()
+    for (const { sessionKeys, connection } of this.#peers) {
+      if (sessionKeys !== undefined && !keyring.hasSecretOf(sessionKeys)) connection.destroy()
     }
   }
 

@@ -195,7 +195,7 @@ export class Replicator {
   }
 
   #performOne(effect: ReplicationEffect): void {
-    const { logger, view, onRingSuspect, onInvalidated: onCut } = this.#options
+    const { logger, view, onRingSuspect, onInvalidated } = this.#options
     switch (effect.type) {
       case 'ask':
         this.#send(effect)
@@ -209,7 +209,7 @@ export class Replicator {
         break
       }
       case 'cut':
-        onCut(effect.cache, effect.isOfTag)
+        onInvalidated(effect.cache, effect.isOfTag)
         break
       case 'log':
         logger[effect.level](effect.fields, effect.text)
