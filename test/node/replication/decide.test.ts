@@ -27,14 +27,14 @@ test('routing depends on the state of the token at the node and on the origin of
     ['forwarded', 'z', 'none', wrongOwner],
   ]
   for (const [origin, self, state, expected] of table) {
-    const decision = decide({ self, answers: 'yes', origin, state, owners: ['a', 'b'] })
+    const decision = decide({ self, readiness: 'yes', origin, state, owners: ['a', 'b'] })
     t.match(decision, expected, `${origin} at ${self}, ${state}`)
   }
 })
 
 test('a node that is joining, fenced or without a ring rejects commands, even for tokens that it holds', async (t) => {
   for (const answers of ['joining', 'fenced'] satisfies Readiness[]) {
-    t.match(decide({ self: 'a', answers, origin: 'direct', state: 'held', owners: ['a', 'b'] }), notReady)
+    t.match(decide({ self: 'a', readiness: answers, origin: 'direct', state: 'held', owners: ['a', 'b'] }), notReady)
   }
-  t.match(decide({ self: 'a', answers: 'yes', origin: 'plain', state: 'none', owners: [] }), notReady)
+  t.match(decide({ self: 'a', readiness: 'yes', origin: 'plain', state: 'none', owners: [] }), notReady)
 })

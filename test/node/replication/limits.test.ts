@@ -86,7 +86,7 @@ test('an old value does not return during a sync when the table of fetched keys 
   store.evict(place, 20, peers.now)
   // The store remembers evicted versions only until later evictions displace them.
   t.capture(store, 'evictionFloor', () => undefined)
-  t.notOk(parts.sync.isSettled(place.token))
+  t.notOk(parts.sync.isSynced(place.token))
   fetch()
   t.equal(peers.version('b', key), undefined, 'a second fetch does not restore the old value')
   t.ok(peers.runUntil(() => parts.sync.syncingTokens === 0, 120_000))
@@ -115,7 +115,8 @@ test('eviction notices that exceed the queue limit for a peer are dropped', asyn
   const peers = new Peers({ names: ['a', 'b'] })
   const { core, holder } = peers.node('a')
   const evictions = new EvictionNotices(core, holder)
-  for (let at = 0; at < 20_000; at++) evictions.tell('b', { cache: 'c', key: Buffer.from(`key-${at}`), version: 1 })
+  for (let at = 0; at < 20_000; at++)
+    evictions.queueNotice('b', { cache: 'c', key: Buffer.from(`key-${at}`), version: 1 })
   for (let round = 0; round < 10; round++) {
     evictions.tick()
     peers.run(20)

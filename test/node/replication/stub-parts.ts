@@ -9,9 +9,9 @@ const nothing = () => {}
 export const stubParts: PartsFactory = (dependencies) => ({
   sync: {
     claimed: nothing,
-    alsoHeld: nothing,
+    addFallbackSource: nothing,
     released: nothing,
-    isSettled: () => true,
+    isSynced: () => true,
     fetchKey: (_place, done) => done(true),
     dropped: nothing,
     ringChanged: nothing,
@@ -30,6 +30,6 @@ export const stubParts: PartsFactory = (dependencies) => ({
     bytesSent: 0,
   },
   strays: { tick: nothing, tokens: 0, entries: 0 },
-  evictions: { tick: nothing, overwrote: nothing, isQuiet: true },
+  evictions: { tick: nothing, notifyOverwrite: nothing, isQuiet: true },
   peerRequests: dataParts(dependencies).peerRequests,
 })

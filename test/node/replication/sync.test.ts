@@ -33,14 +33,14 @@ test('during a sync, a key is fetched on demand from every source whose digest d
   const key = keys.find((name) => peers.node('c').core.ring.coordinator(peers.place(name).token) === 'c') as string
   peers.put('a', key, { version: 5 })
   peers.put('b', key, { version: 9 })
-  peers.node('c').parts.sync.isSettled(peers.place(key).token)
+  peers.node('c').parts.sync.isSynced(peers.place(key).token)
   // Add enough other keys to exhaust the throttle, so that the background sync does not deliver the key.
   for (const name of keys) peers.put('a', `other-${name}`, { version: 1 })
   peers.claim()
   peers.run(3)
   const { sync } = peers.node('c').parts
   let isFetched: boolean | undefined
-  if (sync.isSettled(peers.place(key).token)) t.fail('the token has already synced')
+  if (sync.isSynced(peers.place(key).token)) t.fail('the token has already synced')
   sync.fetchKey(peers.place(key), (answered) => {
     isFetched = answered
   })
@@ -160,7 +160,7 @@ test('if the previous holder dies during a sync, the entries are pulled from a r
   for (const token of tokens) holder.tokens.add(token)
   core.now = peers.now
   parts.sync.claimed(tokens, new Map([['a', digestsOf('a')]]))
-  parts.sync.alsoHeld('b', digestsOf('b'))
+  parts.sync.addFallbackSource('b', digestsOf('b'))
   peers.run(300)
   t.notOk(isSynced(peers)(), 'the sync is in progress')
   peers.node('a').isCutOff = true
@@ -217,7 +217,7 @@ test('backup sources are not contacted while the previous holder is available', 
   for (const token of tokens) holder.tokens.add(token)
   core.now = peers.now
   parts.sync.claimed(tokens, new Map([['a', digestsOf('a')]]))
-  parts.sync.alsoHeld('b', digestsOf('b'))
+  parts.sync.addFallbackSource('b', digestsOf('b'))
   t.ok(peers.runUntil(isSynced(peers), 5_000))
   t.notOk(peers.sent.some(({ to, from }) => from === 'c' && to === 'b'))
 })
@@ -230,7 +230,7 @@ test('a sync completes when its only source is declared dead', async (t) => {
   peers.claim()
   peers.run(100)
   peers.node('a').isCutOff = true
-  const unsettled = keys.find((key) => !peers.node('b').parts.sync.isSettled(peers.place(key).token)) as string
+  const unsettled = keys.find((key) => !peers.node('b').parts.sync.isSynced(peers.place(key).token)) as string
   let isFetched: boolean | undefined
   peers.node('b').parts.sync.fetchKey(peers.place(unsettled), (answered) => {
     isFetched = answered

@@ -182,7 +182,7 @@ class Machine {
     const after = this.checkAccounting()
     const evicted = this.takeEvicted()
     if (hasProtected && evicted.length > 0) this.evictionsBesideShares++
-    for (const { place } of evicted) {
+    for (const { location: place } of evicted) {
       const { cache } = place
       if (nameOf(place) === nameOf(written)) {
         if (held.size === Number(held.has(cache))) throw new Error(`${size} bytes were not stored for no reason`)
@@ -298,7 +298,7 @@ class Machine {
   /** Drains the store's list of evictions, and checks that none of the listed versions is still stored. */
   takeEvicted(): readonly EvictedEntry[] {
     const { evicted } = this.store.takeEvicted()
-    for (const { place, version } of evicted) {
+    for (const { location: place, version } of evicted) {
       if (this.store.version(place, this.now) === version) throw new Error('an evicted entry is still there')
       this.#evicted.add(`${nameOf(place)}@${version}`)
     }
@@ -370,7 +370,7 @@ class Machine {
         if (this.store.version(place, this.now) === undefined) throughout.delete(name)
       }
       const page = this.store.page({ tokens, cursor, changesMax: 7, bytesMax: 10_000 }, this.now)
-      for (const { place } of page.changes) {
+      for (const { location: place } of page.changes) {
         if (!tokens(place.token)) throw new Error('A page contains a token that was not requested')
         seen.add(nameOf(place))
       }
@@ -426,7 +426,7 @@ class Machine {
     let cursor: number | undefined
     do {
       const page = this.store.page({ tokens: () => true, cursor, changesMax: 20, bytesMax: 1e6 }, this.now)
-      for (const { place, change } of page.changes) {
+      for (const { location: place, change } of page.changes) {
         seen.add(`${place.cache}/${Buffer.from(place.key).toString('latin1')}`)
         equal(copy.apply(place, change, this.now), 'applied', 'a page applied to an empty store')
       }

@@ -205,7 +205,7 @@ test('the store remembers the lowest version in which an evicted key may be rest
   }
   const { evicted } = store.takeEvicted()
   t.ok(evicted.length > 0)
-  for (const { place, version } of evicted) t.equal(store.evictionFloor(place), version + 1)
+  for (const { location: place, version } of evicted) t.equal(store.evictionFloor(place), version + 1)
   t.equal(store.evictionFloor(at('never')), undefined)
 })
 
@@ -259,8 +259,8 @@ test('paging returns every entry of the requested tokens that exists throughout,
   let pages = 0
   do {
     const page = store.page({ tokens: (token) => token < 30, cursor, changesMax: 50, bytesMax: 10_000 }, 0)
-    for (const { place } of page.changes) seen.add(Buffer.from(place.key).toString())
-    t.ok(page.changes.length < 150 && page.changes.every(({ place }) => place.token < 30))
+    for (const { location: place } of page.changes) seen.add(Buffer.from(place.key).toString())
+    t.ok(page.changes.length < 150 && page.changes.every(({ location: place }) => place.token < 30))
     // Between pages, delete keys, add keys so that index tables grow, and write larger values so that entries move.
     for (let turn = 0; turn < 300; turn++, churn++) {
       if (churn % 9_000 < 9_000 && !stays(churn % 9_000)) store.remove(at(`k${churn % 9_000}`, churn % 60), 0)

@@ -85,7 +85,7 @@ test('expiry, eviction and compaction handle entries of dropped tokens without c
   for (let index = 0; index < 400; index++) store.write(at(2 * index * tokens), entry('x'.repeat(60_000)), 0)
   store.compact()
   const { evictions, entries } = store.stats(0)
-  t.equal(store.takeEvicted().evicted.filter(({ place }) => isOdd(place.token)).length, 0)
+  t.equal(store.takeEvicted().evicted.filter(({ location: place }) => isOdd(place.token)).length, 0)
   while (store.sweep(2e6, 10_000) > 0);
   t.match(store.stats(2e6), { entries: 0, evictions, expirations: entries })
   t.equal(store.cleanUp(), false)

@@ -71,7 +71,7 @@ test("a value that would fit only into another cache's share is evicted immediat
     t.same([store.read(place, 0), store.missReason(place, 0)], [undefined, 'evicted'])
     t.same([entriesOf(store, 'sessions'), entriesOf(store, 'files')], [1_500, 9], 'nothing else is evicted for it')
     const { evicted } = store.takeEvicted()
-    t.same(evicted, [{ place: { ...place, key: new Uint8Array(place.key) }, version: 2, role }])
+    t.same(evicted, [{ location: { ...place, key: new Uint8Array(place.key) }, version: 2, role }])
     t.equal(store.evictionFloor(place), 3, 'repair does not bring it back')
   }
 })

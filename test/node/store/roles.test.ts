@@ -17,7 +17,7 @@ const entry = (version = 1): Change & { type: 'entry' } => {
 /** An upper bound on the number of entries with `value` that fit in the store. */
 const capacity = Math.floor(smallStoreBytes / value.length)
 const isEven = (token: number): boolean => token % 2 === 0
-const keyOf = ({ place }: EvictedEntry): string => Buffer.from(place.key).toString()
+const keyOf = ({ location: place }: EvictedEntry): string => Buffer.from(place.key).toString()
 
 function fill(store: ByteStore, name: string, { count, token }: { count: number; token: number }): void {
   for (let index = 0; index < count; index++) store.apply(at(`${name}${index}`, token), entry(index + 1), 0)
@@ -87,7 +87,7 @@ test('a full store evicts the entries that it coordinates, even if its replica e
   const { evicted, unlisted } = store.takeEvicted()
   t.equal(unlisted, 0)
   t.equal(evicted.length, store.stats(0).evictions)
-  for (const { role, place, version } of evicted) {
+  for (const { role, location: place, version } of evicted) {
     if (role !== 'coordinator' || place.token !== 2) t.fail('a replica was evicted')
     if (store.version(place, 0) !== undefined) t.fail('an entry listed as evicted is still stored')
     if (`own${version - 1}` !== Buffer.from(place.key).toString()) t.fail('the listed version is wrong')

@@ -42,7 +42,7 @@ import { Claims } from './ownership/claims.ts'
 import type { Origin, Readiness } from './ownership/decide.ts'
 import { Failover } from './ownership/failover.ts'
 import { Ownership, type TokenState } from './ownership/ownership.ts'
-import { type Acceptance, CopyApplier } from './rebalance/copy-applier.ts'
+import { CopyApplier, type RecordFilter } from './rebalance/copy-applier.ts'
 import { Differences } from './rebalance/differences.ts'
 import { EvictionNotices } from './rebalance/evictions.ts'
 import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
@@ -117,7 +117,7 @@ export class ReplicationEngine {
     const { sync, repair, evictions } = data
     const waiting = new WaitingCommands(context)
     const invalidator = new Invalidator(context)
-    const claims = new Claims({ core: context, ownership, sync, cuts: invalidator, answers })
+    const claims = new Claims({ context, ownership, sync, invalidator, readiness: answers })
     const hints = new HintedHandoff({ context, repair })
     const replicas = new Replicas({ context, hints })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
@@ -393,9 +393,7 @@ export class ReplicationEngine {
    * all of its entries.
    */
   #isReady(token: number): boolean {
-    return (
-      this.#ownership.holds(token) && this.#data.sync.isSettled(token) && this.#answers(this.#context.now) === 'yes'
-    )
+    return this.#ownership.holds(token) && this.#data.sync.isSynced(token) && this.#answers(this.#context.now) === 'yes'
   }
 
   #begin({ now, wallMs }: Moment): void {
@@ -605,7 +603,7 @@ export interface DataParts {
     'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'countUnderReplicated' | 'bytesSent'
   >
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
-  readonly evictions: Pick<EvictionNotices, 'overwrote' | 'tick' | 'isQuiet'>
+  readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet'>
   readonly peerRequests: PeerRequestHandler
 }
 
@@ -617,22 +615,22 @@ export const dataParts: PartsFactory = ({ context, ownership }) => {
   const differences = new Differences(context)
   const evictions = new EvictionNotices(context, ownership)
   const fetched = new FetchedKeys({ ...context.settings, storeBytes: context.store.stats(context.now).bytesMax })
-  const pullFilter = new PullFilter({ core: context, ownership, differences, evictions, fetched })
+  const pullFilter = new PullFilter({ context, ownership, differences, evictions, fetched })
   const pulls = new Pulls({
-    core: context,
+    context,
     ownership,
     applier,
-    lacks: (place, keyVersion, pull) => pullFilter.lacks(place, keyVersion, pull),
+    shouldFetch: (place, keyVersion, pull) => pullFilter.shouldFetch(place, keyVersion, pull),
     accepts: (place, record, pull) => pullFilter.accepts(place, record, pull),
   })
-  const acceptsFetched: Acceptance = (place, record) => pullFilter.acceptsFetched(place, record)
-  const sync = new TokenSync({ core: context, ownership, pulls, applier, fetched, acceptsFetched })
-  const repair = new Repair({ core: context, ownership, sync, pulls, differences })
+  const acceptsFetched: RecordFilter = (place, record) => pullFilter.acceptsFetched(place, record)
+  const sync = new TokenSync({ context, ownership, pulls, applier, fetched, acceptsFetched })
+  const repair = new Repair({ context, ownership, sync, pulls, differences })
   sync.onClaimed = (tokens) => repair.claimed(tokens)
-  applier.onHigher = (token) => repair.outgrew(token)
-  const strays = new Strays({ core: context, ownership, applier })
+  applier.onNewerRecord = (token) => repair.markServedPagesOutdated(token)
+  const strays = new Strays({ context, ownership, applier })
   const peerRequests = new PeerRequestHandler({
-    core: context,
+    context,
     ownership,
     sync,
     pulls,

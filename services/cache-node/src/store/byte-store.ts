@@ -104,16 +104,16 @@ export class ByteStore implements ReplicatedStore {
   constructor({ bytesMax, secret, now, shares = new Map(), segmentBytes, budgets }: ByteStoreOptions) {
     const least = segmentBytes === undefined ? bytesMaxMin : testBytesMaxMin
     if (!(bytesMax >= least)) throw new TypeError(`bytesMax must be at least ${least}, not ${bytesMax}`)
-    const reserves = new Map([...shares].map(([cache, share]) => [cache, share * bytesMax]))
-    this.#engine = new StoreEngine({ bytesMax, secret, now, reserves, segmentBytes, budgets })
+    const reservedByCache = new Map([...shares].map(([cache, share]) => [cache, share * bytesMax]))
+    this.#engine = new StoreEngine({ bytesMax, secret, now, reservedByCache, segmentBytes, budgets })
     this.floors = this.#engine.floors
     this.#reader = new StoreReader(this.#engine)
     this.#writer = new StoreWriter(this.#engine)
   }
 
-  read(place: KeyLocation, now: number): Entry | undefined {
+  read(location: KeyLocation, now: number): Entry | undefined {
     this.#engine.observe(now)
-    return this.#reader.read(place)
+    return this.#reader.read(location)
   }
 
   readInto(token: number, key: KeyRange, now: number, target: ReadTarget): 'hit' | AbsenceReason {
@@ -129,32 +129,32 @@ export class ByteStore implements ReplicatedStore {
     this.#engine.prefetcher.prefetch()
   }
 
-  missReason(place: KeyLocation, now: number): MissReason | undefined {
+  missReason(location: KeyLocation, now: number): MissReason | undefined {
     this.#engine.observe(now)
-    return this.#reader.missReason(place)
+    return this.#reader.missReason(location)
   }
 
-  version(place: KeyLocation, now: number): Version | undefined {
+  version(location: KeyLocation, now: number): Version | undefined {
     this.#engine.observe(now)
-    return this.#reader.version(place)
+    return this.#reader.version(location)
   }
 
-  expiredVersion(place: KeyLocation): Version | undefined {
-    return this.#reader.expiredVersion(place)
+  expiredVersion(location: KeyLocation): Version | undefined {
+    return this.#reader.expiredVersion(location)
   }
 
-  evictionFloor(place: KeyLocation): Version | undefined {
-    return this.#reader.evictionFloor(place)
+  evictionFloor(location: KeyLocation): Version | undefined {
+    return this.#reader.evictionFloor(location)
   }
 
-  write(place: KeyLocation, entry: Entry, now: number): WriteResult {
+  write(location: KeyLocation, entry: Entry, now: number): WriteResult {
     this.#engine.observe(now)
-    return this.#writer.write(place, entry)
+    return this.#writer.write(location, entry)
   }
 
-  remove(place: KeyLocation, now: number): boolean {
+  remove(location: KeyLocation, now: number): boolean {
     this.#engine.observe(now)
-    return this.#writer.remove(place)
+    return this.#writer.remove(location)
   }
 
   writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale' {
@@ -162,18 +162,18 @@ export class ByteStore implements ReplicatedStore {
     return this.#writer.writeIfNewer(token, key, entry)
   }
 
-  apply(place: KeyLocation, change: Change, now: number): ApplyResult {
+  apply(location: KeyLocation, change: Change, now: number): ApplyResult {
     this.#engine.observe(now)
     const written =
       change.type === 'entry'
-        ? this.#writer.writeIfNewer(place.token, rangeOf(place), change)
-        : this.#writer.writeTombstone(place, change)
+        ? this.#writer.writeIfNewer(location.token, rangeOf(location), change)
+        : this.#writer.writeTombstone(location, change)
     return written === 'created' || written === 'replaced' ? 'applied' : written
   }
 
-  evict(place: KeyLocation, version: Version, now: number): boolean {
+  evict(location: KeyLocation, version: Version, now: number): boolean {
     this.#engine.observe(now)
-    return this.#writer.evict(place, version)
+    return this.#writer.evict(location, version)
   }
 
   digest(token: number): Digest {
@@ -207,7 +207,7 @@ export class ByteStore implements ReplicatedStore {
     const { fields } = this.#engine.entryTable
     const { items, cursor } = pageOf(this.#engine, request, {
       itemAt: (address) => ({
-        place: this.#engine.placeAt(address),
+        location: this.#engine.locationAt(address),
         version: fields.version(address),
         isTombstone: fields.isTombstone(address),
       }),
@@ -264,14 +264,14 @@ export class ByteStore implements ReplicatedStore {
     return keysOfToken(this.#engine, request)
   }
 
-  change(place: KeyLocation, now: number): Change | undefined {
+  change(location: KeyLocation, now: number): Change | undefined {
     this.#engine.observe(now)
-    return this.#reader.change(place)
+    return this.#reader.change(location)
   }
 
-  discard(place: KeyLocation, version: Version, now: number): boolean {
+  discard(location: KeyLocation, version: Version, now: number): boolean {
     this.#engine.observe(now)
-    return this.#writer.discard(place, version)
+    return this.#writer.discard(location, version)
   }
 
   setCoordinatedTokens(coordinated: (token: number) => boolean): void {

@@ -29,13 +29,13 @@ export class CacheNames {
   readonly #byName = new Map<string, CacheState>()
   readonly #byId: (CacheState | undefined)[] = [undefined]
   readonly #free: number[] = []
-  readonly #reserves: ReadonlyMap<string, number>
+  readonly #reservedByCache: ReadonlyMap<string, number>
   /** The result of the last lookup. Consecutive commands are usually for the same cache. */
   #last: CacheState | undefined
 
-  /** `reserves` holds the reserved bytes by cache name. */
-  constructor(reserves: ReadonlyMap<string, number> = new Map()) {
-    this.#reserves = reserves
+  /** `reservedByCache` maps each cache name to its reserved bytes. */
+  constructor(reservedByCache: ReadonlyMap<string, number> = new Map()) {
+    this.#reservedByCache = reservedByCache
   }
 
   find(name: string): CacheState | undefined {
@@ -54,7 +54,7 @@ export class CacheNames {
     if (this.#free.length === 0 && this.#byId.length > cachesMax) this.prune()
     const id = this.#free.pop() ?? this.#byId.length
     if (id > cachesMax) return undefined
-    const reservedBytes = this.#reserves.get(name) ?? 0
+    const reservedBytes = this.#reservedByCache.get(name) ?? 0
     const counts = { entries: 0, replicas: 0, bytes: 0, tombstones: 0 }
     const invalidations = { clearedUpTo: neverInvalidated, tagRecords: 0, invalidatedUpTo: neverInvalidated }
     const state = { id, name, checksum: cacheChecksumOf(name), reservedBytes, ...counts, ...invalidations }

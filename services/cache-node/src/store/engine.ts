@@ -128,9 +128,9 @@ export class StoreEngine {
     this.evictionHistory.note(hash, 'retired', counters.entries)
     if (!this.roles.areKnown) return
     this.evictionFloors.note({ hash, checksum: checksumOf(cache, key) }, version + 1, token, this.now)
-    const place = { token, cache: cache.name, key: new Uint8Array(key.bytes.subarray(key.from, key.to)) }
+    const location = { token, cache: cache.name, key: new Uint8Array(key.bytes.subarray(key.from, key.to)) }
     if (this.evicted.isFull) this.evicted.skip()
-    else this.evicted.add({ place, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
+    else this.evicted.add({ location, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
   }
 
   /** Runs one step of the sweep for stale values, and evicts those that it finds. */
@@ -179,8 +179,8 @@ export class StoreEngine {
    */
   isEvictableStale(address: number): boolean {
     const { fields, names } = this.entryTable
-    const mayGo = this.roles.coordinates(fields.token(address)) && !isWithinShare(names.of(fields.cache(address)))
-    return mayGo && this.isStale(address) && this.prefixAt(address).contentType !== missingType
+    const isEvictable = this.roles.coordinates(fields.token(address)) && !isWithinShare(names.of(fields.cache(address)))
+    return isEvictable && this.isStale(address) && this.prefixAt(address).contentType !== missingType
   }
 
   /** Reads an entry's tags and content type, and the number of bytes that they take before its value. */
@@ -206,7 +206,7 @@ export class StoreEngine {
   }
 
   /** Returns the ring token, the cache name and a copy of the key of the entry at an address. */
-  placeAt(address: number): KeyLocation {
+  locationAt(address: number): KeyLocation {
     const { fields, names } = this.entryTable
     const cache = names.of(fields.cache(address)).name
     return { token: fields.token(address), cache, key: this.entryTable.key(address) }
@@ -264,9 +264,9 @@ export class StoreEngine {
       this.evicted.skip()
       return
     }
-    const place = this.placeAt(address)
-    const role = this.roles.coordinates(place.token) ? 'coordinator' : 'replica'
-    this.evicted.add({ place, version, role })
+    const location = this.locationAt(address)
+    const role = this.roles.coordinates(location.token) ? 'coordinator' : 'replica'
+    this.evicted.add({ location, version, role })
   }
 }
 

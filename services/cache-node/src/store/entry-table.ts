@@ -46,7 +46,7 @@ export interface EntryTableOptions {
   readonly secret: readonly [number, number]
   readonly now: number
   /** The reserved bytes by cache name, which other caches cannot take through eviction. Default: none. */
-  readonly reserves?: ReadonlyMap<string, number> | undefined
+  readonly reservedByCache?: ReadonlyMap<string, number> | undefined
   /** The size of a segment. Default: chosen by `bytesMax`. */
   readonly segmentBytes?: number | undefined
 }
@@ -68,7 +68,7 @@ export class EntryTable {
   readonly #copier: SegmentCopier
   readonly #hash: KeyHash
 
-  constructor({ bytesMax, secret, now, reserves, segmentBytes }: EntryTableOptions) {
+  constructor({ bytesMax, secret, now, reservedByCache: reserves, segmentBytes }: EntryTableOptions) {
     this.names = new CacheNames(reserves)
     this.reservations = new Reservations(this.names, reserves)
     this.segments = new Segments(bytesMax, segmentBytes)
@@ -76,7 +76,7 @@ export class EntryTable {
     this.#copier = new SegmentCopier(this.segments)
     const memory = { segments: this.segments, fields: this.fields, copier: this.#copier }
     this.logs = [probation, main, tombstones, replicas].map(
-      () => new Log(memory, (segment) => this.compaction.leave(segment)),
+      () => new Log(memory, (segment) => this.compaction.onSegmentFreed(segment)),
     )
     this.compaction = new Compaction(memory, this.logs, (address, log, after) => this.#moveTo(address, log, after))
     this.index = new HashIndex(this.segments, this.fields, bytesMax)
@@ -179,8 +179,8 @@ export class EntryTable {
    */
   overwrite(address: number, head: EntryHeader, draft: EntryDraft): boolean {
     const { fields } = this
-    const isAlike = (head.deadline === undefined) === (draft.expiresAt === undefined) && head.log === draft.log
-    if (!isAlike || head.valueLength !== draft.value.length) return false
+    const hasSameLayout = (head.deadline === undefined) === (draft.expiresAt === undefined) && head.log === draft.log
+    if (!hasSameLayout || head.valueLength !== draft.value.length) return false
     const checksum = checksumOf(this.names.of(draft.cache), draft.key)
     this.digests.remove(draft.token, checksum, head.version)
     this.digests.add(draft.token, checksum, draft.version)

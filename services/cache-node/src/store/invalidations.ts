@@ -18,8 +18,8 @@ import type { VersionFloors } from './version-floors.ts'
 /**
  * The pause between two sweep rounds for tags is this multiple of the last round's duration, within the bounds below.
  */
-const restsPerRound = 20
-const restMs = { min: 1_000, max: 60_000 }
+const sweepDelayFactor = 20
+const sweepDelayMs = { min: 1_000, max: 60_000 }
 /** The maximum number of expired tag invalidations that one call of `expire` drops. */
 const expiriesPerCall = 4_096
 
@@ -36,18 +36,18 @@ export interface StoreInvalidationsOptions {
 /** One pass of the sweep. It covers the tag log up to `position`, and cache clears applied before `begunAt`. */
 interface SweepRound {
   readonly position: number
-  readonly begunAt: number
+  readonly startedAt: number
 }
 
 export class StoreInvalidations {
   readonly #options: StoreInvalidationsOptions
   readonly #log: TagLog
   #round: SweepRound | undefined
-  #completed: SweepRound = { position: 0, begunAt: Number.NEGATIVE_INFINITY }
+  #completed: SweepRound = { position: 0, startedAt: Number.NEGATIVE_INFINITY }
   #table = 0
   /** The time at which the next sweep round starts, or undefined if none is needed. */
   #dueAt: number | undefined
-  #restsUntil = Number.NEGATIVE_INFINITY
+  #nextSweepAt = Number.NEGATIVE_INFINITY
   /** The number of index tables that incoming invalidations must sweep inline, because the background sweep lags. */
   #owedTables = 0
 
@@ -117,8 +117,8 @@ export class StoreInvalidations {
   forgetClear(cache: string, since: number): boolean {
     const state = this.#options.entryTable.names.find(cache)
     if (state === undefined) return true
-    if (state.entries + state.tombstones > 0 && this.#completed.begunAt <= since) {
-      this.#dueAt ??= this.#restsUntil
+    if (state.entries + state.tombstones > 0 && this.#completed.startedAt <= since) {
+      this.#dueAt ??= this.#nextSweepAt
       return false
     }
     state.clearedUpTo = neverInvalidated
@@ -141,7 +141,7 @@ export class StoreInvalidations {
   /** Sweeps the next table of the index, and returns how many entries the table had. */
   step(now: number): number {
     if (this.#round === undefined) {
-      this.#round = { position: this.#log.end, begunAt: now }
+      this.#round = { position: this.#log.end, startedAt: now }
       this.#dueAt = undefined
     }
     const entries = this.#options.entryTable.index.countOf(this.#table)
@@ -150,9 +150,9 @@ export class StoreInvalidations {
     this.#table = 0
     this.#completed = this.#round
     this.#round = undefined
-    const tookMs = now - this.#completed.begunAt
-    this.#restsUntil = now + Math.min(restMs.max, Math.max(restMs.min, restsPerRound * tookMs))
-    if (this.#completed.position < this.#log.end) this.#dueAt ??= this.#restsUntil
+    const tookMs = now - this.#completed.startedAt
+    this.#nextSweepAt = now + Math.min(sweepDelayMs.max, Math.max(sweepDelayMs.min, sweepDelayFactor * tookMs))
+    if (this.#completed.position < this.#log.end) this.#dueAt ??= this.#nextSweepAt
     return entries
   }
 
@@ -165,7 +165,7 @@ export class StoreInvalidations {
     // Count the record first, so that dropping the cache's last other record does not reset `invalidatedUpTo`.
     state.tagRecords++
     state.invalidatedUpTo = Math.max(state.invalidatedUpTo, version)
-    this.#makeRoom(now)
+    this.#freeLogSlot(now)
     const record = {
       cache: state.id,
       tag,
@@ -177,7 +177,7 @@ export class StoreInvalidations {
     }
     if (log.append(record)) state.tagRecords--
     if (record.isMissed) this.#options.floors.noteMissedInvalidation(record.version)
-    if (this.#round === undefined) this.#dueAt ??= this.#restsUntil
+    if (this.#round === undefined) this.#dueAt ??= this.#nextSweepAt
     return isHigher
   }
 
@@ -185,7 +185,7 @@ export class StoreInvalidations {
    * Makes space for one record in the tag log. Once half of the log is unswept, each invalidation sweeps enough tables
    * that a round takes a quarter of the log. Two rounds therefore finish before the log is full.
    */
-  #makeRoom(now: number): void {
+  #freeLogSlot(now: number): void {
     const log = this.#log
     if (log.end - this.#completed.position >= log.capacity / 2) this.#owedTables += (4 * tableCount) / log.capacity
     for (; this.#owedTables >= 1; this.#owedTables--) this.step(now)

@@ -23,81 +23,81 @@ export class StoreReader {
     this.#engine = engine
   }
 
-  read(place: KeyLocation): Entry | undefined {
-    const address = this.#access(place.token, rangeOf(place))
+  read(location: KeyLocation): Entry | undefined {
+    const address = this.#access(location.token, rangeOf(location))
     return address === 0 ? undefined : this.#entryAt(address)
   }
 
-  readInto(token: number, key: KeyRange, reading: ReadTarget): 'hit' | AbsenceReason {
+  readInto(token: number, key: KeyRange, readTarget: ReadTarget): 'hit' | AbsenceReason {
     const address = this.#access(token, key)
     if (address === 0) return this.#absence
     const head = this.#head
-    reading.version = head.version
-    reading.expiresAt = head.deadline
-    if (head.contentType >= inlineType) return this.#readWithPrefix(address, reading)
+    readTarget.version = head.version
+    readTarget.expiresAt = head.deadline
+    if (head.contentType >= inlineType) return this.#readWithPrefix(address, readTarget)
     const { entryTable, types } = this.#engine
-    reading.contentType = types.of(head.contentType)
-    reading.length = head.valueLength
-    reading.onFound?.()
-    const fits = reading.at + reading.length <= reading.target.length
-    if (fits) entryTable.readValue(address, head, reading.target, reading.at)
+    readTarget.contentType = types.of(head.contentType)
+    readTarget.length = head.valueLength
+    readTarget.onFound?.()
+    const fits = readTarget.at + readTarget.length <= readTarget.target.length
+    if (fits) entryTable.readValue(address, head, readTarget.target, readTarget.at)
     return 'hit'
   }
 
-  missReason(place: KeyLocation): MissReason | undefined {
+  missReason(location: KeyLocation): MissReason | undefined {
     const { entryTable, evictionHistory } = this.#engine
-    const cache = entryTable.names.find(place.cache)
+    const cache = entryTable.names.find(location.cache)
     if (cache === undefined) return undefined
-    const key = rangeOf(place)
-    const address = this.#engine.findLive(place.token, key, cache, this.#head)
+    const key = rangeOf(location)
+    const address = this.#engine.findLive(location.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0) return evictionHistory.reasonOf(hash)
     return this.#head.log === tombstones ? 'deleted' : undefined
   }
 
-  version(place: KeyLocation): Version | undefined {
-    const address = this.#find(place)
+  version(location: KeyLocation): Version | undefined {
+    const address = this.#find(location)
     return address === 0 ? undefined : this.#head.version
   }
 
-  expiredVersion(place: KeyLocation): Version | undefined {
-    return this.#versionIn(this.#engine.expiredVersions, place)
+  expiredVersion(location: KeyLocation): Version | undefined {
+    return this.#versionIn(this.#engine.expiredVersions, location)
   }
 
-  evictionFloor(place: KeyLocation): Version | undefined {
-    return this.#versionIn(this.#engine.evictionFloors, place)
+  evictionFloor(location: KeyLocation): Version | undefined {
+    return this.#versionIn(this.#engine.evictionFloors, location)
   }
 
-  change(place: KeyLocation): Change | undefined {
-    const address = this.#find(place)
+  change(location: KeyLocation): Change | undefined {
+    const address = this.#find(location)
     return address === 0 ? undefined : this.changeAt(address).change
   }
 
   /** Returns the entry or tombstone at an address, in the form in which it is replicated. */
-  changeAt(address: number): { place: KeyLocation; change: Change } {
+  changeAt(address: number): { location: KeyLocation; change: Change } {
     const { fields } = this.#engine.entryTable
-    const place = this.#engine.placeAt(address)
-    if (!fields.isTombstone(address)) return { place, change: { type: 'entry', ...this.#entryAt(address) } }
+    const location = this.#engine.locationAt(address)
+    if (!fields.isTombstone(address)) return { location, change: { type: 'entry', ...this.#entryAt(address) } }
     const change = { type: 'tombstone', version: fields.version(address), keptUntil: fields.deadline(address) } as const
-    return { place, change }
+    return { location, change }
   }
 
-  #versionIn(expiredVersions: ExpiredVersions, place: KeyLocation): Version | undefined {
+  #versionIn(expiredVersions: ExpiredVersions, location: KeyLocation): Version | undefined {
     const engine = this.#engine
     if (expiredVersions.isEmpty) return undefined
-    const cache = engine.entryTable.names.find(place.cache)
+    const cache = engine.entryTable.names.find(location.cache)
     if (cache === undefined) return undefined
-    const key = rangeOf(place)
+    const key = rangeOf(location)
     return expiredVersions.versionOf(engine.fingerprintOf(cache, key, engine.entryTable.hashOf(cache, key)))
   }
 
   /** Returns the address of a key's entry or tombstone, or 0 if there is none. This does not count as an access. */
-  #find(place: KeyLocation): number {
+  #find(location: KeyLocation): number {
     const { entryTable } = this.#engine
-    const cache = entryTable.names.find(place.cache)
+    const cache = entryTable.names.find(location.cache)
     if (cache === undefined) return 0
-    const key = rangeOf(place)
-    return this.#engine.findLive(place.token, key, cache, this.#head)
+    const key = rangeOf(location)
+    return this.#engine.findLive(location.token, key, cache, this.#head)
   }
 
   /**
@@ -145,25 +145,25 @@ export class StoreReader {
   /**
    * The slow path of `readInto`, for entries with tags, an inline content type or a stale period, and cached misses.
    */
-  #readWithPrefix(address: number, reading: ReadTarget): 'hit' | AbsenceReason {
+  #readWithPrefix(address: number, readTarget: ReadTarget): 'hit' | AbsenceReason {
     const { entryTable, now } = this.#engine
     const { tags, contentType, length } = this.#engine.prefixAt(address)
     const entry = { contentType, expiresAt: this.#head.deadline }
-    const seen = reading.isWhole ? entry : freshOf(entry, now)
+    const seen = readTarget.isWhole ? entry : freshOf(entry, now)
     if (seen === undefined) {
       entryTable.counters.hits--
       this.#miss(contentType === missingType ? 'never' : 'expired')
       return this.#absence
     }
-    reading.contentType = seen.contentType
-    reading.expiresAt = seen.expiresAt
+    readTarget.contentType = seen.contentType
+    readTarget.expiresAt = seen.expiresAt
     const value = afterPrefix(this.#head, length)
-    reading.length = value.valueLength
-    if (reading.isWhole) reading.tags = tags
-    reading.onFound?.()
-    reading.tags = undefined
-    const fits = reading.at + reading.length <= reading.target.length
-    if (fits) entryTable.readValue(address, value, reading.target, reading.at)
+    readTarget.length = value.valueLength
+    if (readTarget.isWhole) readTarget.tags = tags
+    readTarget.onFound?.()
+    readTarget.tags = undefined
+    const fits = readTarget.at + readTarget.length <= readTarget.target.length
+    if (fits) entryTable.readValue(address, value, readTarget.target, readTarget.at)
     return 'hit'
   }
 

@@ -8,20 +8,20 @@ import { type HashIndex, tableCount } from './hash-index.ts'
 /** The number of index buckets that one step scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
 /** The pause between two sweeps is this multiple of the last sweep's duration, clamped to the bounds below. */
-const restsPerSweep = 20
-const restMs = { min: 1_000, max: 60_000 }
+const sweepDelayFactor = 20
+const sweepDelayMs = { min: 1_000, max: 60_000 }
 
 export class StaleSweep {
   #table = tableCount
   #bucket = 0
   #hasFound = false
   #isRequested = false
-  #begunAt = 0
-  #restsUntil = Number.NEGATIVE_INFINITY
+  #startedAt = 0
+  #nextSweepAt = Number.NEGATIVE_INFINITY
 
   /** Returns whether a sweep is in progress, after starting one if it is due. */
   hasWork(now: number): boolean {
-    if (this.#isRequested && this.#isOver && now >= this.#restsUntil) this.#begin(now)
+    if (this.#isRequested && this.#isOver && now >= this.#nextSweepAt) this.#begin(now)
     return !this.#isOver
   }
 
@@ -29,12 +29,12 @@ export class StaleSweep {
   #begin(now: number): void {
     this.#hasFound = true
     this.#isRequested = false
-    this.#begunAt = now
+    this.#startedAt = now
     if (this.#isOver) this.#table = 0
   }
 
   /** Requests another sweep, which starts when the pause after the previous one is over. */
-  beginLater(): void {
+  requestSweep(): void {
     this.#isRequested = true
   }
 
@@ -53,7 +53,8 @@ export class StaleSweep {
       this.#table = 0
       this.#hasFound = false
     } else {
-      this.#restsUntil = now + Math.min(restMs.max, Math.max(restMs.min, restsPerSweep * (now - this.#begunAt)))
+      this.#nextSweepAt =
+        now + Math.min(sweepDelayMs.max, Math.max(sweepDelayMs.min, sweepDelayFactor * (now - this.#startedAt)))
     }
     return found
   }

@@ -80,7 +80,7 @@ export type Role = 'coordinator' | 'replica'
 
 /** An entry that the store evicted on its own to free memory, as opposed to one removed by calling `evict`. */
 export interface EvictedEntry {
-  readonly place: KeyLocation
+  readonly location: KeyLocation
   readonly version: Version
   /** The node's role for the entry. A replica is evicted only if the node has no coordinated entry left to evict. */
   readonly role: Role
@@ -115,7 +115,7 @@ export interface PageRequest {
 
 /** One page of a store's entries and tombstones. Pages are unordered and may be empty. */
 export interface ChangePage {
-  readonly changes: readonly { readonly place: KeyLocation; readonly change: Change }[]
+  readonly changes: readonly { readonly location: KeyLocation; readonly change: Change }[]
   /** The cursor for the next page, or undefined if this is the last page. */
   readonly cursor: number | undefined
 }
@@ -123,7 +123,7 @@ export interface ChangePage {
 /** One page of keys and versions, without values. It includes both entries and tombstones. */
 export interface KeyVersionPage {
   readonly keyVersions: readonly {
-    readonly place: KeyLocation
+    readonly location: KeyLocation
     readonly version: Version
     readonly isTombstone: boolean
   }[]
@@ -213,14 +213,14 @@ export interface StoreStats {
 
 export interface Store {
   /** Returns a copy of an entry, or undefined on a miss. The read counts as an access for eviction. */
-  read(place: KeyLocation, now: number): Entry | undefined
+  read(location: KeyLocation, now: number): Entry | undefined
   /**
    * Reads an entry without allocating, for callers that copy the value straight into a reply. Returns 'hit' or the
    * reason for the miss.
    */
-  readInto(token: number, key: KeyRange, now: number, reading: ReadTarget): 'hit' | AbsenceReason
+  readInto(token: number, key: KeyRange, now: number, target: ReadTarget): 'hit' | AbsenceReason
   /** Returns why a key is missing, or undefined if it is present, was never stored, or has been forgotten. */
-  missReason(place: KeyLocation, now: number): MissReason | undefined
+  missReason(location: KeyLocation, now: number): MissReason | undefined
   /**
    * Adds a key that is about to be read or written to the next prefetch batch, which holds up to 32 keys. The key gets
    * a ticket that lets `readInto` and `writeIfNewer` reuse the lookup. `prefetch` then loads the memory for the whole
@@ -229,9 +229,9 @@ export interface Store {
   queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void
   prefetch(): void
   /** Puts or replaces an entry, whatever is there; keeps a copy of its bytes. */
-  write(place: KeyLocation, entry: Entry, now: number): WriteResult
+  write(location: KeyLocation, entry: Entry, now: number): WriteResult
   /** Whether there was an entry to remove. It leaves no tombstone. */
-  remove(place: KeyLocation, now: number): boolean
+  remove(location: KeyLocation, now: number): boolean
   /**
    * Drops all entries and tombstones of the given ring tokens, and returns their number. They become invisible at once,
    * and are not counted as evicted, expired or deleted. If there are many, `cleanUp` frees their memory and updates the
@@ -250,12 +250,12 @@ export interface ReplicatedStore extends Store {
   /** The version floors, which replace deletion records that the store had to drop early. */
   readonly floors: VersionFloors
   /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
-  version(place: KeyLocation, now: number): Version | undefined
+  version(location: KeyLocation, now: number): Version | undefined
   /**
    * Returns the highest version of a key that has expired on this node, if the store still remembers it. Any lower
    * version that arrives from another node has been overwritten and must be ignored.
    */
-  expiredVersion(place: KeyLocation): Version | undefined
+  expiredVersion(location: KeyLocation): Version | undefined
   /**
    * Returns the eviction floor of an evicted key: the lowest version that replication may bring back, if the store
    * still remembers it. After an eviction under memory pressure, only a higher version may return. After a call of
@@ -263,16 +263,16 @@ export interface ReplicatedStore extends Store {
    *
    * An eviction floor applies to one key. It is unrelated to the version floors of ring tokens in version-floors.ts.
    */
-  evictionFloor(place: KeyLocation): Version | undefined
+  evictionFloor(location: KeyLocation): Version | undefined
   /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
-  change(place: KeyLocation, now: number): Change | undefined
+  change(location: KeyLocation, now: number): Change | undefined
   /** Stores a copy of an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
   writeIfNewer(token: number, key: KeyRange, entry: Entry, now: number): WriteResult | 'stale'
   /**
    * Applies an entry or tombstone if its version is higher than the stored one (last-write-wins), so reordered and
    * duplicate changes are harmless.
    */
-  apply(place: KeyLocation, change: Change, now: number): ApplyResult
+  apply(location: KeyLocation, change: Change, now: number): ApplyResult
   digest(token: number): Digest
   /** Returns the digest of a token without its tombstones. */
   entriesDigest(token: number): Digest
@@ -296,7 +296,7 @@ export interface ReplicatedStore extends Store {
    * Evicts an entry because its coordinator did, provided that it has exactly this version. This counts as an eviction,
    * but `takeEvicted` does not report it. Returns false if the key is absent, is a tombstone or has another version.
    */
-  evict(place: KeyLocation, version: Version, now: number): boolean
+  evict(location: KeyLocation, version: Version, now: number): boolean
   /**
    * Does up to about 2 ms of the work deferred by `drop`, `invalidate` and `setCoordinatedTokens`. Returns false when
    * no work is left.
@@ -343,7 +343,7 @@ export interface ReplicatedStore extends Store {
    * Removes a key's entry or tombstone if it has exactly this version. The removal appears in no statistics, because
    * other nodes still hold the key.
    */
-  discard(place: KeyLocation, version: Version, now: number): boolean
+  discard(location: KeyLocation, version: Version, now: number): boolean
   /** Compacts memory for up to about 2 ms. Returns false if there is nothing to reclaim. */
   compact(): boolean
 }

@@ -36,9 +36,9 @@ const tombstonesDroppedPerDelete = 32
 /**
  * The eviction tuner starts sampling at this fraction of the memory limit, so its sample is ready when memory is full.
  */
-const wakeShare = 0.25
-const nothing = new Uint8Array(0)
-const nowhere = { bytes: nothing, from: 0, to: 0 }
+const tunerStartShare = 0.25
+const noBytes = new Uint8Array(0)
+const emptyKey = { bytes: noBytes, from: 0, to: 0 }
 
 /** When to write: in any case, or if the version is higher than what is there. */
 type When = 'always' | 'above'
@@ -55,8 +55,8 @@ export class StoreWriter {
     token: 0,
     cache: 0,
     hash: 0,
-    key: nowhere,
-    value: nothing,
+    key: emptyKey,
+    value: noBytes,
     contentType: 0,
     version: 0,
     expiresAt: undefined,
@@ -72,9 +72,9 @@ export class StoreWriter {
     this.#eviction = new Eviction(engine)
   }
 
-  write(place: KeyLocation, entry: Entry): WriteResult {
+  write(location: KeyLocation, entry: Entry): WriteResult {
     // Above any version: nothing is stale.
-    return this.#write(place.token, rangeOf(place), entry, 'always') as WriteResult
+    return this.#write(location.token, rangeOf(location), entry, 'always') as WriteResult
   }
 
   /** Stores an entry if its version is higher than the stored one. Otherwise returns 'stale'. */
@@ -100,37 +100,37 @@ export class StoreWriter {
   }
 
   /** Writes a tombstone if its version is higher than the stored one. It is never refused for lack of memory. */
-  writeTombstone(place: KeyLocation, { version, keptUntil }: Tombstone): WriteResult | 'stale' {
+  writeTombstone(location: KeyLocation, { version, keptUntil }: Tombstone): WriteResult | 'stale' {
     const { entryTable, evictionHistory, floors } = this.#engine
-    floors.noteDelete(place.token, version)
+    floors.noteDelete(location.token, version)
     const draft = this.#draft
-    const key = rangeOf(place)
+    const key = rangeOf(location)
     draft.log = tombstones
-    draft.token = place.token
-    draft.value = nothing
+    draft.token = location.token
+    draft.value = noBytes
     draft.contentType = 0
     draft.version = version
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft, 'above')
     if (written === 'caches' || written === 'full') {
       // A version floor replaces a tombstone that cannot be stored.
-      this.remove(place)
-      floors.dropRecord(place.token, version, keptUntil)
+      this.remove(location)
+      floors.dropRecord(location.token, version, keptUntil)
       return 'created'
     }
-    const cache = entryTable.names.find(place.cache)
+    const cache = entryTable.names.find(location.cache)
     if (cache !== undefined && (written === 'created' || written === 'replaced')) {
       evictionHistory.note(entryTable.hashOf(cache, key), 'deleted', entryTable.counters.entries)
     }
     return written
   }
 
-  remove(place: KeyLocation): boolean {
+  remove(location: KeyLocation): boolean {
     const { entryTable, evictionHistory, tuner } = this.#engine
-    const cache = entryTable.names.find(place.cache)
+    const cache = entryTable.names.find(location.cache)
     if (cache === undefined) return false
-    const key = rangeOf(place)
-    const address = this.#engine.findLive(place.token, key, cache, this.#head)
+    const key = rangeOf(location)
+    const address = this.#engine.findLive(location.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones) return false
     entryTable.release(address, hash)
@@ -139,29 +139,29 @@ export class StoreWriter {
     return true
   }
 
-  evict(place: KeyLocation, version: Version): boolean {
+  evict(location: KeyLocation, version: Version): boolean {
     const { entryTable, evictionHistory, evictionFloors } = this.#engine
     const { counters } = entryTable
-    const cache = entryTable.names.find(place.cache)
+    const cache = entryTable.names.find(location.cache)
     if (cache === undefined) return false
-    const key = rangeOf(place)
-    const address = this.#engine.findLive(place.token, key, cache, this.#head)
+    const key = rangeOf(location)
+    const address = this.#engine.findLive(location.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
     // This node was not short of memory, so the same version may return if the node that evicted it gets it back.
-    evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, place.token, this.#engine.now)
+    evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
     counters.evictions++
     return true
   }
 
-  discard(place: KeyLocation, version: Version): boolean {
+  discard(location: KeyLocation, version: Version): boolean {
     const { entryTable } = this.#engine
-    const cache = entryTable.names.find(place.cache)
+    const cache = entryTable.names.find(location.cache)
     if (cache === undefined) return false
-    const key = rangeOf(place)
-    const address = this.#engine.findLive(place.token, key, cache, this.#head)
+    const key = rangeOf(location)
+    const address = this.#engine.findLive(location.token, key, cache, this.#head)
     const { hash } = this.#head
     if (address === 0 || this.#head.version !== version) return false
     entryTable.release(address, hash)
@@ -236,12 +236,13 @@ export class StoreWriter {
   /** Stores the draft, or returns false if that would take memory that other caches have reserved. */
   #append(draft: EntryDraft, size: number, { isNew, isRecent }: { isNew: boolean; isRecent: boolean }): boolean {
     const { entryTable } = this.#engine
-    const isWanted = isRecent && this.#engine.tuner.settings.maySkip && maySkipProbation(size, entryTable.meanBytes)
+    const skipsProbation =
+      isRecent && this.#engine.tuner.settings.maySkip && maySkipProbation(size, entryTable.meanBytes)
     const cache = entryTable.names.of(draft.cache)
-    const room = this.#makeRoom(size, draft.log === tombstones ? undefined : cache)
+    const room = this.#freeMemory(size, draft.log === tombstones ? undefined : cache)
     if (room === 'reserved') return false
     // An entry within its cache's memory share is never evicted, so it skips the probation queue.
-    if (isNew) draft.log = this.#logFor(isWanted || cache.bytes + size <= cache.reservedBytes, room === 'free')
+    if (isNew) draft.log = this.#logFor(skipsProbation || cache.bytes + size <= cache.reservedBytes, room === 'free')
     entryTable.ensureSegments(size)
     entryTable.put(draft)
     return true
@@ -265,28 +266,28 @@ export class StoreWriter {
   }
 
   /** Returns the log for a new entry (see eviction/settings.ts). While the store is filling up, main fills first. */
-  #logFor(isWanted: boolean, hadRoom: boolean): number {
+  #logFor(skipsProbation: boolean, hadRoom: boolean): number {
     const { entryTable, tuner, ownBytesMax } = this.#engine
     const { probation: share, maySkip } = tuner.settings
     const mainBytes = entryTable.logs[main]?.bytes ?? 0
     const fills = (maySkip ? hadRoom : !this.#isFull) && mainBytes < ownBytesMax * (1 - share)
-    return isWanted || share === 0 || fills ? main : probation
+    return skipsProbation || share === 0 || fills ? main : probation
   }
 
   /**
    * Frees memory until `size` more bytes fit. `writer` is the cache of the new entry, and undefined for a tombstone. If
    * all entries are within their caches' shares, only those of `writer` are evicted.
    */
-  #makeRoom(size: number, writer: CacheState | undefined): MemorySource {
+  #freeMemory(size: number, writer: CacheState | undefined): MemorySource {
     const { entryTable, bytesMax, now, tuner } = this.#engine
     const bytes = entryTable.bytes + size
-    if (bytes > bytesMax * wakeShare) tuner.wake()
+    if (bytes > bytesMax * tunerStartShare) tuner.startSampling()
     if (bytes < bytesMax * fullUntilShare) this.#isFull = false
     let room: MemorySource = 'free'
     while (entryTable.bytes + size > bytesMax) {
       if (this.#freeDeadEntries()) continue
       // Do not evict anything for an entry that would still not fit afterwards.
-      if (room === 'free' && writer !== undefined && size > this.#bytesOpenTo(writer)) return 'reserved'
+      if (room === 'free' && writer !== undefined && size > this.#bytesAvailableTo(writer)) return 'reserved'
       room = 'evicted'
       this.#isFull = true
       if (this.#eviction.evictOne(tuner.settings, now)) continue
@@ -296,7 +297,7 @@ export class StoreWriter {
   }
 
   /** Returns about how many bytes a cache could use if everything that it may evict were evicted. */
-  #bytesOpenTo(writer: CacheState): number {
+  #bytesAvailableTo(writer: CacheState): number {
     const { entryTable, bytesMax } = this.#engine
     const { index, logs, reservations } = entryTable
     const reserved = reservations.bytesKeptFrom(writer, index.bytes / Math.max(1, index.entries))
@@ -311,7 +312,7 @@ export class StoreWriter {
     if (entryTable.wheel.isBehind(now)) {
       entryTable.wheel.expire(now, { ...expiryPerWrite }, (address) => this.#engine.drop(address, 'expired'))
     }
-    if (types.areMarked) staleSweep.beginLater()
+    if (types.areMarked) staleSweep.requestSweep()
     for (let steps = 0; steps < scanStepsPerWrite && entryTable.bytes === bytes; steps++) {
       if (invalidations.hasWork(now)) steps += Math.floor(invalidations.step(now) / entriesPerScanStep)
       else if (staleSweep.hasWork(now)) this.#engine.evictStale()

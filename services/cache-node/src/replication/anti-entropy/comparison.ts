@@ -6,18 +6,18 @@ import { TokenSet } from '../token-set.ts'
  * One in this many periodic comparisons covers all tokens. The others skip tokens that were equal and have not changed
  * locally.
  */
-const comparisonsPerWhole = 6
+const comparisonsPerFull = 6
 
 export class Comparison {
-  /** When the next comparison is due, and (`wholeAt`) the next periodic one. */
+  /** When the next comparison is due, and (`periodicAt`) the next periodic one. */
   dueAt: number
-  wholeAt: number
-  pauseMs = 0
+  periodicAt: number
+  backoffMs = 0
   isInFlight = false
   /** The revocation count at which the replica had confirmed all tokens, or undefined if it had not. */
   confirmedAt: number | undefined
   /** Tokens whose digests differed once, possibly because of a write in flight. */
-  readonly doubtful = new TokenSet()
+  readonly toRecheck = new TokenSet()
   /** Tokens for which the replica has missed a write since the comparison started. */
   readonly missed = new TokenSet()
   /** The tokens whose digests were equal, and (`#agreedOn`) the low 32 bits of those digests. */
@@ -29,13 +29,13 @@ export class Comparison {
 
   constructor(now: number) {
     this.dueAt = now
-    this.wholeAt = now
+    this.periodicAt = now
   }
 
   /** Starts a periodic comparison, and occasionally forgets which tokens were equal. */
-  beginWhole(nextAt: number): void {
-    this.wholeAt = nextAt
-    if (this.#comparisons++ % comparisonsPerWhole === 0) this.#agreed.clear()
+  beginPeriodic(nextAt: number): void {
+    this.periodicAt = nextAt
+    if (this.#comparisons++ % comparisonsPerFull === 0) this.#agreed.clear()
   }
 
   /** Records that both nodes have the same digest of a token, given as its low 32 bits. */
@@ -58,7 +58,7 @@ export class Comparison {
   }
 
   /** Records that the pages sent to the replica no longer cover all entries of the token. */
-  outgrew(token: number): void {
+  markServedPagesOutdated(token: number): void {
     this.#begun.delete(token)
     this.#served.delete(token)
   }
@@ -71,12 +71,12 @@ export class Comparison {
   miss(token: number): void {
     this.missed.add(token)
     this.#agreed.delete(token)
-    this.outgrew(token)
+    this.markServedPagesOutdated(token)
   }
 
   /** Moves the next comparison forward and resets the backoff. */
-  hasten(at: number): void {
+  scheduleBy(at: number): void {
     this.dueAt = Math.min(this.dueAt, at)
-    this.pauseMs = 0
+    this.backoffMs = 0
   }
 }

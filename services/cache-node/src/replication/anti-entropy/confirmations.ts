@@ -21,7 +21,7 @@ export class Confirmations {
   }
 
   /** Switches to a new ring and moves each confirmation to its replica's new rank. */
-  turn(ring: Ring): void {
+  setRing(ring: Ring): void {
     const before = this.#ring
     if (before === ring) return
     this.#ring = ring
@@ -65,7 +65,7 @@ export class Confirmations {
   }
 
   /** Returns whether the member is a replica of the token and has not confirmed it. */
-  isDue(token: number, member: string): boolean {
+  isUnconfirmed(token: number, member: string): boolean {
     const rank = this.#rankOf(token, member)
     return rank > 0 && ((this.#bits[token] as number) & (1 << rank)) === 0
   }
@@ -75,10 +75,10 @@ export class Confirmations {
   }
 
   /** Returns the number of replicas that have not confirmed the token. */
-  lacking(token: number): number {
-    let lacking = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
-    for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) lacking--
-    return Math.max(0, lacking)
+  unconfirmedReplicas(token: number): number {
+    let unconfirmedReplicas = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
+    for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) unconfirmedReplicas--
+    return Math.max(0, unconfirmedReplicas)
   }
 
   /** Returns a member's rank among the token's owners, or −1 if it is not a tracked owner. */

@@ -15,21 +15,21 @@ import type { ReplicatedStore } from '../../store/store.ts'
 import type { BucketSum, TokenDigest } from '../wire/messages.ts'
 
 /** The maximum number of digest buckets for one coordinator and replica. */
-const blocksMax = 1_024
+const bucketsMax = 1_024
 /** A bucket is compared by its digest sum only if at least this many of its tokens have changed. */
 const changedMin = 2
 
 /** A coordinator and one of its replicas, whose shared tokens are compared. */
-export interface Pair {
+export interface ReplicaPair {
   readonly coordinator: string
   readonly owner: string
 }
 
 /** Selects the tokens to compare, and says which of them may be compared as part of a bucket. */
-export interface Choice {
+export interface BucketSelection {
   /** The tokens that have changed since the last comparison, in ascending order. */
   readonly changed: readonly number[]
-  readonly isWorthIt: (token: number) => boolean
+  readonly isEligible: (token: number) => boolean
 }
 
 type Tokens = readonly number[]
@@ -46,20 +46,20 @@ export class DigestBuckets {
   }
 
   /** Returns all buckets of the given width for the tokens that a coordinator shares with a replica. */
-  static all(ring: Ring, pair: Pair, width: number): DigestBuckets {
-    return new DigestBuckets(width, inBlocks(tokensOfPair(ring, pair), width))
+  static all(ring: Ring, pair: ReplicaPair, width: number): DigestBuckets {
+    return new DigestBuckets(width, groupByBucket(tokensOfPair(ring, pair), width))
   }
 
   /** Returns the buckets that have enough changed tokens and contain only tokens that may be compared by a sum. */
-  static of(ring: Ring, pair: Pair, { changed, isWorthIt }: Choice): DigestBuckets {
+  static of(ring: Ring, pair: ReplicaPair, { changed, isEligible: isWorthIt }: BucketSelection): DigestBuckets {
     if (changed.length < changedMin) return new DigestBuckets(tokenCount, new Map())
     const tokens = tokensOfPair(ring, pair)
     const width = widthFor(tokens.length)
     const buckets = new Map<number, Tokens>()
-    const ofPair = inBlocks(tokens, width)
-    for (const [block, { length }] of inBlocks(changed, width)) {
-      const members = ofPair.get(block) ?? []
-      if (length >= changedMin && members.every(isWorthIt)) buckets.set(block, members)
+    const ofPair = groupByBucket(tokens, width)
+    for (const [bucket, { length }] of groupByBucket(changed, width)) {
+      const members = ofPair.get(bucket) ?? []
+      if (length >= changedMin && members.every(isWorthIt)) buckets.set(bucket, members)
     }
     return new DigestBuckets(width, buckets)
   }
@@ -73,38 +73,41 @@ export class DigestBuckets {
     return this.#tokens.has(Math.floor(token / this.width))
   }
 
-  tokens(block: number): Tokens {
-    return this.#tokens.get(block) ?? []
+  tokens(bucket: number): Tokens {
+    return this.#tokens.get(bucket) ?? []
   }
 
   /** Returns the store's current digest sum of each bucket, and the digests of its tokens by bucket number. */
-  held(store: ReplicatedStore): { readonly sums: BucketSum[]; readonly digests: Map<number, readonly TokenDigest[]> } {
+  snapshot(store: ReplicatedStore): {
+    readonly sums: BucketSum[]
+    readonly digests: Map<number, readonly TokenDigest[]>
+  } {
     const sums: BucketSum[] = []
     const digests = new Map<number, readonly TokenDigest[]>()
-    for (const [block, tokens] of this.#tokens) {
-      sums.push(this.sum(store, block))
+    for (const [bucket, tokens] of this.#tokens) {
+      sums.push(this.sum(store, bucket))
       digests.set(
-        block,
+        bucket,
         tokens.map((token) => ({ token, ...store.digest(token) })),
       )
     }
     return { sums, digests }
   }
 
-  sum(store: ReplicatedStore, block: number): BucketSum {
+  sum(store: ReplicatedStore, bucket: number): BucketSum {
     let low = 0
     let high = 0
-    for (const token of this.tokens(block)) {
+    for (const token of this.tokens(bucket)) {
       const digest = store.digest(token)
       low = (low + digest.low) >>> 0
       high = (high + digest.high) >>> 0
     }
-    return { block, low, high }
+    return { block: bucket, low, high }
   }
 }
 
 /** Returns the tokens that the coordinator shares with the replica, in ascending order. */
-function tokensOfPair({ table, members, ownersPerToken }: Ring, { coordinator, owner }: Pair): number[] {
+function tokensOfPair({ table, members, ownersPerToken }: Ring, { coordinator, owner }: ReplicaPair): number[] {
   const tokens: number[] = []
   const first = members.findIndex(({ name }) => name === coordinator)
   const other = members.findIndex(({ name }) => name === owner)
@@ -118,16 +121,16 @@ function tokensOfPair({ table, members, ownersPerToken }: Ring, { coordinator, o
 
 function widthFor(tokens: number): number {
   let buckets = 1
-  while (buckets < blocksMax && buckets * buckets < 4 * tokens) buckets *= 2
+  while (buckets < bucketsMax && buckets * buckets < 4 * tokens) buckets *= 2
   return tokenCount / buckets
 }
 
-function inBlocks(tokens: Tokens, width: number): Map<number, number[]> {
+function groupByBucket(tokens: Tokens, width: number): Map<number, number[]> {
   const buckets = new Map<number, number[]>()
   for (const token of tokens) {
-    const block = Math.floor(token / width)
-    const present = buckets.get(block)
-    if (present === undefined) buckets.set(block, [token])
+    const bucket = Math.floor(token / width)
+    const present = buckets.get(bucket)
+    if (present === undefined) buckets.set(bucket, [token])
     else present.push(token)
   }
   return buckets

@@ -37,9 +37,9 @@ const digestBytes = 14
 const bucketBytes = 2
 
 export interface PeerRequestHandlerOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Ownership
-  readonly sync: Pick<TokenSync, 'isSettled'>
+  readonly sync: Pick<TokenSync, 'isSynced'>
   readonly pulls: Pulls
   readonly repair: Repair
   readonly differences: Differences
@@ -52,16 +52,16 @@ export type DataRequest = Extract<
   { type: 'compare' | 'compare-buckets' | 'list' | 'pull' | 'fetch' | 'evict' }
 >
 
-type BlocksOf = Extract<DataRequest, { type: 'compare-buckets' }>
-type PageOf = Extract<DataRequest, { type: 'list' | 'pull' }>
+type CompareBucketsRequest = Extract<DataRequest, { type: 'compare-buckets' }>
+type PageOfTokensRequest = Extract<DataRequest, { type: 'list' | 'pull' }>
 
 export class PeerRequestHandler {
   readonly #options: PeerRequestHandlerOptions
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
 
   constructor(options: PeerRequestHandlerOptions) {
     this.#options = options
-    this.#core = options.core
+    this.#context = options.context
   }
 
   serve(request: DataRequest, from: string): PeerReply {
@@ -69,7 +69,7 @@ export class PeerRequestHandler {
       case 'compare':
         return this.#compare(request.digests, from)
       case 'compare-buckets':
-        return this.#compareBlocks(request, from)
+        return this.#compareBuckets(request, from)
       case 'list':
         return this.#list(request, from)
       case 'pull':
@@ -83,53 +83,54 @@ export class PeerRequestHandler {
 
   #compare(digests: readonly TokenDigest[], from: string): PeerReply {
     const { ownership, differences, pulls, sync, pullFilter } = this.#options
-    if (!digests.every(({ token }) => ownership.isOwner(token))) return { type: 'refused', error: this.#unsettled() }
+    if (!digests.every(({ token }) => ownership.isOwner(token)))
+      return { type: 'refused', error: this.#notOwnerError() }
     const differing: TokenDigest[] = []
     const known: TokenDigest[] = []
     for (const theirs of digests) {
       const { token } = theirs
-      const verdict = differences.judge(from, theirs)
-      const isFromCoordinator = this.#core.ring.coordinator(token) === from
-      if (verdict === 'equal') {
+      const status = differences.classify(from, theirs)
+      const isFromCoordinator = this.#context.ring.coordinator(token) === from
+      if (status === 'equal') {
         if (isFromCoordinator) this.#confirmComplete(token)
         continue
       }
-      const mine = this.#core.floors.digest(token)
+      const mine = this.#context.floors.digest(token)
       // This node will not pull a known difference again, but reports its digest because the peer may lack local
       // entries.
-      if (verdict === 'known') {
+      if (status === 'known') {
         known.push(mine)
         continue
       }
       differing.push(mine)
-      const isPulled = mine.entries === 0 || verdict === 'again'
+      const isPulled = mine.entries === 0 || status === 'again'
       // Only the coordinator pulls stray entries. Replicas then get them from the coordinator.
-      const isAuthority = ownership.holds(token) || isFromCoordinator
+      const mayPullFromPeer = ownership.holds(token) || isFromCoordinator
       if (
         !isPulled ||
-        !isAuthority ||
+        !mayPullFromPeer ||
         !(ownership.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
-        !sync.isSettled(token)
+        !sync.isSynced(token)
       )
         continue
-      pulls.want({ source: from, digest: theirs, purpose: 'repair', by: pullFilter.by(token) })
+      pulls.enqueue({ source: from, digest: theirs, purpose: 'repair', by: pullFilter.pullMethod(token) })
     }
     pulls.pump()
     this.#options.repair.bytesSent += replyBytes + (differing.length + known.length) * digestBytes
     return { type: 'compared', differing, known }
   }
 
-  #compareBlocks({ ring, width, sums }: BlocksOf, from: string): PeerReply {
-    const { ring: mine, store, self } = this.#core
+  #compareBuckets({ ring, width, sums }: CompareBucketsRequest, from: string): PeerReply {
+    const { ring: mine, store, self } = this.#context
     if (ring !== mine.checksum) return { type: 'other-ring', ring: mine.checksum }
     const buckets = DigestBuckets.all(mine, { coordinator: from, owner: self }, width)
     const differing: number[] = []
-    for (const { block, low, high } of sums) {
-      const sum = buckets.sum(store, block)
-      if (sum.low !== low || sum.high !== high) differing.push(block)
+    for (const { block: bucket, low, high } of sums) {
+      const sum = buckets.sum(store, bucket)
+      if (sum.low !== low || sum.high !== high) differing.push(bucket)
       else {
-        this.#options.differences.equal(from, buckets.tokens(block))
-        for (const token of buckets.tokens(block)) this.#confirmComplete(token)
+        this.#options.differences.equal(from, buckets.tokens(bucket))
+        for (const token of buckets.tokens(bucket)) this.#confirmComplete(token)
       }
     }
     this.#options.repair.bytesSent += replyBytes + differing.length * bucketBytes
@@ -138,32 +139,32 @@ export class PeerRequestHandler {
 
   /** Records that this replica has the same entries for a token as the coordinator. */
   #confirmComplete(token: number): void {
-    if (this.#options.ownership.state(token) === 'none') this.#core.store.floors.fixCeiling(token)
+    if (this.#options.ownership.state(token) === 'none') this.#context.store.floors.fixCeiling(token)
   }
 
   #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
-    const floors = cursor === undefined ? this.#core.floors.floorsOf(tokens) : []
+    const floors = cursor === undefined ? this.#context.floors.floorsOf(tokens) : []
     return floors.length === 0 ? { cursor } : { cursor, floors }
   }
 
-  #unsettled(): RingholdError {
+  #notOwnerError(): RingholdError {
     return new RingholdError('RINGHOLD_RING_UNSETTLED', {
-      detail: `${this.#core.self} does not own all of these tokens`,
+      detail: `${this.#context.self} does not own all of these tokens`,
     })
   }
 
-  #list({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
-    const { store, now } = this.#core
+  #list({ tokens, cursor, bytesMax }: PageOfTokensRequest, from: string): PeerReply {
+    const { store, now } = this.#context
     const selected = (token: number): boolean => tokens.has(token)
-    const { omitsTombstones } = this.#core.floors
+    const { omitsTombstones } = this.#context.floors
     const aliveAt = now + expiryMarginMs
     const page = store.list(
       { tokens: selected, cursor, changesMax: keysPerList, bytesMax, aliveAt, omitsTombstones },
       now,
     )
     const keyVersions: KeyVersion[] = []
-    for (const { place, version, isTombstone } of page.keyVersions) {
-      const keyVersion = { cache: place.cache, key: place.key, version, isTombstone }
+    for (const { location, version, isTombstone } of page.keyVersions) {
+      const keyVersion = { cache: location.cache, key: location.key, version, isTombstone }
       this.#options.repair.bytesSent += keyReferenceBytes(keyVersion)
       keyVersions.push(keyVersion)
     }
@@ -171,32 +172,32 @@ export class PeerRequestHandler {
     return { type: 'keyVersions', keyVersions, ...this.#pageEnd(tokens, page.cursor) }
   }
 
-  #pull({ tokens, cursor, bytesMax }: PageOf, from: string): PeerReply {
-    const { store, now } = this.#core
-    const { omitsTombstones } = this.#core.floors
+  #pull({ tokens, cursor, bytesMax }: PageOfTokensRequest, from: string): PeerReply {
+    const { store, now } = this.#context
+    const { omitsTombstones } = this.#context.floors
     const page = store.page(
       { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
       now,
     )
     const copies: ReplicatedRecord[] = []
-    for (const { place, change } of page.changes) this.#add(copies, recordOf(place, change, now))
+    for (const { location, change } of page.changes) this.#add(copies, recordOf(location, change, now))
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
     return { type: 'copies', copies, ...this.#pageEnd(tokens, page.cursor) }
   }
 
   /** Returns the records of the given keys. If the page fills up, its cursor is the number of keys processed. */
   #fetch(references: readonly KeyReference[]): PeerReply {
-    const { store, now, settings } = this.#core
+    const { store, now, settings } = this.#context
     const copies: ReplicatedRecord[] = []
     let bytes = 0
     for (const [at, reference] of references.entries()) {
       if (bytes >= pulledPageFactor * settings.pageBytesMax || copies.length >= changesMax)
         return { type: 'copies', copies, cursor: at }
-      const place = this.#placeOf(reference)
-      const change = store.change(place, now)
+      const location = this.#locationOf(reference)
+      const change = store.change(location, now)
       bytes += this.#add(
         copies,
-        change === undefined ? this.#core.floors.tombstoneFor(place) : recordOf(place, change, now),
+        change === undefined ? this.#context.floors.tombstoneFor(location) : recordOf(location, change, now),
       )
     }
     return { type: 'copies', copies, cursor: undefined }
@@ -208,32 +209,32 @@ export class PeerRequestHandler {
    * entries.
    */
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
-    const { store, now } = this.#core
+    const { store, now } = this.#context
     const { ownership } = this.#options
     const tombstones: ReplicatedRecord[] = []
     for (const keyVersion of keyVersions) {
-      const place = this.#placeOf(keyVersion)
-      if (ownership.holds(place.token)) continue
-      if (!ownership.isOwner(place.token)) {
-        const here = store.version(place, now)
-        if (here !== undefined && here <= keyVersion.version) store.discard(place, here, now)
-      } else if (!store.evict(place, keyVersion.version, now)) {
-        const change = store.change(place, now)
-        if (change?.type === 'tombstone') this.#add(tombstones, recordOf(place, change, now))
+      const location = this.#locationOf(keyVersion)
+      if (ownership.holds(location.token)) continue
+      if (!ownership.isOwner(location.token)) {
+        const localVersion = store.version(location, now)
+        if (localVersion !== undefined && localVersion <= keyVersion.version) store.discard(location, localVersion, now)
+      } else if (!store.evict(location, keyVersion.version, now)) {
+        const change = store.change(location, now)
+        if (change?.type === 'tombstone') this.#add(tombstones, recordOf(location, change, now))
       }
     }
     return tombstones.length === 0 ? { type: 'noted' } : { type: 'copies', copies: tombstones, cursor: undefined }
   }
 
-  #add(copies: ReplicatedRecord[], copy: ReplicatedRecord | undefined): number {
-    if (copy === undefined) return 0
-    copies.push(copy)
-    const bytes = recordBytes(copy)
+  #add(copies: ReplicatedRecord[], record: ReplicatedRecord | undefined): number {
+    if (record === undefined) return 0
+    copies.push(record)
+    const bytes = recordBytes(record)
     this.#options.repair.bytesSent += bytes
     return bytes
   }
 
-  #placeOf({ cache, key }: KeyReference): KeyLocation {
-    return { token: this.#core.ring.tokenOfBytes(key), cache, key }
+  #locationOf({ cache, key }: KeyReference): KeyLocation {
+    return { token: this.#context.ring.tokenOfBytes(key), cache, key }
   }
 }

@@ -37,14 +37,14 @@ const requestBytes = 32
 /**
  * The delay before comparing after a ring change. Changes come in bursts, and the claims that follow are more urgent.
  */
-const settleMs = 100
+const ringChangeDelayMs = 100
 /** The comparison interval varies randomly by this fraction, so that nodes do not all compare at once. */
 const jitter = 0.1
 
 export interface RepairOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Ownership
-  readonly sync: Pick<TokenSync, 'isSettled'>
+  readonly sync: Pick<TokenSync, 'isSynced'>
   readonly pulls: Pulls
   readonly differences: Differences
 }
@@ -56,27 +56,27 @@ interface RepairRound {
   readonly tokens: number[]
   readonly ring: string
   /** The number of tokens that were unconfirmed when the round started. */
-  readonly due: number
+  readonly unconfirmed: number
 }
 
 export class Repair implements PullListener {
   bytesSent = 0
   readonly #options: RepairOptions
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #confirmations: Confirmations
   readonly #comparisons = new Map<string, Comparison>()
   readonly #incarnations = new Map<string, number>()
   /** Tokens that have received newer records from a pull that is still running. */
-  readonly #grown = new TokenSet()
+  readonly #updatedByPull = new TokenSet()
   #view: View
   #ring: Ring
 
   constructor(options: RepairOptions) {
     this.#options = options
-    this.#core = options.core
-    this.#view = options.core.view
-    this.#ring = options.core.ring
-    this.#confirmations = new Confirmations(options.core.ring)
+    this.#context = options.context
+    this.#view = options.context.view
+    this.#ring = options.context.ring
+    this.#confirmations = new Confirmations(options.context.ring)
     options.pulls.addListener(this)
   }
 
@@ -88,7 +88,7 @@ export class Repair implements PullListener {
       if (!ownership.holds(token)) continue
       // After a failover, the token's first owner is unreachable and receives none of its writes.
       const isLacking = ownership.state(token) === 'provisional' || hinted?.has(token)
-      if (isLacking || (ownership.rank(token) === 0 && this.#confirmations.lacking(token) > 0)) count++
+      if (isLacking || (ownership.rank(token) === 0 && this.#confirmations.unconfirmedReplicas(token) > 0)) count++
     }
     return count
   }
@@ -97,23 +97,23 @@ export class Repair implements PullListener {
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
       this.#confirmations.clear(token)
-      this.outgrew(token)
+      this.markServedPagesOutdated(token)
     }
-    this.#hasten()
+    this.#scheduleAll()
   }
 
   /** Updates confirmations and schedules comparisons if the ring or the membership view has changed. */
   ringChanged(): void {
-    const { view, ring, peers } = this.#core
+    const { view, ring, peers } = this.#context
     if (view === this.#view && ring === this.#ring) return
     if (ring !== this.#ring) {
-      this.#hasten()
+      this.#scheduleAll()
       // Tokens that were dropped as strays under one ring may be owned again under the next.
-      this.#options.differences.reconsider()
+      this.#options.differences.reopenAll()
     }
     this.#view = view
     this.#ring = ring
-    this.#confirmations.turn(ring)
+    this.#confirmations.setRing(ring)
     for (const peer of peers) {
       const incarnation = view.get(peer)?.incarnation as number
       const before = this.#incarnations.get(peer)
@@ -122,7 +122,7 @@ export class Repair implements PullListener {
       // A peer with a new incarnation may have restarted and lost entries.
       this.#confirmations.revokeAll(peer)
       this.#options.differences.forget(peer)
-      this.#comparisonWith(peer).hasten(this.#core.now + settleMs)
+      this.#comparisonWith(peer).scheduleBy(this.#context.now + ringChangeDelayMs)
     }
     for (const peer of this.#comparisons.keys()) {
       if (peers.includes(peer)) continue
@@ -137,11 +137,11 @@ export class Repair implements PullListener {
     this.#confirmations.revoke(token, member)
     const comparison = this.#comparisonWith(member)
     comparison.miss(token)
-    comparison.hasten(this.#core.now + this.#recheckMs)
+    comparison.scheduleBy(this.#context.now + this.#recheckMs)
   }
 
   dropped(): void {
-    this.#options.differences.reconsider()
+    this.#options.differences.reopenAll()
   }
 
   /** Records that a peer was sent the first or the last page of these tokens. */
@@ -151,32 +151,32 @@ export class Repair implements PullListener {
 
   pulled({ source, purpose, startedAt }: Pull & { readonly startedAt: number }, token: number): void {
     this.#options.differences.listed(source, { token, startedAt })
-    const hasGrown = this.#grown.delete(token)
+    const wasUpdated = this.#updatedByPull.delete(token)
     if (purpose === 'sync' || !this.#isMine(token)) return
     // The other replicas may lack the entries that were pulled from this one.
-    for (const owner of this.#core.ring.owners(token)) {
-      if (owner === source || owner === this.#core.self) continue
-      if (hasGrown) this.#confirmations.revoke(token, owner)
+    for (const owner of this.#context.ring.owners(token)) {
+      if (owner === source || owner === this.#context.self) continue
+      if (wasUpdated) this.#confirmations.revoke(token, owner)
       const comparison = this.#comparisonWith(owner)
-      comparison.doubtful.add(token)
-      comparison.hasten(this.#core.now + this.#recheckMs)
+      comparison.toRecheck.add(token)
+      comparison.scheduleBy(this.#context.now + this.#recheckMs)
     }
   }
 
   lost(): void {}
 
   /** Records that a token has received newer records, so the pages sent to replicas earlier are incomplete. */
-  outgrew(token: number): void {
-    this.#grown.add(token)
-    this.#options.differences.reconsiderToken(token)
-    for (const comparison of this.#comparisons.values()) comparison.outgrew(token)
+  markServedPagesOutdated(token: number): void {
+    this.#updatedByPull.add(token)
+    this.#options.differences.reopenToken(token)
+    for (const comparison of this.#comparisons.values()) comparison.markServedPagesOutdated(token)
   }
 
   tick(): void {
     this.ringChanged()
-    const { now, ring, self } = this.#core
+    const { now, ring, self } = this.#context
     for (const { name } of ring.members) {
-      if (name === self || this.#core.isAway(name)) continue
+      if (name === self || this.#context.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
       if (comparison.isInFlight || comparison.dueAt > now) continue
       // A comparison scans all tokens, and all are due after a ring change. Starting one per tick leaves time for
@@ -188,7 +188,7 @@ export class Repair implements PullListener {
 
   /** The time after which a write in flight has either completed or failed. */
   get #recheckMs(): number {
-    return this.#core.settings.replicaTimeoutMs + 2 * this.#core.settings.tickIntervalMs
+    return this.#context.settings.replicaTimeoutMs + 2 * this.#context.settings.tickIntervalMs
   }
 
   #isMine(token: number): boolean {
@@ -198,79 +198,79 @@ export class Repair implements PullListener {
   #comparisonWith(peer: string): Comparison {
     let comparison = this.#comparisons.get(peer)
     if (comparison === undefined) {
-      comparison = new Comparison(this.#core.now + settleMs)
+      comparison = new Comparison(this.#context.now + ringChangeDelayMs)
       this.#comparisons.set(peer, comparison)
     }
     return comparison
   }
 
-  #hasten(): void {
-    for (const comparison of this.#comparisons.values()) comparison.hasten(this.#core.now + settleMs)
+  #scheduleAll(): void {
+    for (const comparison of this.#comparisons.values()) comparison.scheduleBy(this.#context.now + ringChangeDelayMs)
   }
 
   #begin(peer: string, comparison: Comparison): void {
-    const { now, settings, random, ring, store, floors } = this.#core
+    const { now, settings, random, ring, store, floors } = this.#context
     const { ownership, sync } = this.#options
-    const isWhole = comparison.wholeAt <= now
-    if (isWhole) comparison.beginWhole(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
+    const isPeriodic = comparison.periodicAt <= now
+    if (isPeriodic) comparison.beginPeriodic(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
     const tokens: number[] = []
     const changed: number[] = []
-    let due = 0
+    let unconfirmed = 0
     // If the replica has confirmed all tokens, only those that differed last time need a recheck.
-    const candidates = isWhole || !this.#isConfirmed(comparison) ? ownership.coordinated : [...comparison.doubtful]
+    const candidates = isPeriodic || !this.#isConfirmed(comparison) ? ownership.coordinated : [...comparison.toRecheck]
     for (const token of candidates) {
       // The peer rejects the whole request if it includes a token that the peer does not own.
-      if (!this.#confirmations.isOwner(token, peer) || !this.#isMine(token) || !sync.isSettled(token)) continue
-      const isDue = this.#confirmations.isDue(token, peer)
-      if (isDue) due++
-      const isAsked = isDue || comparison.doubtful.has(token)
-      const isChanged = isWhole && (floors.isInUse(token) || !comparison.hasAgreed(token, store.digest(token).low))
-      if (isAsked) tokens.push(token)
+      if (!this.#confirmations.isOwner(token, peer) || !this.#isMine(token) || !sync.isSynced(token)) continue
+      const isUnconfirmed = this.#confirmations.isUnconfirmed(token, peer)
+      if (isUnconfirmed) unconfirmed++
+      const needsDigest = isUnconfirmed || comparison.toRecheck.has(token)
+      const isChanged = isPeriodic && (floors.isInUse(token) || !comparison.hasAgreed(token, store.digest(token).low))
+      if (needsDigest) tokens.push(token)
       else if (isChanged) changed.push(token)
     }
-    const buckets = this.#blocksOf(peer, comparison, changed)
+    const buckets = this.#bucketsFor(peer, comparison, changed)
     for (const token of changed) if (!buckets.covers(token)) tokens.push(token)
-    comparison.doubtful.clear()
+    comparison.toRecheck.clear()
     comparison.missed.clear()
     // Tokens with the fewest confirmed copies are compared first.
-    const lacking = (token: number): number => this.#confirmations.lacking(token)
+    const lacking = (token: number): number => this.#confirmations.unconfirmedReplicas(token)
     if (ring.ownersPerToken > 2) tokens.sort((a, b) => lacking(b) - lacking(a))
-    const round = { peer, comparison, tokens, ring: ring.checksum, due }
+    const round = { peer, comparison, tokens, ring: ring.checksum, unconfirmed }
     if (buckets.size === 0) this.#compare(round, 0)
-    else this.#compareBlocks(round, buckets)
+    else this.#compareBuckets(round, buckets)
   }
 
-  #blocksOf(peer: string, comparison: Comparison, changed: readonly number[]): DigestBuckets {
-    const isWorthIt = (token: number): boolean =>
+  #bucketsFor(peer: string, comparison: Comparison, changed: readonly number[]): DigestBuckets {
+    const isEligible = (token: number): boolean =>
       this.#isMine(token) &&
-      this.#options.sync.isSettled(token) &&
-      !this.#core.floors.isInUse(token) &&
-      !comparison.doubtful.has(token) &&
-      !this.#confirmations.isDue(token, peer)
-    const pair = { coordinator: this.#core.self, owner: peer }
-    return DigestBuckets.of(this.#core.ring, pair, { changed, isWorthIt })
+      this.#options.sync.isSynced(token) &&
+      !this.#context.floors.isInUse(token) &&
+      !comparison.toRecheck.has(token) &&
+      !this.#confirmations.isUnconfirmed(token, peer)
+    const pair = { coordinator: this.#context.self, owner: peer }
+    return DigestBuckets.of(this.#context.ring, pair, { changed, isEligible })
   }
 
   /**
    * Compares bucket sums with a replica. It then compares the digests of the tokens in buckets that differ, together
    * with the round's other tokens.
    */
-  #compareBlocks(round: RepairRound, buckets: DigestBuckets): void {
+  #compareBuckets(round: RepairRound, buckets: DigestBuckets): void {
     const { peer, comparison, ring, tokens } = round
     const { width } = buckets
-    const { sums, digests } = buckets.held(this.#core.store)
+    const { sums, digests } = buckets.snapshot(this.#context.store)
     comparison.isInFlight = true
     this.bytesSent += requestBytes + bucketSumBytes * sums.length
-    this.#core.sendRequest(peer, { type: 'compare-buckets', ring, width, sums }, (outcome) => {
+    this.#context.sendRequest(peer, { type: 'compare-buckets', ring, width, sums }, (result) => {
       comparison.isInFlight = false
-      const reply = outcome.type === 'reply' && outcome.reply.type === 'compared-buckets' ? outcome.reply : undefined
-      if (reply === undefined || ring !== this.#core.ring.checksum) {
+      const reply = result.type === 'reply' && result.reply.type === 'compared-buckets' ? result.reply : undefined
+      if (reply === undefined || ring !== this.#context.ring.checksum) {
         this.#retry(comparison)
         return
       }
-      for (const block of reply.differing) {
-        for (const { token } of digests.get(block) ?? []) tokens.push(token)
-        digests.delete(block)
+      for (const bucket of reply.differing) {
+        for (const { token } of digests.get(bucket) ?? []) tokens.push(token)
+        digests.delete(bucket)
       }
       for (const equal of digests.values()) this.#agree(round, equal)
       this.#compare(round, 0)
@@ -294,42 +294,44 @@ export class Repair implements PullListener {
   #compare(round: RepairRound, at: number, size = digestsMin): void {
     const { peer, comparison, tokens, ring } = round
     const batch = tokens.slice(at, at + size)
-    const askedAt = this.#core.now
+    const requestedAt = this.#context.now
     comparison.isInFlight = batch.length > 0
     if (batch.length === 0) {
       this.#end(round)
       return
     }
-    const digests = batch.map((token) => this.#core.floors.digest(token, this.#confirmations.isDue(token, peer)))
+    const digests = batch.map((token) =>
+      this.#context.floors.digest(token, this.#confirmations.isUnconfirmed(token, peer)),
+    )
     this.bytesSent += requestBytes + digestBytes * digests.length
-    this.#core.sendRequest(peer, { type: 'compare', digests }, (outcome) => {
+    this.#context.sendRequest(peer, { type: 'compare', digests }, (result) => {
       comparison.isInFlight = false
-      const isAnswer = outcome.type === 'reply' && outcome.reply.type === 'compared'
-      if (isAnswer && ring === this.#core.ring.checksum) {
-        const isQuick = this.#core.rpc.roundTrips.isQuick(this.#core.now - askedAt)
-        this.#learn(round, digests, outcome)
+      const isCompared = result.type === 'reply' && result.reply.type === 'compared'
+      if (isCompared && ring === this.#context.ring.checksum) {
+        const isQuick = this.#context.rpc.roundTrips.isQuick(this.#context.now - requestedAt)
+        this.#handleCompared(round, digests, result)
         this.#compare(round, at + batch.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
       } else this.#retry(comparison)
     })
   }
 
-  #learn({ peer, comparison }: RepairRound, sent: readonly TokenDigest[], outcome: RpcResult): void {
-    if (outcome.type !== 'reply' || outcome.reply.type !== 'compared') return
-    const differing = new Map(outcome.reply.differing.map((digest) => [digest.token, digest]))
-    const known = new Map(outcome.reply.known.map((digest) => [digest.token, digest]))
+  #handleCompared({ peer, comparison }: RepairRound, sent: readonly TokenDigest[], result: RpcResult): void {
+    if (result.type !== 'reply' || result.reply.type !== 'compared') return
+    const differing = new Map(result.reply.differing.map((digest) => [digest.token, digest]))
+    const known = new Map(result.reply.known.map((digest) => [digest.token, digest]))
     for (const digest of sent) {
       const { token } = digest
       if (!this.#isMine(token) || comparison.missed.has(token)) continue
       const theirs = differing.get(token)
       if (theirs !== undefined) {
-        this.#weigh(peer, comparison, theirs)
+        this.#handleDifference(peer, comparison, theirs)
         continue
       }
       this.#confirmations.confirm(token, peer)
       const rest = known.get(token)
       if (rest === undefined) this.#options.differences.equal(peer, [token])
       if (rest === undefined || this.#isKnown(peer, rest)) comparison.agree(token, digest.low)
-      else comparison.doubtful.add(token)
+      else comparison.toRecheck.add(token)
     }
     this.#options.pulls.pump()
   }
@@ -337,24 +339,24 @@ export class Repair implements PullListener {
   /**
    * Handles a token that a replica reported as different: waits, pulls from the replica, or marks it as unconfirmed.
    */
-  #weigh(peer: string, comparison: Comparison, theirs: TokenDigest): void {
+  #handleDifference(peer: string, comparison: Comparison, theirs: TokenDigest): void {
     const { token } = theirs
-    const verdict = this.#options.differences.judge(peer, theirs)
+    const status = this.#options.differences.classify(peer, theirs)
     // A replica applies a write before the coordinator does, so under constant writes only the digest in its reply can
     // match.
-    if (verdict === 'equal') {
+    if (status === 'equal') {
       this.#confirmations.confirm(token, peer)
       return
     }
-    comparison.doubtful.add(token)
-    if (verdict === 'new') return
+    comparison.toRecheck.add(token)
+    if (status === 'new') return
     const isServed = comparison.takeServed(token)
-    if (verdict === 'again' && isWorthPulling(theirs) && (isServed || !this.#isBeingFilled(peer, theirs))) {
-      this.#options.pulls.want({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
+    if (status === 'again' && isWorthPulling(theirs) && (isServed || !this.#isAwaitingPull(peer, theirs))) {
+      this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
     if (isServed) {
       this.#confirmations.confirm(token, peer)
-      comparison.doubtful.delete(token)
+      comparison.toRecheck.delete(token)
     } else this.#confirmations.revoke(token, peer)
   }
 
@@ -362,10 +364,10 @@ export class Repair implements PullListener {
    * Returns whether a replica is still waiting to pull a token's entries. Listing the few entries that it already has
    * would compete with that pull.
    */
-  #isBeingFilled(peer: string, theirs: TokenDigest): boolean {
-    const { floors, absences } = this.#core
+  #isAwaitingPull(peer: string, theirs: TokenDigest): boolean {
+    const { floors, absences } = this.#context
     const isBehind = theirs.entries < floors.counterpart(theirs).entries
-    return isBehind && this.#confirmations.isDue(theirs.token, peer) && !absences.isMerging
+    return isBehind && this.#confirmations.isUnconfirmed(theirs.token, peer) && !absences.isMerging
   }
 
   /**
@@ -374,29 +376,29 @@ export class Repair implements PullListener {
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true
-    const verdict = this.#options.differences.judge(peer, theirs)
-    if (verdict === 'again') {
-      this.#options.pulls.want({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
+    const status = this.#options.differences.classify(peer, theirs)
+    if (status === 'again') {
+      this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
-    return verdict === 'equal' || verdict === 'known'
+    return status === 'equal' || status === 'known'
   }
 
-  #end({ peer, comparison, due }: RepairRound): void {
-    const left = comparison.doubtful.size + this.#countDue(peer, comparison)
-    if (left < due || left === 0) comparison.pauseMs = 0
-    if (left === 0) comparison.dueAt = comparison.wholeAt
+  #end({ peer, comparison, unconfirmed: due }: RepairRound): void {
+    const left = comparison.toRecheck.size + this.#countUnconfirmed(peer, comparison)
+    if (left < due || left === 0) comparison.backoffMs = 0
+    if (left === 0) comparison.dueAt = comparison.periodicAt
     else this.#retry(comparison)
   }
 
   /** Returns the number of tokens that the peer has yet to confirm. */
-  #countDue(peer: string, comparison: Comparison): number {
+  #countUnconfirmed(peer: string, comparison: Comparison): number {
     if (this.#isConfirmed(comparison)) return 0
-    let due = 0
+    let unconfirmed = 0
     for (const token of this.#options.ownership.coordinated) {
-      if (this.#options.ownership.holds(token) && this.#confirmations.isDue(token, peer)) due++
+      if (this.#options.ownership.holds(token) && this.#confirmations.isUnconfirmed(token, peer)) unconfirmed++
     }
-    comparison.confirmedAt = due === 0 ? this.#confirmations.revocations : undefined
-    return due
+    comparison.confirmedAt = unconfirmed === 0 ? this.#confirmations.revocations : undefined
+    return unconfirmed
   }
 
   /** Returns whether the peer has confirmed all tokens and no confirmation has been revoked since. */
@@ -405,8 +407,8 @@ export class Repair implements PullListener {
   }
 
   #retry(comparison: Comparison): void {
-    const { now, settings } = this.#core
-    comparison.pauseMs = Math.min(settings.compareIntervalMs, Math.max(this.#recheckMs, comparison.pauseMs * 2))
-    comparison.dueAt = Math.min(now + comparison.pauseMs, Math.max(now, comparison.wholeAt))
+    const { now, settings } = this.#context
+    comparison.backoffMs = Math.min(settings.compareIntervalMs, Math.max(this.#recheckMs, comparison.backoffMs * 2))
+    comparison.dueAt = Math.min(now + comparison.backoffMs, Math.max(now, comparison.periodicAt))
   }
 }

@@ -18,10 +18,10 @@ import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/mess
  * The initial delay before strays are checked. It doubles after each pass that drops nothing, up to the comparison
  * interval. It is long because the new owners are still pulling these entries and cleanup is not urgent.
  */
-const pauseMsMin = 2_000
+const backoffMsMin = 2_000
 /** The shorter delays for a node that has left the ring and is waiting only for its strays before it exits. */
-const leavingPauseMsMin = 300
-const leavingPauseMsMax = 600
+const leavingBackoffMsMin = 300
+const leavingBackoffMsMax = 600
 /** The most tokens and local entries in one round. */
 const tokensMax = 1_024
 const entriesMax = 4_096
@@ -34,26 +34,26 @@ interface StrayBatch {
 }
 
 export interface StraysOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly applier: CopyApplier
 }
 
 export class Strays {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #applier: CopyApplier
   /** The ring change count at which the current pass started. */
   #ringChanges: number
   #currentRound: StrayRound | undefined
-  #pauseMs = 0
+  #backoffMs = 0
   #dueAt = 0
   /** The batches that remain in the current pass. */
   #batches: StrayBatch[] = []
   #droppedInPass = 0
 
-  constructor({ core, ownership, applier }: StraysOptions) {
-    this.#core = core
+  constructor({ context: core, ownership, applier }: StraysOptions) {
+    this.#context = core
     this.#ownership = ownership
     this.#applier = applier
     this.#ringChanges = core.ringChanges
@@ -61,7 +61,7 @@ export class Strays {
 
   get tokens(): number {
     let tokens = 0
-    for (let token = 0; token < tokenCount; token++) if (this.#isLeft(token)) tokens++
+    for (let token = 0; token < tokenCount; token++) if (this.#isStray(token)) tokens++
     return tokens
   }
 
@@ -72,47 +72,47 @@ export class Strays {
   }
 
   tick(): void {
-    if (this.#core.ringChanges !== this.#ringChanges) this.#restart()
-    if (this.#currentRound !== undefined || this.#core.now < this.#dueAt) return
+    if (this.#context.ringChanges !== this.#ringChanges) this.#restart()
+    if (this.#currentRound !== undefined || this.#context.now < this.#dueAt) return
     this.#batches = this.#plan()
-    this.#go()
+    this.#nextRound()
   }
 
   #restart(): void {
-    this.#ringChanges = this.#core.ringChanges
+    this.#ringChanges = this.#context.ringChanges
     this.#currentRound = undefined
-    this.#pauseMs = this.#pauses.min
-    this.#dueAt = this.#core.now + this.#pauseMs
+    this.#backoffMs = this.#backoffRange.min
+    this.#dueAt = this.#context.now + this.#backoffMs
     this.#batches = []
     this.#droppedInPass = 0
   }
 
   /** Runs the remaining rounds of the pass one after another. */
-  #go(): void {
-    const portion = this.#batches.pop()
-    if (portion === undefined) return void this.#endPass()
-    const { owners } = portion
+  #nextRound(): void {
+    const batch = this.#batches.pop()
+    if (batch === undefined) return void this.#endPass()
+    const { owners } = batch
     // Some tokens may have been dropped or become owned since the pass started.
-    const tokens = portion.tokens.filter((token) => this.#isLeft(token))
-    if (tokens.length === 0) return void this.#go()
+    const tokens = batch.tokens.filter((token) => this.#isStray(token))
+    if (tokens.length === 0) return void this.#nextRound()
     const ended = (dropped: number): void => {
       if (this.#currentRound !== round) return
       this.#currentRound = undefined
       this.#droppedInPass += dropped
-      this.#go()
+      this.#nextRound()
     }
-    const round = new StrayRound({ core: this.#core, applier: this.#applier, owners, tokens, ended })
+    const round = new StrayRound({ context: this.#context, applier: this.#applier, owners, tokens, ended })
     this.#currentRound = round
     round.begin()
   }
 
   #entriesOf(token: number): number {
-    return this.#isForeign(token) ? this.#core.store.digest(token).entries : 0
+    return this.#isForeign(token) ? this.#context.store.digest(token).entries : 0
   }
 
   /** Returns whether this node has entries or a version floor of a token, which its owners have yet to take over. */
-  #isLeft(token: number): boolean {
-    const { store } = this.#core
+  #isStray(token: number): boolean {
+    const { store } = this.#context
     return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
   }
 
@@ -122,38 +122,38 @@ export class Strays {
 
   /** Groups the stray tokens into batches by their owners, skipping tokens with an unavailable owner. */
   #plan(): StrayBatch[] {
-    const { ring } = this.#core
-    const portions: StrayBatch[] = []
+    const { ring } = this.#context
+    const batches: StrayBatch[] = []
     const open = new Map<string, StrayBatch>()
     for (let token = 0; token < tokenCount; token++) {
-      if (!this.#isLeft(token)) continue
-      const { entries } = this.#core.floors.digest(token)
+      if (!this.#isStray(token)) continue
+      const { entries } = this.#context.floors.digest(token)
       const owners = ring.owners(token)
-      if (owners.length === 0 || owners.some((name) => this.#core.isAway(name))) continue
-      let portion = open.get(owners.join())
-      if (portion === undefined || portion.tokens.length >= tokensMax || portion.entries >= entriesMax) {
-        portion = { tokens: [], owners, entries: 0 }
-        portions.push(portion)
-        open.set(owners.join(), portion)
+      if (owners.length === 0 || owners.some((name) => this.#context.isAway(name))) continue
+      let batch = open.get(owners.join())
+      if (batch === undefined || batch.tokens.length >= tokensMax || batch.entries >= entriesMax) {
+        batch = { tokens: [], owners, entries: 0 }
+        batches.push(batch)
+        open.set(owners.join(), batch)
       }
-      portion.tokens.push(token)
-      portion.entries += entries
+      batch.tokens.push(token)
+      batch.entries += entries
     }
-    return portions
+    return batches
   }
 
   #endPass(): void {
-    const { min, max } = this.#pauses
-    this.#pauseMs = this.#droppedInPass > 0 ? min : Math.min(max, this.#pauseMs * 2)
-    this.#dueAt = this.#core.now + this.#pauseMs
+    const { min, max } = this.#backoffRange
+    this.#backoffMs = this.#droppedInPass > 0 ? min : Math.min(max, this.#backoffMs * 2)
+    this.#dueAt = this.#context.now + this.#backoffMs
     this.#droppedInPass = 0
   }
 
-  get #pauses(): { readonly min: number; readonly max: number } {
-    const { ring, self, settings } = this.#core
+  get #backoffRange(): { readonly min: number; readonly max: number } {
+    const { ring, self, settings } = this.#context
     const isOnRing = ring.members.some(({ name }) => name === self)
-    if (!isOnRing) return { min: leavingPauseMsMin, max: leavingPauseMsMax }
-    return { min: pauseMsMin, max: settings.compareIntervalMs }
+    if (!isOnRing) return { min: leavingBackoffMsMin, max: leavingBackoffMsMax }
+    return { min: backoffMsMin, max: settings.compareIntervalMs }
   }
 }
 
@@ -171,7 +171,7 @@ interface Candidate {
 }
 
 export interface StrayRoundOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly applier: CopyApplier
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
@@ -192,7 +192,7 @@ export interface StrayRoundOptions {
  */
 export class StrayRound {
   readonly #options: StrayRoundOptions
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #digests: TokenDigest[]
   readonly #differing = new TokenSet()
   /** Tokens of which an owner still holds an entry that is deleted here. Nothing of these is dropped. */
@@ -201,13 +201,13 @@ export class StrayRound {
   /** The ring change count at the start of the round. Replies are discarded after another change. */
   readonly #ringChanges: number
   /** Whether an owner failed to reply to the comparison. */
-  #isUnanswered = false
+  #isReplyMissing = false
 
   constructor(options: StrayRoundOptions) {
     this.#options = options
-    this.#core = options.core
-    this.#ringChanges = options.core.ringChanges
-    this.#digests = options.tokens.map((token) => this.#core.floors.digest(token, true))
+    this.#context = options.context
+    this.#ringChanges = options.context.ringChanges
+    this.#digests = options.tokens.map((token) => this.#context.floors.digest(token, true))
   }
 
   begin(): void {
@@ -217,21 +217,21 @@ export class StrayRound {
   #compare(rank: number): void {
     const owner = this.#options.owners[rank]
     if (owner === undefined) {
-      if (this.#isUnanswered) this.#options.ended(0)
+      if (this.#isReplyMissing) this.#options.ended(0)
       else this.#dropEqual()
       return
     }
-    this.#core.sendRequest(owner, { type: 'compare', digests: this.#digests }, (outcome) => {
-      if (this.#core.ringChanges !== this.#ringChanges) {
+    this.#context.sendRequest(owner, { type: 'compare', digests: this.#digests }, (result) => {
+      if (this.#context.ringChanges !== this.#ringChanges) {
         this.#options.ended(0)
         return
       }
-      const reply = outcome.type === 'reply' && outcome.reply.type === 'compared' ? outcome.reply : undefined
-      if (reply === undefined) this.#isUnanswered = true
+      const reply = result.type === 'reply' && result.reply.type === 'compared' ? result.reply : undefined
+      if (reply === undefined) this.#isReplyMissing = true
       // A known difference may be an entry that the owner could not store, so it counts as differing.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
         this.#differing.add(theirs.token)
-        this.#core.floors.follow(theirs)
+        this.#context.floors.follow(theirs)
       }
       this.#compare(rank + 1)
     })
@@ -239,7 +239,7 @@ export class StrayRound {
 
   /** Drops the tokens that are equal on all owners and have not changed locally since the comparison. */
   #dropEqual(): void {
-    const { store, floors } = this.#core
+    const { store, floors } = this.#context
     const equal: number[] = []
     let dropped = 0
     for (const digest of this.#digests) {
@@ -250,22 +250,22 @@ export class StrayRound {
     if (equal.length > 0) store.drop(equal)
     if (this.#differing.size === 0) this.#options.ended(dropped)
     else {
-      this.#gather()
+      this.#collectCandidates()
       this.#list(0, undefined, dropped)
     }
   }
 
   /** Collects the local keys of the tokens that differ. */
-  #gather(): void {
-    const { store, floors, now, settings } = this.#core
+  #collectCandidates(): void {
+    const { store, floors, now, settings } = this.#context
     const omitsTombstones = (token: number): boolean => floors.isInUse(token)
     const bytesMax = settings.pageBytesMax * listShare
     let cursor: number | undefined
     do {
       const tokens = (token: number): boolean => this.#differing.has(token)
       const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax, omitsTombstones }, now)
-      for (const { place, version } of page.keyVersions) {
-        const keyVersion = { cache: place.cache, key: place.key, version }
+      for (const { location, version } of page.keyVersions) {
+        const keyVersion = { cache: location.cache, key: location.key, version }
         this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, covers: 0 })
       }
       cursor = page.cursor
@@ -278,29 +278,29 @@ export class StrayRound {
       this.#dropCovered(dropped)
       return
     }
-    const bytesMax = this.#core.settings.pageBytesMax * listShare
-    this.#core.sendRequest(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (outcome) => {
-      const reply = this.#replyOf(outcome, 'keyVersions')
+    const bytesMax = this.#context.settings.pageBytesMax * listShare
+    this.#context.sendRequest(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (result) => {
+      const reply = this.#replyOf(result, 'keyVersions')
       if (reply === undefined) return
       for (const keyVersion of reply.keyVersions) {
         const candidate = this.#candidates.get(keyReferenceText(keyVersion))
         if (candidate?.covers === rank && keyVersion.version >= candidate.keyVersion.version) candidate.covers++
         if (candidate === undefined && !keyVersion.isTombstone) this.#checkDeleted(keyVersion)
       }
-      if (reply.cursor === undefined) this.#askForEvicted(rank, () => this.#list(rank + 1, undefined, dropped))
+      if (reply.cursor === undefined) this.#fetchUnlisted(rank, () => this.#list(rank + 1, undefined, dropped))
       else this.#list(rank, reply.cursor, dropped)
     })
   }
 
   #dropCovered(droppedBefore: number): void {
     const { applier, owners } = this.#options
-    const { store, floors, now } = this.#core
+    const { store, floors, now } = this.#context
     let dropped = droppedBefore
     for (const { keyVersion, covers } of this.#candidates.values()) {
-      const place = applier.placeOf(keyVersion)
-      if (covers < owners.length || this.#outdated.has(place.token)) continue
-      if (!store.discard(place, keyVersion.version, now)) continue
-      store.floors.markIncomplete(place.token)
+      const location = applier.locationOf(keyVersion)
+      if (covers < owners.length || this.#outdated.has(location.token)) continue
+      if (!store.discard(location, keyVersion.version, now)) continue
+      store.floors.markIncomplete(location.token)
       dropped++
     }
     const emptied = [...this.#differing].filter(
@@ -315,19 +315,19 @@ export class StrayRound {
    * Asks a replica for the entries that the coordinator lists and it does not. If it has evicted one for lack of memory,
    * it will not take it again, and answers with a tombstone for the older versions.
    */
-  #askForEvicted(rank: number, next: () => void): void {
+  #fetchUnlisted(rank: number, next: () => void): void {
     const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
     if (rank === 0 || unlisted.length === 0) {
       next()
       return
     }
     const references = unlisted.map(({ keyVersion }) => keyVersion)
-    this.#core.sendRequest(this.#options.owners[rank] as string, { type: 'fetch', references }, (outcome) => {
-      const reply = this.#replyOf(outcome, 'copies')
+    this.#context.sendRequest(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
+      const reply = this.#replyOf(result, 'copies')
       if (reply === undefined) return
-      for (const copy of reply.copies) {
-        const candidate = this.#candidates.get(keyReferenceText(copy))
-        if (candidate?.covers === rank && copy.version >= candidate.keyVersion.version - 1) candidate.covers++
+      for (const record of reply.copies) {
+        const candidate = this.#candidates.get(keyReferenceText(record))
+        if (candidate?.covers === rank && record.version >= candidate.keyVersion.version - 1) candidate.covers++
       }
       next()
     })
@@ -335,21 +335,21 @@ export class StrayRound {
 
   /** Notes an entry of an owner that a tombstone or the floor here covers. The coordinator learns that by pulling. */
   #checkDeleted(keyVersion: KeyVersion): void {
-    const { store, floors, now } = this.#core
+    const { store, floors, now } = this.#context
     if (!store.floors.isActive) return
-    const place = this.#options.applier.placeOf(keyVersion)
-    if (!floors.isInUse(place.token)) return
-    const isOlder = keyVersion.version < (store.version(place, now) ?? 0)
-    if (isOlder || floors.isBelowFloor(place, keyVersion.version)) this.#outdated.add(place.token)
+    const location = this.#options.applier.locationOf(keyVersion)
+    if (!floors.isInUse(location.token)) return
+    const isOlder = keyVersion.version < (store.version(location, now) ?? 0)
+    if (isOlder || floors.isBelowFloor(location, keyVersion.version)) this.#outdated.add(location.token)
   }
 
   /** Has each owner adopt the floors of tokens without entries, and then drops what is left of these tokens. */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
-    const { store, floors } = this.#core
+    const { store, floors } = this.#context
     const owner = this.#options.owners[rank]
     if (owner !== undefined && digests.length > 0) {
-      this.#core.sendRequest(owner, { type: 'compare', digests }, (outcome) => {
-        if (this.#replyOf(outcome, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
+      this.#context.sendRequest(owner, { type: 'compare', digests }, (result) => {
+        if (this.#replyOf(result, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
       })
       return
     }
@@ -359,9 +359,10 @@ export class StrayRound {
   }
 
   /** Returns the reply if it has the given type and the ring is unchanged. Otherwise ends the round. */
-  #replyOf<T extends PeerReply['type']>(outcome: RpcResult, type: T): Extract<PeerReply, { type: T }> | undefined {
-    const isSaid = outcome.type === 'reply' && outcome.reply.type === type
-    if (isSaid && this.#core.ringChanges === this.#ringChanges) return outcome.reply as Extract<PeerReply, { type: T }>
+  #replyOf<T extends PeerReply['type']>(result: RpcResult, type: T): Extract<PeerReply, { type: T }> | undefined {
+    const hasType = result.type === 'reply' && result.reply.type === type
+    if (hasType && this.#context.ringChanges === this.#ringChanges)
+      return result.reply as Extract<PeerReply, { type: T }>
     this.#options.ended(0)
     return undefined
   }

@@ -38,8 +38,8 @@ const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT
 export interface RoutingOptions {
   readonly context: ReplicationContext
   readonly ownership: Ownership
-  readonly claims: Pick<Claims, 'holderOf' | 'hurry'>
-  readonly sync: Pick<TokenSync, 'isSettled' | 'fetchKey'>
+  readonly claims: Pick<Claims, 'holderOf' | 'sendQueuedNow'>
+  readonly sync: Pick<TokenSync, 'isSynced' | 'fetchKey'>
   readonly waiting: WaitingCommands
   readonly execution: LocalExecution
   readonly failovers: Failover
@@ -61,7 +61,7 @@ export class Routing {
   /** Records that a message arrived from a member, which is therefore reachable. */
   noteContact(member: string): void {
     this.#unreachableAt.delete(member)
-    this.#options.failovers.heard(member)
+    this.#options.failovers.recordContact(member)
   }
 
   /**
@@ -90,7 +90,7 @@ export class Routing {
     const { self, ring, now } = this.#context
     const { token, origin } = pending
     const owners = ring.owners(token)
-    const decision = decide({ self, answers: answers(now), origin, state: ownership.state(token), owners })
+    const decision = decide({ self, readiness: answers(now), origin, state: ownership.state(token), owners })
     if (decision.type === 'refuse') throw this.#refusal(decision)
     // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
     if (decision.type !== 'pass-on') pending.rank = 0
@@ -116,7 +116,7 @@ export class Routing {
       this.#sendTo(pending, holder)
       return
     }
-    claims.hurry(token)
+    claims.sendQueuedNow(token)
     pending.waitReason = "the node is still claiming the key's ring token"
     waiting.park(pending)
   }
@@ -148,7 +148,7 @@ export class Routing {
    */
   #fetch(pending: PendingCommand): boolean {
     const { sync, waiting } = this.#options
-    if (pending.isFetched || sync.isSettled(pending.token)) return true
+    if (pending.isFetched || sync.isSynced(pending.token)) return true
     waiting.admit(pending)
     const { token, command } = pending
     let isReturned = false
@@ -178,7 +178,7 @@ export class Routing {
     for (let rank = pending.rank; rank < owners.length; rank++) {
       const owner = owners[rank] as string
       if (owner === self) {
-        const isBack = owners.slice(0, rank).some((before) => failovers.hasHeard(before, pending.firstTriedAt))
+        const isBack = owners.slice(0, rank).some((before) => failovers.hasContactSince(before, pending.firstTriedAt))
         if (!isBack && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
         break
       }
@@ -278,7 +278,7 @@ export class Routing {
     const { now } = this.#context
     // If the owner has been heard from since the request was sent, it has restarted, and only its previous process
     // failed to reply.
-    const isBack = this.#options.failovers.hasHeard(owner, sentAt)
+    const isBack = this.#options.failovers.hasContactSince(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
     if (type === 'failed') markInDoubt(pending)
     pending.waitReason = `${owner} did not reply`

@@ -49,7 +49,7 @@ export interface WritesOptions {
   readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly replicas: Replicas
-  readonly evictions: Pick<EvictionNotices, 'overwrote'>
+  readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
   readonly memory: ValueMemory
@@ -156,7 +156,7 @@ export class Writes {
     const { ack } = command
     if (write.pendingReplicas === 0) {
       const outcome = this.#applyNow(write, ack)
-      if (replicas.length === 0) this.#options.evictions.overwrote(write.place, write.change.version)
+      if (replicas.length === 0) this.#options.evictions.notifyOverwrite(write.place, write.change.version)
       return this.#resultOf(outcome)
     }
     this.#trackInFlight(write)
@@ -207,7 +207,7 @@ export class Writes {
     const { client, sequence, token } = command
     if (isDeduplicated(command)) this.#context.dedup.add({ client, sequence, savedReply }, token, version, outcome.type)
     this.#context.keyChanged(command)
-    this.#options.evictions.overwrote(command, version)
+    this.#options.evictions.notifyOverwrite(command, version)
     return command.ack === 'none' ? accepted : (savedReply ?? derived?.outcome(version, 1) ?? outcome)
   }
 
@@ -295,7 +295,7 @@ export class Writes {
     this.#reply(write)
     // Report the old value as overwritten only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
-      this.#options.evictions.overwrote(write.place, write.change.version)
+      this.#options.evictions.notifyOverwrite(write.place, write.change.version)
     }
     this.#untrack(write)
   }

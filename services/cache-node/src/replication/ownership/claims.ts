@@ -40,7 +40,7 @@ import type { Ownership } from './ownership.ts'
  * The longest backoff after a peer reports a different ring. It is short because views converge within milliseconds and
  * commands are waiting for the claim.
  */
-const otherRingPauseMsMax = 80
+const otherRingBackoffMsMax = 80
 /**
  * A reply to a claim is accepted for this many request timeouts, because a node that has just started replies slowly.
  */
@@ -60,14 +60,14 @@ export type RequiredReplies = 'all-peers' | 'owners'
 
 /** The progress of one claim with one peer. */
 interface PeerProgress {
-  hasAnswered: boolean
+  hasReplied: boolean
   /** When to resend the claim. Replies to the earlier requests are still accepted. */
   retryAt: number
-  pauseMs: number
+  backoffMs: number
   /** The number of requests sent to the peer for this claim. */
   requests: number
   /** The result of the peer's last request, for the log. It is 'nothing' before the first result. */
-  last: string
+  lastResult: string
   digests: readonly TokenDigest[]
   /** The peer's incarnation when the claim was first sent. Its replies are discarded if the incarnation changes. */
   incarnation: number | undefined
@@ -77,29 +77,29 @@ interface PeerProgress {
 interface Claim {
   /** The tokens of the batch that this node does not hold yet. */
   readonly tokens: TokenSet
-  readonly needed: RequiredReplies
-  readonly asked: Map<string, PeerProgress>
-  readonly begunAt: number
+  readonly requiredReplies: RequiredReplies
+  readonly progressByPeer: Map<string, PeerProgress>
+  readonly startedAt: number
 }
 
 export interface ClaimsOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Ownership
-  readonly sync: Pick<TokenSync, 'claimed' | 'alsoHeld' | 'released' | 'isSettled' | 'syncingTokens'>
-  readonly cuts: Pick<Invalidator, 'fromClaim' | 'forClaim'>
-  readonly answers: (now: number) => Readiness
+  readonly sync: Pick<TokenSync, 'claimed' | 'addFallbackSource' | 'released' | 'isSynced' | 'syncingTokens'>
+  readonly invalidator: Pick<Invalidator, 'fromClaim' | 'forClaim'>
+  readonly readiness: (now: number) => Readiness
 }
 
 export class Claims {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #sync: ClaimsOptions['sync']
-  readonly #cuts: ClaimsOptions['cuts']
-  readonly #answers: ClaimsOptions['answers']
+  readonly #invalidator: ClaimsOptions['invalidator']
+  readonly #readiness: ClaimsOptions['readiness']
   readonly #open = new Set<Claim>()
   /** The tokens for which no claim has been sent yet. */
   readonly #queued = new TokenSet()
-  #begunAt = 0
+  #startedAt = 0
   /** Whether the warning about the current slow claims has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
@@ -109,10 +109,10 @@ export class Claims {
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
-  constructor({ core, ownership, sync, cuts, answers }: ClaimsOptions) {
-    this.#answers = answers
-    this.#cuts = cuts
-    this.#core = core
+  constructor({ context: core, ownership, sync, invalidator: cuts, readiness: answers }: ClaimsOptions) {
+    this.#readiness = answers
+    this.#invalidator = cuts
+    this.#context = core
     this.#ownership = ownership
     this.#sync = sync
   }
@@ -124,22 +124,22 @@ export class Claims {
   restart(): void {
     this.#open.clear()
     const tokens = new TokenSet()
-    const later: number[] = []
+    const deferred: number[] = []
     for (let token = 0; token < tokenCount; token++) {
       const state = this.#ownership.state(token)
       if (state === 'held') continue
       if (!this.#ownership.isMine(token)) {
         if (state === 'claiming') this.#ownership.set(token, 'none')
-      } else if (state === 'none' && this.#previousCoordinator(token) !== undefined) later.push(token)
+      } else if (state === 'none' && this.#previousCoordinator(token) !== undefined) deferred.push(token)
       else tokens.add(token)
     }
     this.#queued.clear()
-    for (const token of later) {
+    for (const token of deferred) {
       this.#ownership.set(token, 'claiming')
       this.#queued.add(token)
     }
     this.#claim(tokens, 'all-peers')
-    this.#next()
+    this.#startQueuedBatches()
   }
 
   /**
@@ -151,31 +151,31 @@ export class Claims {
   }
 
   /** Sends the claim for a queued token immediately, in a batch with the queued tokens that follow it. */
-  hurry(token: number): void {
+  sendQueuedNow(token: number): void {
     if (this.#queued.has(token)) this.#beginQueued(token)
   }
 
   /** Updates the open claims after a membership change that left the ring unchanged. */
   peersChanged(): void {
-    const peers = new Set(this.#core.peers)
+    const peers = new Set(this.#context.peers)
     for (const claim of this.#open) {
-      for (const [name, asked] of claim.asked) {
-        if (asked.incarnation !== this.#incarnation(name) || !peers.has(name)) claim.asked.delete(name)
+      for (const [name, progress] of claim.progressByPeer) {
+        if (progress.incarnation !== this.#incarnation(name) || !peers.has(name)) claim.progressByPeer.delete(name)
       }
-      for (const name of peers) if (!claim.asked.has(name)) this.#send(claim, name)
-      this.#completeIfAnswered(claim)
+      for (const name of peers) if (!claim.progressByPeer.has(name)) this.#send(claim, name)
+      this.#completeIfReplied(claim)
     }
   }
 
   /** Gives up the given tokens that this node coordinates, and claims again those that the ring assigns to it. */
-  claimAgain(tokens: TokenSet, needed: RequiredReplies): void {
+  claimAgain(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const mine = new TokenSet()
     for (const token of tokens) {
       if (!this.#ownership.holds(token)) continue
       if (this.#ownership.isMine(token)) mine.add(token)
       else this.#ownership.set(token, 'none')
     }
-    this.#claim(mine, needed)
+    this.#claim(mine, requiredReplies)
   }
 
   /** Stops claiming the given tokens, because another node has claimed them. */
@@ -189,17 +189,17 @@ export class Claims {
   }
 
   tick(): void {
-    const { now } = this.#core
+    const { now } = this.#context
     let isSlow = false
     for (const claim of this.#open) {
-      for (const [name, { hasAnswered, retryAt }] of claim.asked) {
+      for (const [name, { hasReplied: hasAnswered, retryAt }] of claim.progressByPeer) {
         if (!hasAnswered && retryAt <= now) this.#send(claim, name)
       }
-      isSlow ||= now - claim.begunAt > slowClaimMs
+      isSlow ||= now - claim.startedAt > slowClaimMs
     }
     if (isSlow && !this.#isSlowLogged) this.#logSlowClaim()
     this.#isSlowLogged = isSlow
-    this.#next()
+    this.#startQueuedBatches()
     this.#failBack()
   }
 
@@ -209,7 +209,7 @@ export class Claims {
    * claim would delay commands again. The peer repeats its message if it still applies.
    */
   handleReclaim(tokens: TokenSet, by: string): void {
-    const { ring, now, settings } = this.#core
+    const { ring, now, settings } = this.#context
     const [asOwner, asNonOwner] = [new TokenSet(), new TokenSet()]
     for (const token of tokens) {
       const isNew =
@@ -225,10 +225,10 @@ export class Claims {
    * does. This also resolves two fleets that started separately and then merged, in which both sides held every token.
    */
   #failBack(): void {
-    const { now, settings } = this.#core
+    const { now, settings } = this.#context
     if (now < this.#failbackAt) return
     this.#failbackAt = now + settings.failbackIntervalMs
-    const { ring } = this.#core
+    const { ring } = this.#context
     const { changes } = this.#ownership
     if (this.#idleScan?.ring === ring && this.#idleScan.changes === changes) return
     const tokensOf = new Map<string, TokenSet>()
@@ -242,14 +242,14 @@ export class Claims {
     }
     this.#idleScan = tokensOf.size === 0 ? { ring, changes } : undefined
     for (const [coordinator, tokens] of tokensOf)
-      this.#core.sendRequest(coordinator, { type: 'reclaim', tokens }, () => {})
+      this.#context.sendRequest(coordinator, { type: 'reclaim', tokens }, () => {})
   }
 
   /** Releases the tokens that a peer claims, and replies once the writes in flight on them have completed. */
   handleClaim(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
-    if (claim.ring !== this.#core.ring.checksum) {
-      this.#core.effects.push({ type: 'suspect-ring', member: from })
-      reply({ type: 'other-ring', ring: this.#core.ring.checksum })
+    if (claim.ring !== this.#context.ring.checksum) {
+      this.#context.effects.push({ type: 'suspect-ring', member: from })
+      reply({ type: 'other-ring', ring: this.#context.ring.checksum })
       return
     }
     this.#abort(claim.tokens)
@@ -257,14 +257,14 @@ export class Claims {
     this.#sync.released(claim.tokens)
     this.#ownership.release(claim.tokens, () => {
       // Deletes that were in flight have been applied since the tokens were released.
-      for (const token of held) if (!this.#ownership.holds(token)) this.#core.store.floors.fixCeiling(token)
-      const outcomes = this.#core.dedup.exportFor(claim.tokens)
+      for (const token of held) if (!this.#ownership.holds(token)) this.#context.store.floors.fixCeiling(token)
+      const outcomes = this.#context.dedup.exportFor(claim.tokens)
       reply({
         type: 'released',
         held,
         digests: this.#digests(claim.tokens),
         outcomes,
-        ...this.#cuts.forClaim(claim),
+        ...this.#invalidator.forClaim(claim),
       })
     })
   }
@@ -272,16 +272,16 @@ export class Claims {
   /** Returns the given tokens that only this node coordinates and that it has fully synced. */
   #exclusivelyHeld(tokens: TokenSet): TokenSet {
     const held = new TokenSet()
-    if (this.#answers(this.#core.now) === 'fenced') return held
+    if (this.#readiness(this.#context.now) === 'fenced') return held
     for (const token of tokens)
-      if (this.#ownership.state(token) === 'held' && this.#sync.isSettled(token)) held.add(token)
+      if (this.#ownership.state(token) === 'held' && this.#sync.isSynced(token)) held.add(token)
     return held
   }
 
   #digests(tokens: TokenSet): TokenDigest[] {
     const digests: TokenDigest[] = []
     for (const token of tokens) {
-      const digest = this.#core.floors.digest(token, true)
+      const digest = this.#context.floors.digest(token, true)
       if (digest.entries > 0 || digest.floor !== undefined) digests.push(digest)
     }
     return digests
@@ -292,162 +292,168 @@ export class Claims {
    * the token's first replica.
    */
   #previousCoordinator(token: number): string | undefined {
-    const { ring, previousRing: ringBefore, self, view } = this.#core
+    const { ring, previousRing: ringBefore, self, view } = this.#context
     const former = ringBefore.members.length > 0 ? ringBefore.coordinator(token) : ring.owners(token)[1]
     const status = view.get(former ?? self)?.status
     return former !== self && (status === 'alive' || status === 'leaving') ? former : undefined
   }
 
-  #next(): void {
-    const { now, settings } = this.#core
-    const hasTime = () => this.#open.size < concurrentBatches && this.#sync.syncingTokens < settings.claimTokensMax
-    while (this.#queued.size > 0 && (hasTime() || now - this.#begunAt >= nextBatchAfterMs)) this.#beginQueued(0)
+  #startQueuedBatches(): void {
+    const { now, settings } = this.#context
+    const hasCapacity = () => this.#open.size < concurrentBatches && this.#sync.syncingTokens < settings.claimTokensMax
+    while (this.#queued.size > 0 && (hasCapacity() || now - this.#startedAt >= nextBatchAfterMs)) this.#beginQueued(0)
   }
 
   #beginQueued(from: number): void {
     const tokens = new TokenSet()
-    for (let token = from; token < tokenCount && tokens.size < this.#core.settings.claimTokensMax; token++) {
+    for (let token = from; token < tokenCount && tokens.size < this.#context.settings.claimTokensMax; token++) {
       if (this.#queued.delete(token)) tokens.add(token)
     }
-    this.#begunAt = this.#core.now
+    this.#startedAt = this.#context.now
     this.#begin(tokens, 'all-peers')
   }
 
   #logSlowClaim(): void {
     const waitsFor = new Set<string>()
-    for (const { asked } of this.#open) {
-      for (const [name, { hasAnswered, last }] of asked) if (!hasAnswered) waitsFor.add(`${name}: ${last}`)
+    for (const { progressByPeer: asked } of this.#open) {
+      for (const [name, { hasReplied: hasAnswered, lastResult: last }] of asked)
+        if (!hasAnswered) waitsFor.add(`${name}: ${last}`)
     }
     const tokens = this.#ownership.count('claiming')
-    this.#core.log('warn', 'token claim is slow: some peers have not replied', { tokens, waitsFor: [...waitsFor] })
+    this.#context.log('warn', 'token claim is slow: some peers have not replied', { tokens, waitsFor: [...waitsFor] })
   }
 
-  #claim(tokens: TokenSet, needed: RequiredReplies): void {
+  #claim(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const all = [...tokens]
     for (const token of all) this.#ownership.set(token, 'claiming')
     // A node without peers has no replies to wait for, so it claims all tokens in one batch.
-    const batchSize = this.#core.peers.length === 0 ? tokenCount : this.#core.settings.claimTokensMax
+    const batchSize = this.#context.peers.length === 0 ? tokenCount : this.#context.settings.claimTokensMax
     for (let at = 0; at < all.length; at += batchSize) {
-      this.#begin(TokenSet.of(all.slice(at, at + batchSize)), needed)
+      this.#begin(TokenSet.of(all.slice(at, at + batchSize)), requiredReplies)
     }
   }
 
-  #begin(tokens: TokenSet, needed: RequiredReplies): void {
-    const claim: Claim = { tokens, needed, asked: new Map(), begunAt: this.#core.now }
+  #begin(tokens: TokenSet, requiredReplies: RequiredReplies): void {
+    const claim: Claim = { tokens, requiredReplies, progressByPeer: new Map(), startedAt: this.#context.now }
     this.#open.add(claim)
-    for (const name of this.#core.peers) this.#send(claim, name)
-    this.#completeIfAnswered(claim)
+    for (const name of this.#context.peers) this.#send(claim, name)
+    this.#completeIfReplied(claim)
   }
 
   #send(claim: Claim, name: string): void {
-    const { now, settings, ring, ringChanges } = this.#core
-    const asked = claim.asked.get(name) ?? newPeerProgress(this.#incarnation(name), settings.claimRetryMs)
-    claim.asked.set(name, asked)
-    const request = ++asked.requests
-    asked.retryAt = now + settings.requestTimeoutMs
+    const { now, settings, ring, ringChanges } = this.#context
+    const progress = claim.progressByPeer.get(name) ?? newPeerProgress(this.#incarnation(name), settings.claimRetryMs)
+    claim.progressByPeer.set(name, progress)
+    const request = ++progress.requests
+    progress.retryAt = now + settings.requestTimeoutMs
     // The request gets a copy, because the claim's token set shrinks while the request is in flight.
     const tokens = new TokenSet(claim.tokens.bits.slice())
-    const isOpen = () => claim.asked.get(name) === asked && !asked.hasAnswered
-    const released = (reply: PeerReply & { type: 'released' }) => {
+    const isOpen = () => claim.progressByPeer.get(name) === progress && !progress.hasReplied
+    const onReleased = (reply: PeerReply & { type: 'released' }) => {
       if (!isOpen()) return
-      const isStill = ringChanges === this.#core.ringChanges && asked.incarnation === this.#incarnation(name)
-      if (isStill) this.#sync.alsoHeld(name, reply.digests)
-      if (this.#open.has(claim)) this.#released(claim, name, reply)
+      const isUnchanged = ringChanges === this.#context.ringChanges && progress.incarnation === this.#incarnation(name)
+      if (isUnchanged) this.#sync.addFallbackSource(name, reply.digests)
+      if (this.#open.has(claim)) this.#onReleased(claim, name, reply)
     }
-    const settled = (outcome: RpcResult) => {
+    const onResult = (result: RpcResult) => {
       if (!isOpen()) return
-      const reply = outcome.type === 'reply' ? outcome.reply : undefined
+      const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
-        this.#core.dedup.importEntries(reply.outcomes ?? [])
+        this.#context.dedup.importEntries(reply.outcomes ?? [])
         // The peer's invalidations must apply here before any of the tokens is coordinated.
-        this.#cuts.fromClaim(name, reply, () => released(reply))
-      } else if (this.#open.has(claim) && request === asked.requests) this.#refused(asked, name, outcome)
+        this.#invalidator.fromClaim(name, reply, () => onReleased(reply))
+      } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)
     }
     // The timeout is long because only a peer's first reply says which tokens it held, even if the claim was resent.
-    this.#core.sendRequest(
+    this.#context.sendRequest(
       name,
       { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
-      settled,
+      onResult,
       settings.requestTimeoutMs * claimTimeoutFactor,
     )
   }
 
-  #refused(asked: PeerProgress, name: string, outcome: RpcResult): void {
-    const { now, settings, effects } = this.#core
-    const isOtherRing = outcome.type === 'reply' && outcome.reply.type === 'other-ring'
+  #scheduleRetry(progress: PeerProgress, name: string, result: RpcResult): void {
+    const { now, settings, effects } = this.#context
+    const isOtherRing = result.type === 'reply' && result.reply.type === 'other-ring'
     if (isOtherRing) effects.push({ type: 'suspect-ring', member: name })
-    asked.last = outcome.type === 'reply' ? outcome.reply.type : outcome.type
-    asked.retryAt = now + asked.pauseMs
-    asked.pauseMs = Math.min(asked.pauseMs * 2, isOtherRing ? otherRingPauseMsMax : settings.requestTimeoutMs)
+    progress.lastResult = result.type === 'reply' ? result.reply.type : result.type
+    progress.retryAt = now + progress.backoffMs
+    progress.backoffMs = Math.min(
+      progress.backoffMs * 2,
+      isOtherRing ? otherRingBackoffMsMax : settings.requestTimeoutMs,
+    )
   }
 
-  #released(claim: Claim, name: string, reply: PeerReply & { type: 'released' }): void {
-    const asked = claim.asked.get(name) as PeerProgress
-    asked.hasAnswered = true
-    asked.digests = reply.digests
+  #onReleased(claim: Claim, name: string, reply: PeerReply & { type: 'released' }): void {
+    const progress = claim.progressByPeer.get(name) as PeerProgress
+    progress.hasReplied = true
+    progress.digests = reply.digests
     const held = intersection(claim.tokens, reply.held)
     if (held.size > 0) {
-      this.#hold(claim, held, name)
+      this.#acquire(claim, held, name)
       // Peers that replied earlier also have the holder's writes. They are fallback sources if it dies during the sync.
-      for (const [other, { digests }] of claim.asked) if (other !== name) this.#sync.alsoHeld(other, digests)
+      for (const [other, { digests }] of claim.progressByPeer)
+        if (other !== name) this.#sync.addFallbackSource(other, digests)
     }
-    this.#completeIfAnswered(claim)
-    this.#next()
+    this.#completeIfReplied(claim)
+    this.#startQueuedBatches()
   }
 
-  #completeIfAnswered(claim: Claim): void {
+  #completeIfReplied(claim: Claim): void {
     if (claim.tokens.size === 0) this.#open.delete(claim)
     if (!this.#open.has(claim)) return
-    const silent = new Set<string>()
-    for (const [name, { hasAnswered }] of claim.asked) if (!hasAnswered) silent.add(name)
-    if (silent.size > 0 && claim.needed === 'all-peers') return
-    const { ring } = this.#core
-    const answered = new TokenSet()
+    const pendingPeers = new Set<string>()
+    for (const [name, { hasReplied: hasAnswered }] of claim.progressByPeer) if (!hasAnswered) pendingPeers.add(name)
+    if (pendingPeers.size > 0 && claim.requiredReplies === 'all-peers') return
+    const { ring } = this.#context
+    const granted = new TokenSet()
     for (const token of claim.tokens) {
-      if (silent.size === 0 || !ring.owners(token).some((owner) => silent.has(owner))) answered.add(token)
+      if (pendingPeers.size === 0 || !ring.owners(token).some((owner) => pendingPeers.has(owner))) granted.add(token)
     }
-    if (answered.size > 0) this.#hold(claim, answered)
+    if (granted.size > 0) this.#acquire(claim, granted)
     if (claim.tokens.size === 0) this.#open.delete(claim)
   }
 
-  #hold(claim: Claim, tokens: TokenSet, holder?: string): void {
+  #acquire(claim: Claim, tokens: TokenSet, holder?: string): void {
     for (const token of tokens) {
       claim.tokens.delete(token)
       this.#ownership.set(token, 'held')
     }
     const digests = new Map<string, readonly TokenDigest[]>()
-    for (const [name, asked] of claim.asked) {
+    for (const [name, progress] of claim.progressByPeer) {
       if (holder !== undefined && name !== holder) continue
-      const known = asked.digests.filter(({ token }) => tokens.has(token))
+      const known = progress.digests.filter(({ token }) => tokens.has(token))
       if (known.length > 0) digests.set(name, known)
     }
     this.#announce(tokens)
     this.#sync.claimed(tokens, digests, holder)
-    this.#core.log('debug', 'tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
+    this.#context.log('debug', 'tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
   }
 
   /** Notifies the other owners that this node holds the tokens, which allows them to fail over from it. */
   #announce(tokens: TokenSet): void {
-    const { ring, self } = this.#core
+    const { ring, self } = this.#context
     const tokensOf = new Map<string, TokenSet>()
     for (const token of tokens) {
       for (const owner of ring.owners(token)) {
-        if (owner === self || this.#core.isAway(owner)) continue
-        const told = tokensOf.get(owner) ?? new TokenSet()
-        told.add(token)
-        tokensOf.set(owner, told)
+        if (owner === self || this.#context.isAway(owner)) continue
+        const announced = tokensOf.get(owner) ?? new TokenSet()
+        announced.add(token)
+        tokensOf.set(owner, announced)
       }
     }
-    for (const [owner, told] of tokensOf) this.#core.sendRequest(owner, { type: 'reclaim', tokens: told }, () => {})
+    for (const [owner, announced] of tokensOf)
+      this.#context.sendRequest(owner, { type: 'reclaim', tokens: announced }, () => {})
   }
 
   #incarnation(name: string): number | undefined {
-    return this.#core.view.get(name)?.incarnation
+    return this.#context.view.get(name)?.incarnation
   }
 }
 
-function newPeerProgress(incarnation: number | undefined, pauseMs: number): PeerProgress {
-  return { hasAnswered: false, retryAt: 0, pauseMs, requests: 0, last: 'nothing', digests: [], incarnation }
+function newPeerProgress(incarnation: number | undefined, backoffMs: number): PeerProgress {
+  return { hasReplied: false, retryAt: 0, backoffMs, requests: 0, lastResult: 'nothing', digests: [], incarnation }
 }
 
 function intersection(a: TokenSet, b: TokenSet): TokenSet {

@@ -34,29 +34,29 @@ export type Decision =
 
 export interface RoutingInput {
   readonly self: string
-  readonly answers: Readiness
+  readonly readiness: Readiness
   readonly origin: Origin
   readonly state: TokenState
   /** The token's owners according to this node's ring, with the coordinator first. */
   readonly owners: readonly string[]
 }
 
-const here: Decision = { type: 'here' }
+const execute: Decision = { type: 'here' }
 const wait: Decision = { type: 'wait' }
-const passOn: Decision = { type: 'pass-on' }
+const forward: Decision = { type: 'pass-on' }
 const joining = notReady('the node is still joining its fleet')
 const fenced = notReady('the node was paused or disconnected and has not reached a peer since')
 const emptyRing = notReady('the ring has no members')
 
 /** Returns whether this node should execute, delay, forward or reject a command. */
-export function decide({ self, answers, origin, state, owners }: RoutingInput): Decision {
+export function decide({ self, readiness: answers, origin, state, owners }: RoutingInput): Decision {
   if (answers !== 'yes') return answers === 'joining' ? joining : fenced
-  if (state === 'held' || state === 'provisional') return here
+  if (state === 'held' || state === 'provisional') return execute
   const [coordinator] = owners
   if (coordinator === undefined) return emptyRing
   if (state === 'claiming' || coordinator === self) return wait
-  if (origin === 'plain') return passOn
-  if (origin !== 'forwarded' && owners.includes(self)) return passOn
+  if (origin === 'plain') return forward
+  if (origin !== 'forwarded' && owners.includes(self)) return forward
   const detail = `this key belongs to ${coordinator}, not to ${self}`
   return { type: 'refuse', code: 'RINGHOLD_WRONG_OWNER', detail, owner: coordinator }
 }

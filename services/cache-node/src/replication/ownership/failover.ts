@@ -13,24 +13,24 @@ import type { ReplicationContext } from '../context.ts'
 import { TokenSet } from '../token-set.ts'
 
 export class Failover {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   /** The tokens that this node replicates and that their coordinator has announced it holds. */
   readonly #announced = new TokenSet()
-  readonly #heardAt = new Map<string, number>()
+  readonly #lastContactAt = new Map<string, number>()
   #ring: Ring | undefined
 
-  constructor(core: ReplicationContext) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
   /** Records that a request or a reply has arrived from a member. */
-  heard(member: string): void {
-    this.#heardAt.set(member, this.#core.now)
+  recordContact(member: string): void {
+    this.#lastContactAt.set(member, this.#context.now)
   }
 
   /** Records a member's announcement that it holds the given tokens. */
   announced(tokens: Iterable<number>, member: string): void {
-    const { ring, self } = this.#core
+    const { ring, self } = this.#context
     const { table, ownersPerToken } = ring
     const [index, own] = [indexIn(ring, member), indexIn(ring, self)]
     if (index < 0 || own < 0) return
@@ -43,8 +43,8 @@ export class Failover {
 
   /** Forgets the announcements for tokens that have a new coordinator or that this node no longer owns. */
   ringChanged(): void {
-    const { ring, self, view } = this.#core
-    for (const name of this.#heardAt.keys()) if (!view.has(name)) this.#heardAt.delete(name)
+    const { ring, self, view } = this.#context
+    for (const name of this.#lastContactAt.keys()) if (!view.has(name)) this.#lastContactAt.delete(name)
     const before = this.#ring
     if (ring === before) return
     this.#ring = ring
@@ -58,8 +58,8 @@ export class Failover {
   }
 
   /** Returns whether a request or a reply has arrived from the member after the given time. */
-  hasHeard(member: string, since: number): boolean {
-    return (this.#heardAt.get(member) ?? Number.NEGATIVE_INFINITY) > since
+  hasContactSince(member: string, since: number): boolean {
+    return (this.#lastContactAt.get(member) ?? Number.NEGATIVE_INFINITY) > since
   }
 
   /** Returns whether this node may take over a token from its unreachable coordinator. */

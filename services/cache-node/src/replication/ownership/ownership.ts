@@ -31,7 +31,7 @@ interface Release {
 }
 
 export class Ownership {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #states = new Uint8Array(tokenCount)
   /**
    * The tokens that are held or provisional. Every command checks this, so it is a bitmap that fits in the CPU cache.
@@ -54,8 +54,8 @@ export class Ownership {
   /** The total number of token state changes. */
   changes = 0
 
-  constructor(core: ReplicationContext) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
   /** Returns whether this node currently coordinates the token, after a claim or provisionally. */
@@ -87,7 +87,7 @@ export class Ownership {
 
   /** Returns this node's position among the token's owners: 0 for the coordinator, or −1 if it is not an owner. */
   rank(token: number): number {
-    if (this.#ring !== this.#core.ring) this.#computeRanks(this.#core.ring)
+    if (this.#ring !== this.#context.ring) this.#computeRanks(this.#context.ring)
     return this.#ranks[token] as number
   }
 
@@ -97,7 +97,7 @@ export class Ownership {
 
   /** The tokens for which the ring makes this node the coordinator, in ascending order. */
   get coordinated(): readonly number[] {
-    if (this.#ring !== this.#core.ring) this.#computeRanks(this.#core.ring)
+    if (this.#ring !== this.#context.ring) this.#computeRanks(this.#context.ring)
     return this.#coordinated
   }
 
@@ -105,7 +105,7 @@ export class Ownership {
     this.#ring = ring
     this.#ranks.fill(noOwner)
     this.#coordinated = []
-    const self = ring.members.findIndex(({ name }) => name === this.#core.self)
+    const self = ring.members.findIndex(({ name }) => name === this.#context.self)
     if (self < 0) return
     const { table, ownersPerToken } = ring
     const coordinated: number[] = []
@@ -127,7 +127,7 @@ export class Ownership {
     if (code >= heldCode) this.#holding.add(token)
     else this.#holding.delete(token)
     this.#setCeiling(token, state)
-    if (state === 'held') this.#heldSince[token] = this.#core.now
+    if (state === 'held') this.#heldSince[token] = this.#context.now
     this.#counts[before] = (this.#counts[before] as number) - 1
     this.#counts[code] = (this.#counts[code] as number) + 1
     this.changed.add(token)
@@ -139,7 +139,7 @@ export class Ownership {
    * rebalance/sync.ts).
    */
   #setCeiling(token: number, state: TokenState): void {
-    const { floors } = this.#core.store
+    const { floors } = this.#context.store
     if (state === 'provisional') {
       if (!floors.wasComplete(token)) floors.startEmpty(token)
       floors.removeCeiling(token)

@@ -29,7 +29,7 @@ import type { CopyApplier } from './copy-applier.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
 
 /** The first backoff after a failed request. It doubles up to the request timeout. */
-const pauseMsMin = 50
+const backoffMsMin = 50
 /** A source that keeps failing is given up after this many request timeouts. */
 const timeoutsBeforeGivingUp = 10
 /**
@@ -41,7 +41,7 @@ const pageBytesMin = 16_384
 const listShare = 1 / 4
 
 export interface BatchHost {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: CopyApplier
   /** Shared by all batches, so that it limits their total rate. */
@@ -49,10 +49,10 @@ export interface BatchHost {
   /** The size of the last page that was requested. The next batch begins with it. */
   pageBytes: number | undefined
   /** Returns whether a key version that the source listed should be fetched. */
-  readonly lacks: (place: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
+  readonly shouldFetch: (location: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
-  readonly accepts: (place: KeyLocation, copy: ReplicatedRecord, pull: Pull) => boolean
-  readonly ended: (batch: PullBatch, how: 'pulled' | 'lost') => void
+  readonly accepts: (location: KeyLocation, copy: ReplicatedRecord, pull: Pull) => boolean
+  readonly ended: (batch: PullBatch, endReason: 'pulled' | 'lost') => void
 }
 
 export class PullBatch implements Pull {
@@ -77,25 +77,25 @@ export class PullBatch implements Pull {
   #hasEnded = false
   #incarnation: number | undefined
   #failingSince: number | undefined
-  #pauseMs = 0
+  #backoffMs = 0
   #resumeAt = 0
-  #askedAt = 0
+  #requestedAt = 0
   #bytesMax: number
   readonly #host: BatchHost
 
   /** Takes at least one token request. All must have the same source, purpose and method. */
-  constructor(wants: readonly TokenPull[], host: BatchHost) {
-    const { source, purpose, by } = wants[0] as TokenPull
+  constructor(tokenPulls: readonly TokenPull[], host: BatchHost) {
+    const { source, purpose, by } = tokenPulls[0] as TokenPull
     this.source = source
     this.purpose = purpose
     this.by = by
-    this.#tokens = TokenSet.of(wants.map(({ digest }) => digest.token))
-    for (const { digest } of wants) this.entriesLeft += digest.entries
+    this.#tokens = TokenSet.of(tokenPulls.map(({ digest }) => digest.token))
+    for (const { digest } of tokenPulls) this.entriesLeft += digest.entries
     this.#host = host
-    this.startedAt = host.core.now
-    this.#startClock = host.core.clock.last
-    this.#incarnation = this.#incarnationNow()
-    this.#bytesMax = host.pageBytes ?? Math.min(pageBytesMin, host.core.settings.pageBytesMax)
+    this.startedAt = host.context.now
+    this.#startClock = host.context.clock.last
+    this.#incarnation = this.#sourceIncarnation()
+    this.#bytesMax = host.pageBytes ?? Math.min(pageBytesMin, host.context.settings.pageBytesMax)
   }
 
   get tokens(): TokenSet {
@@ -104,17 +104,17 @@ export class PullBatch implements Pull {
 
   /** Sends the next request, unless one is in flight or the batch is backing off or throttled. */
   step(): void {
-    const { core, throttle } = this.#host
+    const { context: core, throttle } = this.#host
     if (this.#hasEnded || this.#isInFlight || core.now < this.#resumeAt || !throttle.allows(core.now)) return
-    if (this.#incarnation !== this.#incarnationNow()) this.#restart()
+    if (this.#incarnation !== this.#sourceIncarnation()) this.#restart()
     this.#isInFlight = true
-    this.#askedAt = core.now
-    const { request, references } = this.#next()
-    core.sendRequest(this.source, request, (outcome) => this.#settled(outcome, references))
+    this.#requestedAt = core.now
+    const { request, references } = this.#nextRequest()
+    core.sendRequest(this.source, request, (result) => this.#onResult(result, references))
   }
 
   /** Removes the tokens for which `keep` returns false, and ends the batch if none remain. */
-  narrow(keep: (token: number) => boolean): void {
+  retainTokens(keep: (token: number) => boolean): void {
     const kept = TokenSet.of([...this.#tokens].filter(keep))
     if (kept.size === this.#tokens.size) return
     this.#tokens = kept
@@ -126,13 +126,13 @@ export class PullBatch implements Pull {
     this.#hasEnded = true
   }
 
-  #incarnationNow(): number | undefined {
-    return this.#host.core.view.get(this.source)?.incarnation
+  #sourceIncarnation(): number | undefined {
+    return this.#host.context.view.get(this.source)?.incarnation
   }
 
   #restart(): void {
-    this.#incarnation = this.#incarnationNow()
-    this.startedAt = this.#host.core.now
+    this.#incarnation = this.#sourceIncarnation()
+    this.startedAt = this.#host.context.now
     this.#cursor = undefined
     this.#references = []
     this.#listed.clear()
@@ -140,8 +140,8 @@ export class PullBatch implements Pull {
     this.#isLast = false
   }
 
-  #next(): { request: PeerRequest; references: number } {
-    const { pageBytesMax } = this.#host.core.settings
+  #nextRequest(): { request: PeerRequest; references: number } {
+    const { pageBytesMax } = this.#host.context.settings
     if (this.#references.length > 0) {
       const references = this.#references.slice(
         0,
@@ -154,21 +154,21 @@ export class PullBatch implements Pull {
     return { request: { type, tokens: this.#tokens, cursor: this.#cursor, bytesMax }, references: 0 }
   }
 
-  #settled(outcome: RpcResult, references: number): void {
+  #onResult(result: RpcResult, references: number): void {
     this.#isInFlight = false
     if (this.#hasEnded) return
-    if (outcome.type !== 'reply' || !this.#accept(outcome.reply, references)) {
+    if (result.type !== 'reply' || !this.#accept(result.reply, references)) {
       this.#failed()
       return
     }
     this.#failingSince = undefined
-    this.#pauseMs = 0
-    this.#pace()
+    this.#backoffMs = 0
+    this.#adjustPageSize()
     if (!this.#isLast || this.#references.length > 0) {
       this.step()
       return
     }
-    const { core, ownership } = this.#host
+    const { context: core, ownership } = this.#host
     for (const floor of this.#floors) {
       if (!this.#tokens.has(floor.token)) continue
       if (ownership.holds(floor.token)) core.floors.merge(floor)
@@ -177,10 +177,10 @@ export class PullBatch implements Pull {
     this.#end('pulled')
   }
 
-  #pace(): void {
-    const { now, settings, rpc: asks } = this.#host.core
-    const tookMs = now - this.#askedAt
-    const isQuick = asks.roundTrips.isQuick(tookMs)
+  #adjustPageSize(): void {
+    const { now, settings, rpc } = this.#host.context
+    const tookMs = now - this.#requestedAt
+    const isQuick = rpc.roundTrips.isQuick(tookMs)
     if (!isQuick) this.#resumeAt = now + tookMs
     const bytes = isQuick ? this.#bytesMax * 2 : Math.max(pageBytesMin, this.#bytesMax / 2)
     this.#bytesMax = Math.min(pulledPageFactor * settings.pageBytesMax, bytes)
@@ -191,30 +191,30 @@ export class PullBatch implements Pull {
   #accept(reply: PeerReply, references: number): boolean {
     if (reply.type === 'keyVersions' && references === 0 && this.by === 'keys') {
       this.#references = reply.keyVersions.filter((keyVersion) => {
-        const place = this.#host.applier.placeOf(keyVersion)
+        const location = this.#host.applier.locationOf(keyVersion)
         this.#listed.add(keyReferenceText(keyVersion))
-        return this.#host.lacks(place, keyVersion, this)
+        return this.#host.shouldFetch(location, keyVersion, this)
       })
       this.#host.throttle.spend(reply.keyVersions.reduce((sum, keyVersion) => sum + keyReferenceBytes(keyVersion), 0))
       this.entriesLeft = Math.max(0, this.entriesLeft - reply.keyVersions.length + this.#references.length)
-      this.#turn(reply)
+      this.#advanceCursor(reply)
       if (this.#isLast) this.#addUnlisted()
       return true
     }
     if (reply.type !== 'copies') return false
     if (references > 0) {
-      const looked = reply.cursor ?? references
-      if (!(looked > 0)) return false
-      this.#references = this.#references.slice(looked)
-    } else if (this.by === 'pages') this.#turn(reply)
+      const processed = reply.cursor ?? references
+      if (!(processed > 0)) return false
+      this.#references = this.#references.slice(processed)
+    } else if (this.by === 'pages') this.#advanceCursor(reply)
     else return false
     this.entriesLeft = Math.max(0, this.entriesLeft - reply.copies.length)
     const { throttle, applier, accepts } = this.#host
-    throttle.spend(applier.take(reply.copies, (place, copy) => accepts(place, copy, this)))
+    throttle.spend(applier.apply(reply.copies, (location, copy) => accepts(location, copy, this)))
     return true
   }
 
-  #turn({ cursor, floors = [] }: PageEnd): void {
+  #advanceCursor({ cursor, floors = [] }: PageEnd): void {
     this.#cursor = cursor
     this.#floors = floors
     this.#isLast = cursor === undefined
@@ -222,7 +222,7 @@ export class PullBatch implements Pull {
 
   /** Adds the local entries that the source may have deleted to the keys that are fetched. */
   #addUnlisted(): void {
-    const { core, ownership } = this.#host
+    const { context: core, ownership } = this.#host
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
     // A coordinator may also have missed a write that has since expired or been evicted at the source.
     if (this.purpose === 'sync' || core.absences.isMerging) {
@@ -234,25 +234,25 @@ export class PullBatch implements Pull {
       { tokens: (token) => checked.has(token), omitsTombstones: () => true, ...all },
       core.now,
     )
-    for (const { place, version } of keyVersions) {
+    for (const { location, version } of keyVersions) {
       if (version > this.#startClock) continue
-      if (!this.#listed.has(keyReferenceText(place)))
-        this.#references.push({ cache: place.cache, key: place.key, version })
+      if (!this.#listed.has(keyReferenceText(location)))
+        this.#references.push({ cache: location.cache, key: location.key, version })
     }
   }
 
   #failed(): void {
-    const { now, settings } = this.#host.core
+    const { now, settings } = this.#host.context
     this.#failingSince ??= now
-    this.#pauseMs = Math.min(settings.requestTimeoutMs, Math.max(pauseMsMin, this.#pauseMs * 2))
-    this.#resumeAt = now + this.#pauseMs
+    this.#backoffMs = Math.min(settings.requestTimeoutMs, Math.max(backoffMsMin, this.#backoffMs * 2))
+    this.#resumeAt = now + this.#backoffMs
     if (now - this.#failingSince >= timeoutsBeforeGivingUp * settings.requestTimeoutMs) this.#end('lost')
   }
 
-  #end(how: 'pulled' | 'lost'): void {
+  #end(endReason: 'pulled' | 'lost'): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
-    this.#host.ended(this, how)
+    this.#host.ended(this, endReason)
   }
 }
 

@@ -11,50 +11,50 @@ import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
 export const expiryMarginMs = 1_000
 
 /** Returns whether a received record may be applied if it is newer than the local one. */
-export type Acceptance = (place: KeyLocation, copy: ReplicatedRecord) => boolean
+export type RecordFilter = (location: KeyLocation, record: ReplicatedRecord) => boolean
 
 export class CopyApplier {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #rate = new Rate()
   /** The number of records received, including those that the store already had. */
   entries = 0
   /** Called with the token of each received record that was newer than the local one. */
-  onHigher: (token: number) => void = () => {}
+  onNewerRecord: (token: number) => void = () => {}
 
-  constructor(core: ReplicationContext) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
   /** The bytes received during the last second. */
   get bytesPerSecond(): number {
-    return this.#rate.perSecond(this.#core.now)
+    return this.#rate.perSecond(this.#context.now)
   }
 
-  placeOf({ cache, key }: KeyReference): KeyLocation {
-    return { token: this.#core.ring.tokenOfBytes(key), cache, key }
+  locationOf({ cache, key }: KeyReference): KeyLocation {
+    return { token: this.#context.ring.tokenOfBytes(key), cache, key }
   }
 
   /**
    * Applies the records, except those that expired in transit or that `accepts` rejects. Returns their approximate size
    * on the wire in bytes.
    */
-  take(copies: readonly ReplicatedRecord[], accepts: Acceptance): number {
-    const { store, now } = this.#core
+  apply(records: readonly ReplicatedRecord[], accepts: RecordFilter): number {
+    const { store, now } = this.#context
     let bytes = 0
     let highest = 0
-    for (const copy of copies) {
-      bytes += recordBytes(copy)
-      if (copy.version > highest) highest = copy.version
-      if (copy.ttlMs !== undefined && copy.ttlMs <= 0) continue
-      const place = this.placeOf(copy)
-      if (!accepts(place, copy)) continue
-      if (store.apply(place, changeOf(copy, now), now) !== 'applied') continue
-      this.#core.watches.changed(place)
-      this.onHigher(place.token)
+    for (const record of records) {
+      bytes += recordBytes(record)
+      if (record.version > highest) highest = record.version
+      if (record.ttlMs !== undefined && record.ttlMs <= 0) continue
+      const location = this.locationOf(record)
+      if (!accepts(location, record)) continue
+      if (store.apply(location, changeOf(record, now), now) !== 'applied') continue
+      this.#context.watches.changed(location)
+      this.onNewerRecord(location.token)
     }
-    this.#core.observeVersion(highest)
+    this.#context.observeVersion(highest)
     this.#rate.add(bytes, now)
-    this.entries += copies.length
+    this.entries += records.length
     return bytes
   }
 }
@@ -68,17 +68,17 @@ class Rate {
   #last = 0
 
   add(amount: number, now: number): void {
-    this.#turn(now)
+    this.#advanceWindow(now)
     this.#sum += amount
   }
 
   /** Returns the total of the last complete one-second window. */
   perSecond(now: number): number {
-    this.#turn(now)
+    this.#advanceWindow(now)
     return this.#last
   }
 
-  #turn(now: number): void {
+  #advanceWindow(now: number): void {
     if (now - this.#from < windowMs) return
     this.#last = now - this.#from < 2 * windowMs ? this.#sum : 0
     this.#from = now

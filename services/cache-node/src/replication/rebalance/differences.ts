@@ -10,7 +10,7 @@
 import type { ReplicationContext } from '../context.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
-export type Verdict = 'equal' | 'new' | 'again' | 'known'
+export type DifferenceStatus = 'equal' | 'new' | 'again' | 'known'
 
 /** The local digest of a token minus the peer's digest. */
 interface Difference {
@@ -31,21 +31,21 @@ interface Difference {
 const comparisonsPerRecheck = 64
 
 export class Differences {
-  readonly #core: ReplicationContext
-  readonly #ofPeers = new Map<string, Map<number, Difference>>()
+  readonly #context: ReplicationContext
+  readonly #byPeer = new Map<string, Map<number, Difference>>()
 
-  constructor(core: ReplicationContext) {
-    this.#core = core
+  constructor(context: ReplicationContext) {
+    this.#context = context
   }
 
-  judge(peer: string, theirs: TokenDigest): Verdict {
+  classify(peer: string, theirs: TokenDigest): DifferenceStatus {
     const { token } = theirs
-    const { floors } = this.#core
+    const { floors } = this.#context
     const mine = floors.counterpart(theirs)
     const entries = mine.entries - theirs.entries
     const low = (mine.low - theirs.low) | 0
     const high = (mine.high - theirs.high) | 0
-    const known = this.#ofPeers.get(peer)
+    const known = this.#byPeer.get(peer)
     const before = known?.get(token)
     const isEqual = entries === 0 && low === 0 && high === 0
     // A peer without entries has nothing that its floor could keep from arriving here.
@@ -56,8 +56,8 @@ export class Differences {
       return 'equal'
     }
     const isSame = before?.entries === entries && before.low === low && before.high === high
-    if (isSame && before.knownUntil > this.#core.now) return 'known'
-    const noticedAt = isSame ? before.noticedAt : this.#core.now
+    if (isSame && before.knownUntil > this.#context.now) return 'known'
+    const noticedAt = isSame ? before.noticedAt : this.#context.now
     const isEvictionPending = isSame && before.isEvictionPending
     this.#differencesOf(peer).set(token, { entries, low, high, noticedAt, knownUntil: 0, isEvictionPending })
     return before === undefined ? 'new' : 'again'
@@ -68,8 +68,8 @@ export class Differences {
    * open, because its key list may predate them.
    */
   listed(peer: string, { token, startedAt }: { readonly token: number; readonly startedAt: number }): void {
-    const { now, settings } = this.#core
-    const difference = this.#ofPeers.get(peer)?.get(token)
+    const { now, settings } = this.#context
+    const difference = this.#byPeer.get(peer)?.get(token)
     if (difference === undefined || difference.noticedAt > startedAt) return
     if (!difference.isEvictionPending) difference.knownUntil = now + comparisonsPerRecheck * settings.compareIntervalMs
     difference.isEvictionPending = false
@@ -77,32 +77,32 @@ export class Differences {
 
   /** Records that the peer was told to evict a key of the token that this node no longer has. */
   evictionRequested(peer: string, token: number): void {
-    const difference = this.#ofPeers.get(peer)?.get(token)
+    const difference = this.#byPeer.get(peer)?.get(token)
     if (difference !== undefined) difference.isEvictionPending = true
   }
 
   /** Records that the peer's digests of these tokens equal the local ones. */
   equal(peer: string, tokens: readonly number[]): void {
-    const known = this.#ofPeers.get(peer)
+    const known = this.#byPeer.get(peer)
     if (known === undefined || known.size === 0) return
     for (const token of tokens) known.delete(token)
   }
 
   forget(peer: string): void {
-    this.#ofPeers.delete(peer)
+    this.#byPeer.delete(peer)
   }
 
   /** Forgets the differences of all peers except the given ones. */
   retain(peers: readonly string[]): void {
-    for (const peer of this.#ofPeers.keys()) if (!peers.includes(peer)) this.#ofPeers.delete(peer)
+    for (const peer of this.#byPeer.keys()) if (!peers.includes(peer)) this.#byPeer.delete(peer)
   }
 
   /**
    * Reopens all known differences after local entries were dropped, because an identical difference may now mean that
    * pulled entries are missing again.
    */
-  reconsider(): void {
-    for (const differences of this.#ofPeers.values()) {
+  reopenAll(): void {
+    for (const differences of this.#byPeer.values()) {
       for (const difference of differences.values()) this.#reopen(difference)
     }
   }
@@ -111,8 +111,8 @@ export class Differences {
    * Reopens the differences of a token that has received records. If one of those records is deleted later, the old
    * difference reappears, and this time it is the peer that must catch up.
    */
-  reconsiderToken(token: number): void {
-    for (const differences of this.#ofPeers.values()) {
+  reopenToken(token: number): void {
+    for (const differences of this.#byPeer.values()) {
       const difference = differences.get(token)
       if (difference !== undefined) this.#reopen(difference)
     }
@@ -120,14 +120,14 @@ export class Differences {
 
   #reopen(difference: Difference): void {
     difference.knownUntil = 0
-    difference.noticedAt = this.#core.now
+    difference.noticedAt = this.#context.now
   }
 
   #differencesOf(peer: string): Map<number, Difference> {
-    let differences = this.#ofPeers.get(peer)
+    let differences = this.#byPeer.get(peer)
     if (differences === undefined) {
       differences = new Map()
-      this.#ofPeers.set(peer, differences)
+      this.#byPeer.set(peer, differences)
     }
     return differences
   }

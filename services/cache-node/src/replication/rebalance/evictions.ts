@@ -17,7 +17,7 @@ import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 /**
  * The limits on queued notices and on requests in flight for one peer. Further notices are left to anti-entropy repair.
  */
-const waitingMax = 16_384
+const queuedNoticesMax = 16_384
 const inFlightMax = 4
 
 interface Outbox {
@@ -32,9 +32,9 @@ export class EvictionNotices {
    * The highest version that this node evicted as a replica, and (`#highest`) in any role. They are upper bounds for
    * keys whose evicted version the store has forgotten.
    */
-  #highestAlone: Version = 0
+  #highestAsReplica: Version = 0
   #highest: Version = 0
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #outboxes = new Map<string, Outbox>()
   #isQuiet = true
@@ -42,47 +42,52 @@ export class EvictionNotices {
   /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
 
-  constructor(core: ReplicationContext, ownership: Ownership) {
-    this.#core = core
+  constructor(context: ReplicationContext, ownership: Ownership) {
+    this.#context = context
     this.#ownership = ownership
   }
 
   /** Queues a notice that asks a peer to evict a version of a key. It is sent on the next tick. */
-  tell(peer: string, { cache, key, version }: KeyVersion): void {
+  queueNotice(peer: string, { cache, key, version }: KeyVersion): void {
     let outbox = this.#outboxes.get(peer)
     if (outbox === undefined) {
       outbox = { keyVersions: [], inFlight: 0, retryAt: 0 }
       this.#outboxes.set(peer, outbox)
     }
     // The key is copied because it may point into a receive buffer that is reused.
-    if (outbox.keyVersions.length < waitingMax) outbox.keyVersions.push({ cache, key: new Uint8Array(key), version })
+    if (outbox.keyVersions.length < queuedNoticesMax)
+      outbox.keyVersions.push({ cache, key: new Uint8Array(key), version })
   }
 
   /**
    * Notifies leaving nodes of a write that this node coordinated and replicated. The key's bytes are valid only during
    * the call.
    */
-  overwrote(place: KeyLocation, version: Version): void {
+  notifyOverwrite(location: KeyLocation, version: Version): void {
     // The notice covers only older versions, because a leaving replica may hold the new one too.
-    for (const name of this.#leavers()) this.tell(name, { cache: place.cache, key: place.key, version: version - 1 })
+    for (const name of this.#leavingNodes())
+      this.queueNotice(name, { cache: location.cache, key: location.key, version: version - 1 })
   }
 
   /** Whether this node has ever evicted an entry on its own as a replica. */
-  get hasEvictedAlone(): boolean {
-    return this.#highestAlone > 0
+  get hasEvictedAsReplica(): boolean {
+    return this.#highestAsReplica > 0
   }
 
   /** Returns whether this node has evicted the key at the given version or a newer one. */
-  wasEvictedAtOrAbove(place: KeyLocation, version: Version): boolean {
-    return this.#wasEvicted(place) && version < (this.#core.store.evictionFloor(place) ?? this.#highest + 1)
+  wasEvictedAtOrAbove(location: KeyLocation, version: Version): boolean {
+    return this.#wasEvicted(location) && version < (this.#context.store.evictionFloor(location) ?? this.#highest + 1)
   }
 
   /**
    * Returns whether this node, as a replica, evicted the key at the given version or a newer one. Such an entry is not
    * pulled again.
    */
-  wasEvictedAsReplica(place: KeyLocation, version: Version): boolean {
-    return this.#wasEvicted(place) && version < (this.#core.store.evictionFloor(place) ?? this.#highestAlone + 1)
+  wasEvictedAsReplica(location: KeyLocation, version: Version): boolean {
+    return (
+      this.#wasEvicted(location) &&
+      version < (this.#context.store.evictionFloor(location) ?? this.#highestAsReplica + 1)
+    )
   }
 
   /** Whether the last tick found no evictions and no notices are pending. */
@@ -96,15 +101,15 @@ export class EvictionNotices {
     for (const [peer, outbox] of this.#outboxes) this.#send(peer, outbox)
   }
 
-  #wasEvicted(place: KeyLocation): boolean {
-    const { store, now } = this.#core
-    if (store.missReason(place, now) !== 'evicted') return false
+  #wasEvicted(location: KeyLocation): boolean {
+    const { store, now } = this.#context
+    if (store.missReason(location, now) !== 'evicted') return false
     this.#collect()
     return true
   }
 
   #collect(): void {
-    const { store, self, ring, clock, watches } = this.#core
+    const { store, self, ring, clock, watches } = this.#context
     const { evicted, unlisted } = store.takeEvicted()
     this.#isQuiet &&= evicted.length === 0 && unlisted === 0
     // The store did not list all evicted entries, so the current clock is the only bound on their versions.
@@ -112,21 +117,21 @@ export class EvictionNotices {
       this.#highest = clock.last
       watches.lost()
     }
-    for (const { place, version, role } of evicted) {
+    for (const { location, version, role } of evicted) {
       this.#highest = Math.max(this.#highest, version)
-      if (role === 'replica') this.#highestAlone = Math.max(this.#highestAlone, version)
-      else if (this.#ownership.holds(place.token)) {
+      if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
+      else if (this.#ownership.holds(location.token)) {
         // Near caches drop the entry too, because a later clear of a prefix would not find its key.
-        watches.changed(place)
-        for (const owner of [...ring.owners(place.token), ...this.#leavers()]) {
-          if (owner !== self && !this.#core.isAway(owner)) this.tell(owner, { ...place, version })
+        watches.changed(location)
+        for (const owner of [...ring.owners(location.token), ...this.#leavingNodes()]) {
+          if (owner !== self && !this.#context.isAway(owner)) this.queueNotice(owner, { ...location, version })
         }
       }
     }
   }
 
-  #leavers(): readonly string[] {
-    const { view, self } = this.#core
+  #leavingNodes(): readonly string[] {
+    const { view, self } = this.#context
     if (view !== this.#view) {
       this.#view = view
       this.#leaving = [...view.values()].flatMap(({ name, status }) =>
@@ -137,15 +142,15 @@ export class EvictionNotices {
   }
 
   #send(peer: string, outbox: Outbox): void {
-    if (this.#core.isAway(peer)) outbox.keyVersions = []
-    const isPaused = outbox.retryAt > this.#core.now
-    while (!isPaused && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
-      const keyVersions = outbox.keyVersions.splice(0, this.#countOf(outbox.keyVersions))
+    if (this.#context.isAway(peer)) outbox.keyVersions = []
+    const isBackingOff = outbox.retryAt > this.#context.now
+    while (!isBackingOff && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
+      const keyVersions = outbox.keyVersions.splice(0, this.#countForOneRequest(outbox.keyVersions))
       outbox.inFlight++
-      this.#core.sendRequest(peer, { type: 'evict', keyVersions }, (outcome) => {
+      this.#context.sendRequest(peer, { type: 'evict', keyVersions }, (result) => {
         outbox.inFlight--
-        if (outcome.type !== 'reply') this.#requeue(outbox, keyVersions)
-        else if (outcome.reply.type === 'copies') this.#applyTombstones(outcome.reply.copies)
+        if (result.type !== 'reply') this.#requeue(outbox, keyVersions)
+        else if (result.reply.type === 'copies') this.#applyTombstones(result.reply.copies)
       })
     }
     if (outbox.keyVersions.length === 0 && outbox.inFlight === 0) this.#outboxes.delete(peer)
@@ -153,27 +158,27 @@ export class EvictionNotices {
 
   /** Applies the tombstones that a peer returned for keys that it was told to evict. */
   #applyTombstones(copies: readonly ReplicatedRecord[]): void {
-    const { store, watches, now, ring } = this.#core
-    for (const copy of copies) {
-      if (copy.type !== 'tombstone') continue
-      const { cache, key, version } = copy
-      this.#core.observeVersion(version)
-      const place = { token: ring.tokenOfBytes(key), cache, key }
-      store.apply(place, changeOf(copy, now), now)
-      watches.changed(place)
+    const { store, watches, now, ring } = this.#context
+    for (const record of copies) {
+      if (record.type !== 'tombstone') continue
+      const { cache, key, version } = record
+      this.#context.observeVersion(version)
+      const location = { token: ring.tokenOfBytes(key), cache, key }
+      store.apply(location, changeOf(record, now), now)
+      watches.changed(location)
     }
   }
 
   #requeue(outbox: Outbox, keyVersions: readonly KeyVersion[]): void {
-    const { now, settings } = this.#core
+    const { now, settings } = this.#context
     outbox.retryAt = now + settings.requestTimeoutMs
-    if (outbox.keyVersions.length + keyVersions.length <= waitingMax) outbox.keyVersions.push(...keyVersions)
+    if (outbox.keyVersions.length + keyVersions.length <= queuedNoticesMax) outbox.keyVersions.push(...keyVersions)
   }
 
-  #countOf(keyVersions: readonly KeyVersion[]): number {
+  #countForOneRequest(keyVersions: readonly KeyVersion[]): number {
     let bytes = 0
     let count = 0
-    for (; count < keyVersions.length && bytes < this.#core.settings.pageBytesMax; count++) {
+    for (; count < keyVersions.length && bytes < this.#context.settings.pageBytesMax; count++) {
       bytes += keyReferenceBytes(keyVersions[count] as KeyVersion)
     }
     return count

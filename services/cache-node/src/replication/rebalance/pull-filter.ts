@@ -15,7 +15,7 @@ import type { EvictionNotices } from './evictions.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
 
 export interface PullFilterOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly differences: Differences
   readonly evictions: EvictionNotices
@@ -23,14 +23,14 @@ export interface PullFilterOptions {
 }
 
 export class PullFilter {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #differences: Differences
   readonly #evictions: EvictionNotices
   readonly #fetched: FetchedKeys
 
-  constructor({ core, ownership, differences, evictions, fetched }: PullFilterOptions) {
-    this.#core = core
+  constructor({ context: core, ownership, differences, evictions, fetched }: PullFilterOptions) {
+    this.#context = core
     this.#ownership = ownership
     this.#differences = differences
     this.#evictions = evictions
@@ -42,22 +42,25 @@ export class PullFilter {
    * and a coordinator tells the peer to evict them too. Newer versions are fetched, because they may have been written
    * across a network partition. A sync ignores evictions.
    */
-  lacks(place: KeyLocation, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
-    if (keyVersion.version <= this.#core.store.clearedVersion(place.cache)) return false
-    const here = this.#core.store.version(place, this.#core.now)
-    if (here !== undefined) {
-      if (here > keyVersion.version && !keyVersion.isTombstone) this.#tellOfDelete(source, place, keyVersion)
-      return here < keyVersion.version
+  shouldFetch(location: KeyLocation, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
+    if (keyVersion.version <= this.#context.store.clearedVersion(location.cache)) return false
+    const localVersion = this.#context.store.version(location, this.#context.now)
+    if (localVersion !== undefined) {
+      if (localVersion > keyVersion.version && !keyVersion.isTombstone)
+        this.#requestEvictionIfDeleted(source, location, keyVersion)
+      return localVersion < keyVersion.version
     }
     const isTombstone = keyVersion.isTombstone === true
     // A tombstone that was dropped here is not fetched again.
-    if (isTombstone && keyVersion.version <= this.#core.store.floors.floor(place.token, place.cache)) return false
-    if (!isTombstone && this.#isDeleted(source, place, keyVersion)) return false
+    if (isTombstone && keyVersion.version <= this.#context.store.floors.floor(location.token, location.cache))
+      return false
+    if (!isTombstone && this.#isDeleted(source, location, keyVersion)) return false
     if (purpose === 'sync') return true
-    if (!this.#ownership.holds(place.token)) return !this.#evictions.wasEvictedAsReplica(place, keyVersion.version)
-    const isGone = this.#evictions.wasEvictedAtOrAbove(place, keyVersion.version)
-    if (isGone) this.#tell(source, place, keyVersion)
-    return !isGone
+    if (!this.#ownership.holds(location.token))
+      return !this.#evictions.wasEvictedAsReplica(location, keyVersion.version)
+    const wasEvicted = this.#evictions.wasEvictedAtOrAbove(location, keyVersion.version)
+    if (wasEvicted) this.#requestEviction(source, location, keyVersion)
+    return !wasEvicted
   }
 
   /**
@@ -65,72 +68,74 @@ export class PullFilter {
    * written and removed in the meantime. Repair rejects records that expire soon, since they may already have expired
    * here.
    */
-  accepts(place: KeyLocation, copy: ReplicatedRecord, { source, purpose }: Pull): boolean {
-    if (copy.type === 'entry' && this.#isDeleted(source, place, copy)) return false
+  accepts(location: KeyLocation, record: ReplicatedRecord, { source, purpose }: Pull): boolean {
+    if (record.type === 'entry' && this.#isDeleted(source, location, record)) return false
     // The source has missed an invalidation. The store takes the entry only to remove its older versions.
     if (
-      copy.type === 'entry' &&
-      this.#ownership.holds(place.token) &&
-      this.#core.store.isInvalidated(place.cache, copy)
+      record.type === 'entry' &&
+      this.#ownership.holds(location.token) &&
+      this.#context.store.isInvalidated(location.cache, record)
     ) {
-      this.#tell(source, place, copy)
+      this.#requestEviction(source, location, record)
     }
     if (purpose === 'sync') {
-      if (this.acceptsFetched(place, copy)) return true
-      if (this.#ownership.holds(place.token) && this.#isOverwritten(place, copy)) this.#tell(source, place, copy)
+      if (this.acceptsFetched(location, record)) return true
+      if (this.#ownership.holds(location.token) && this.#isOverwritten(location, record))
+        this.#requestEviction(source, location, record)
       return false
     }
-    if (copy.ttlMs !== undefined && copy.ttlMs <= expiryMarginMs) return false
-    const { ring } = this.#core
-    const holds = this.#ownership.holds(place.token)
+    if (record.ttlMs !== undefined && record.ttlMs <= expiryMarginMs) return false
+    const { ring } = this.#context
+    const holds = this.#ownership.holds(location.token)
     // Tombstones are always accepted, and a replica accepts everything from its coordinator.
-    if (copy.type === 'tombstone' || (!holds && ring.coordinator(place.token) === source)) return true
-    if (this.#isOverwritten(place, copy)) {
-      if (holds) this.#tell(source, place, copy)
+    if (record.type === 'tombstone' || (!holds && ring.coordinator(location.token) === source)) return true
+    if (this.#isOverwritten(location, record)) {
+      if (holds) this.#requestEviction(source, location, record)
       return false
     }
     if (!holds) return true
-    const { store, now } = this.#core
-    return store.version(place, now) !== undefined || !this.#evictions.wasEvictedAtOrAbove(place, copy.version)
+    const { store, now } = this.#context
+    return store.version(location, now) !== undefined || !this.#evictions.wasEvictedAtOrAbove(location, record.version)
   }
 
   /** Returns whether a record that arrived during a sync may be applied. */
-  acceptsFetched(place: KeyLocation, copy: ReplicatedRecord): boolean {
-    if (copy.type === 'entry' && this.#core.floors.isBelowFloor(place, copy.version)) return false
-    if (this.#fetched.has(place) || this.#isOverwritten(place, copy)) return false
-    if (copy.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(place)) return true
+  acceptsFetched(location: KeyLocation, record: ReplicatedRecord): boolean {
+    if (record.type === 'entry' && this.#context.floors.isBelowFloor(location, record.version)) return false
+    if (this.#fetched.has(location) || this.#isOverwritten(location, record)) return false
+    if (record.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(location)) return true
     // The filter can be wrong, so it never keeps a newer copy from replacing what the store holds.
-    return this.#core.store.version(place, this.#core.now) !== undefined
+    return this.#context.store.version(location, this.#context.now) !== undefined
   }
 
   /**
    * Tells a peer to drop an entry that this coordinator has deleted. This is needed when a version floor keeps
    * tombstones out of the pulled pages.
    */
-  #tellOfDelete(source: string, place: KeyLocation, keyVersion: KeyVersion): void {
-    const { floors, store, now } = this.#core
-    if (!this.#ownership.holds(place.token) || !floors.isInUse(place.token)) return
-    if (store.missReason(place, now) === 'deleted') this.#tell(source, place, keyVersion)
+  #requestEvictionIfDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): void {
+    const { floors, store, now } = this.#context
+    if (!this.#ownership.holds(location.token) || !floors.isInUse(location.token)) return
+    if (store.missReason(location, now) === 'deleted') this.#requestEviction(source, location, keyVersion)
   }
 
   /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
-  #isDeleted(source: string, place: KeyLocation, keyVersion: KeyVersion): boolean {
-    if (!this.#core.floors.isBelowFloor(place, keyVersion.version)) return false
-    if (this.#ownership.holds(place.token)) this.#tell(source, place, keyVersion)
+  #isDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): boolean {
+    if (!this.#context.floors.isBelowFloor(location, keyVersion.version)) return false
+    if (this.#ownership.holds(location.token)) this.#requestEviction(source, location, keyVersion)
     return true
   }
 
   /** Tells a peer to evict an entry that no longer exists on this node. */
-  #tell(source: string, { token }: KeyLocation, keyVersion: KeyVersion): void {
-    this.#evictions.tell(source, keyVersion)
+  #requestEviction(source: string, { token }: KeyLocation, keyVersion: KeyVersion): void {
+    this.#evictions.queueNotice(source, keyVersion)
     this.#differences.evictionRequested(source, token)
   }
 
   /** Returns whether the record was overwritten by a value that has since expired or been evicted here. */
-  #isOverwritten(place: KeyLocation, { type, version }: ReplicatedRecord): boolean {
-    const { store } = this.#core
+  #isOverwritten(location: KeyLocation, { type, version }: ReplicatedRecord): boolean {
+    const { store } = this.#context
     return (
-      type === 'entry' && version < Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 0) - 1)
+      type === 'entry' &&
+      version < Math.max(store.expiredVersion(location) ?? 0, (store.evictionFloor(location) ?? 0) - 1)
     )
   }
 
@@ -138,11 +143,11 @@ export class PullFilter {
    * Returns how repair should pull a token: in whole pages if this replica has none of its entries and has never
    * evicted on its own, otherwise by listing keys first.
    */
-  by(token: number): TokenPull['by'] {
-    const { store } = this.#core
-    const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAlone
+  pullMethod(token: number): TokenPull['by'] {
+    const { store } = this.#context
+    const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
     // Pages would repeat the tombstones that are here, unless a version floor leaves them out.
-    const { entries } = this.#core.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
+    const { entries } = this.#context.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }
 }
@@ -175,7 +180,7 @@ export interface FetchedKeysOptions {
 }
 
 export class FetchedKeys {
-  readonly #ofTokens = new Map<number, TokenKeys>()
+  readonly #byToken = new Map<number, TokenKeys>()
   readonly #bytesMax: number
   readonly #filterBytes: number
   #bytes = 0
@@ -186,24 +191,24 @@ export class FetchedKeys {
   }
 
   /** Returns whether the key is known to have been fetched. */
-  has(place: KeyLocation): boolean {
-    return this.#ofTokens.get(place.token)?.exact.has(keyReferenceText(place)) ?? false
+  has(location: KeyLocation): boolean {
+    return this.#byToken.get(location.token)?.exact.has(keyReferenceText(location)) ?? false
   }
 
   /** Returns whether the key may be one of those that were fetched while the exact table was full. */
-  mayHaveOverflowed(place: KeyLocation): boolean {
-    const filter = this.#ofTokens.get(place.token)?.filter
+  mayHaveOverflowed(location: KeyLocation): boolean {
+    const filter = this.#byToken.get(location.token)?.filter
     if (filter === undefined) return false
-    return bitsOf(place, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
+    return bitsOf(location, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0)
   }
 
-  add(place: KeyLocation): void {
-    let keys = this.#ofTokens.get(place.token)
+  add(location: KeyLocation): void {
+    let keys = this.#byToken.get(location.token)
     if (keys === undefined) {
       keys = { exact: new Set(), bytes: 0, filter: undefined }
-      this.#ofTokens.set(place.token, keys)
+      this.#byToken.set(location.token, keys)
     }
-    const text = keyReferenceText(place)
+    const text = keyReferenceText(location)
     if (keys.exact.has(text)) return
     const bytes = text.length + overheadBytes
     if (this.#bytes + bytes <= this.#bytesMax) {
@@ -214,17 +219,17 @@ export class FetchedKeys {
     }
     keys.filter ??= new Uint8Array(this.#filterBytes)
     const { filter } = keys
-    for (const bit of bitsOf(place, filter)) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7))
+    for (const bit of bitsOf(location, filter)) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7))
   }
 
   /** Forgets the keys of a token that has finished syncing, or whose sources have changed. */
   forget(token: number): void {
-    this.#bytes -= this.#ofTokens.get(token)?.bytes ?? 0
-    this.#ofTokens.delete(token)
+    this.#bytes -= this.#byToken.get(token)?.bytes ?? 0
+    this.#byToken.delete(token)
   }
 
   clear(): void {
-    this.#ofTokens.clear()
+    this.#byToken.clear()
     this.#bytes = 0
   }
 }

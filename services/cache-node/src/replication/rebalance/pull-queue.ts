@@ -36,61 +36,61 @@ const kinds = ['sync pages', 'sync keys', 'repair pages', 'repair keys'] as cons
 export class PullQueue {
   /** The number of entries that the source holds for all queued tokens. */
   entries = 0
-  readonly #wants = kinds.map(() => new Map<number, TokenPull>())
+  readonly #byPriority = kinds.map(() => new Map<number, TokenPull>())
 
   get size(): number {
-    return this.#wants.reduce((sum, { size }) => sum + size, 0)
+    return this.#byPriority.reduce((sum, { size }) => sum + size, 0)
   }
 
   /** Queues a token. An existing request for it is replaced unless that one has a higher priority. */
-  add(want: TokenPull): void {
-    const { token } = want.digest
-    const rank = rankOf(want)
-    for (const [at, wants] of this.#wants.entries()) {
-      const present = wants.get(token)
+  add(tokenPull: TokenPull): void {
+    const { token } = tokenPull.digest
+    const rank = priorityOf(tokenPull)
+    for (const [at, tokenPulls] of this.#byPriority.entries()) {
+      const present = tokenPulls.get(token)
       if (present === undefined) continue
       if (at < rank) return
-      this.#delete(wants, present)
+      this.#delete(tokenPulls, present)
     }
-    this.#wants[rank]?.set(token, want)
-    this.entries += want.digest.entries
+    this.#byPriority[rank]?.set(token, tokenPull)
+    this.entries += tokenPull.digest.entries
   }
 
   /** Removes and returns one batch of requests of the same priority, skipping the tokens in `busy`. */
   take(busy: TokenSet): TokenPull[] {
-    for (const wants of this.#wants) {
+    for (const tokenPulls of this.#byPriority) {
       const taken: TokenPull[] = []
       let entries = 0
-      for (const [token, want] of wants) {
+      for (const [token, tokenPull] of tokenPulls) {
         if (busy.has(token)) continue
-        if (taken.length > 0 && (taken.length >= tokensMax || entries + want.digest.entries > entriesMax)) break
-        taken.push(want)
-        entries += want.digest.entries
+        if (taken.length > 0 && (taken.length >= tokensMax || entries + tokenPull.digest.entries > entriesMax)) break
+        taken.push(tokenPull)
+        entries += tokenPull.digest.entries
       }
-      for (const want of taken) this.#delete(wants, want)
+      for (const tokenPull of taken) this.#delete(tokenPulls, tokenPull)
       if (taken.length > 0) return taken
     }
     return []
   }
 
   /** Removes and returns the requests that match the predicate. */
-  remove(leaves: (want: TokenPull) => boolean): TokenPull[] {
+  remove(matches: (tokenPull: TokenPull) => boolean): TokenPull[] {
     const removed: TokenPull[] = []
-    for (const wants of this.#wants) {
-      for (const want of wants.values()) {
-        if (!leaves(want)) continue
-        this.#delete(wants, want)
-        removed.push(want)
+    for (const tokenPulls of this.#byPriority) {
+      for (const tokenPull of tokenPulls.values()) {
+        if (!matches(tokenPull)) continue
+        this.#delete(tokenPulls, tokenPull)
+        removed.push(tokenPull)
       }
     }
     return removed
   }
 
-  #delete(wants: Map<number, TokenPull>, want: TokenPull): void {
-    if (wants.delete(want.digest.token)) this.entries -= want.digest.entries
+  #delete(tokenPulls: Map<number, TokenPull>, tokenPull: TokenPull): void {
+    if (tokenPulls.delete(tokenPull.digest.token)) this.entries -= tokenPull.digest.entries
   }
 }
 
-function rankOf({ purpose, by }: TokenPull): number {
+function priorityOf({ purpose, by }: TokenPull): number {
   return kinds.indexOf(`${purpose} ${by}`)
 }

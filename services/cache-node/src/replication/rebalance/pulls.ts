@@ -2,7 +2,7 @@
  * Schedules the bulk transfer of entries, which is always pulled by the node that lacks them. Transfers run in
  * throttled batches, a few per source, and each token is pulled from one source at a time.
  *
- *      sync, repair ── want ─► the source's queue ─► batch ─► batch …     ─► pulled(source, token)
+ *      sync, repair ─ enqueue ► the source's queue ─► batch ─► batch …     ─► pulled(source, token)
  *                                                             source dies ─► lost(source, token)
  */
 
@@ -13,7 +13,7 @@ import { type BatchHost, PullBatch, Throttle } from './batch.ts'
 import { type Pull, PullQueue, type TokenPull } from './pull-queue.ts'
 
 /** How long pulls are deferred while claims are open. Claims take priority because commands are blocked on them. */
-const claimsFirstMsMax = 1_000
+const deferForClaimsMsMax = 1_000
 /** The most batches in flight from all sources. It bounds the pages that can arrive ahead of client commands. */
 const batchesMax = 4
 
@@ -24,12 +24,14 @@ export interface PullListener {
   lost(pull: Pull, token: number): void
 }
 
-export interface PullsOptions extends Pick<BatchHost, 'core' | 'applier' | 'lacks' | 'accepts'> {
+export interface PullsOptions extends Pick<BatchHost, 'applier' | 'accepts'> {
+  readonly context: ReplicationContext
+  readonly shouldFetch: BatchHost['shouldFetch']
   readonly ownership: Pick<Ownership, 'isClaiming' | 'holds'>
 }
 
 export class Pulls {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #ownership: Pick<Ownership, 'isClaiming'>
   readonly #host: BatchHost
   readonly #listeners: PullListener[] = []
@@ -40,19 +42,19 @@ export class Pulls {
   /** When pulls were first deferred for the open claims. */
   #claimsSince: number | undefined
 
-  constructor({ core, ownership, applier, lacks, accepts }: PullsOptions) {
-    this.#core = core
+  constructor({ context: core, ownership, applier, shouldFetch: lacks, accepts }: PullsOptions) {
+    this.#context = core
     this.#ownership = ownership
     const throttle = new Throttle(core.settings.pullBytesPerSecond)
     this.#host = {
-      core,
+      context: core,
       ownership,
       applier,
-      lacks,
+      shouldFetch: lacks,
       accepts,
       throttle,
       pageBytes: undefined,
-      ended: (batch, how) => this.#ended(batch, how),
+      ended: (batch, endReason) => this.#ended(batch, endReason),
     }
   }
 
@@ -69,25 +71,25 @@ export class Pulls {
   }
 
   /** Queues a token for the next `pump`, unless a running batch already covers it. */
-  want(want: TokenPull): void {
+  enqueue(tokenPull: TokenPull): void {
     for (const { source, tokens, purpose } of this.#batches) {
-      const covers = purpose === 'sync' || want.purpose === 'repair'
-      if (source === want.source && covers && tokens.has(want.digest.token)) return
+      const covers = purpose === 'sync' || tokenPull.purpose === 'repair'
+      if (source === tokenPull.source && covers && tokens.has(tokenPull.digest.token)) return
     }
-    let queue = this.#queues.get(want.source)
+    let queue = this.#queues.get(tokenPull.source)
     if (queue === undefined) {
       queue = new PullQueue()
-      this.#queues.set(want.source, queue)
+      this.#queues.set(tokenPull.source, queue)
     }
-    queue.add(want)
+    queue.add(tokenPull)
   }
 
   /** Cancels the pulls of tokens for which `keep` returns false. Listeners are not notified. */
-  forget(keep: (token: number) => boolean): void {
+  cancelExcept(keep: (token: number) => boolean): void {
     for (const queue of this.#queues.values()) queue.remove(({ digest }) => !keep(digest.token))
     for (const batch of this.#batches) {
       for (const token of batch.tokens) if (!keep(token)) this.#busy.delete(token)
-      batch.narrow(keep)
+      batch.retainTokens(keep)
     }
   }
 
@@ -100,12 +102,12 @@ export class Pulls {
 
   /** Starts as many queued batches as the concurrency limits allow. */
   pump(): void {
-    if (this.#areClaimsFirst()) return
+    if (this.#isDeferredForClaims()) return
     for (const [source, queue] of this.#queues) {
-      while (this.#batches.size < batchesMax && this.#batchesOf(source) < this.#core.settings.pullsMax) {
-        const wants = queue.take(this.#busy)
-        if (wants.length === 0) break
-        const batch = new PullBatch(wants, this.#host)
+      while (this.#batches.size < batchesMax && this.#batchesOf(source) < this.#context.settings.pullsMax) {
+        const tokenPulls = queue.take(this.#busy)
+        if (tokenPulls.length === 0) break
+        const batch = new PullBatch(tokenPulls, this.#host)
         this.#batches.add(batch)
         for (const token of batch.tokens) this.#busy.add(token)
         batch.step()
@@ -115,43 +117,43 @@ export class Pulls {
   }
 
   tick(): void {
-    this.#loseAway()
+    this.#failUnavailableSources()
     for (const batch of [...this.#batches]) batch.step()
     this.pump()
     if (this.#batches.size === 0 && !this.#ownership.isClaiming) this.#host.pageBytes = undefined
   }
 
-  #areClaimsFirst(): boolean {
-    const { now } = this.#core
+  #isDeferredForClaims(): boolean {
+    const { now } = this.#context
     this.#claimsSince = this.#ownership.isClaiming ? (this.#claimsSince ?? now) : undefined
-    return this.#claimsSince !== undefined && now - this.#claimsSince < claimsFirstMsMax
+    return this.#claimsSince !== undefined && now - this.#claimsSince < deferForClaimsMsMax
   }
 
-  #loseAway(): void {
+  #failUnavailableSources(): void {
     for (const [source, queue] of this.#queues) {
-      if (!this.#core.isAway(source)) continue
+      if (!this.#context.isAway(source)) continue
       this.#queues.delete(source)
-      for (const want of queue.remove(() => true)) this.#tellLost(want, want.digest.token)
+      for (const tokenPull of queue.remove(() => true)) this.#notifyLost(tokenPull, tokenPull.digest.token)
     }
     for (const batch of [...this.#batches]) {
-      if (!this.#core.isAway(batch.source)) continue
+      if (!this.#context.isAway(batch.source)) continue
       batch.abandon()
       this.#ended(batch, 'lost')
     }
   }
 
-  #ended(batch: PullBatch, how: 'pulled' | 'lost'): void {
+  #ended(batch: PullBatch, endReason: 'pulled' | 'lost'): void {
     if (!this.#batches.delete(batch)) return
     const tokens = [...batch.tokens]
     for (const token of tokens) this.#busy.delete(token)
     for (const token of tokens) {
-      if (how === 'lost') this.#tellLost(batch, token)
+      if (endReason === 'lost') this.#notifyLost(batch, token)
       else for (const listener of this.#listeners) listener.pulled(batch, token)
     }
     this.pump()
   }
 
-  #tellLost(pull: Pull, token: number): void {
+  #notifyLost(pull: Pull, token: number): void {
     for (const listener of this.#listeners) listener.lost(pull, token)
   }
 

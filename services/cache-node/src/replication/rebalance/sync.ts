@@ -16,7 +16,7 @@ import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceBytes } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyReference, RpcResult, TokenDigest } from '../wire/messages.ts'
-import type { Acceptance, CopyApplier } from './copy-applier.ts'
+import type { CopyApplier, RecordFilter } from './copy-applier.ts'
 import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
@@ -24,14 +24,14 @@ import type { PullListener, Pulls } from './pulls.ts'
 /** A placeholder for a peer that has not reported its digest. It equals no real digest. */
 const unknown = { entries: 0, low: -1, high: -1 }
 
-interface Syncing {
+interface SyncState {
   /** The sources that remain to be pulled, starting with the current one. */
   readonly sources: SyncSource[]
   /**
    * Fallback sources that are pulled only if a source is lost, because they may be outdated or still hold evicted
    * entries.
    */
-  readonly spares: SyncSource[]
+  readonly fallbacks: SyncSource[]
   /**
    * Whether the token had no local entries when it was claimed, so that the first source can be pulled in whole pages.
    */
@@ -41,8 +41,8 @@ interface Syncing {
 }
 
 /** A key that a command is waiting for. */
-interface KeyWanted {
-  readonly place: KeyLocation
+interface PendingKeyFetch {
+  readonly location: KeyLocation
   readonly done: (isFetched: boolean) => void
   readonly until: number
   /** The attempt number, which selects among peers that hold the same entries. */
@@ -50,34 +50,34 @@ interface KeyWanted {
 }
 
 export interface SyncOptions {
-  readonly core: ReplicationContext
+  readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly pulls: Pulls
   readonly applier: CopyApplier
   readonly fetched: FetchedKeys
   /** Returns whether a record that was fetched for a command may be applied. */
-  readonly acceptsFetched: Acceptance
+  readonly acceptsFetched: RecordFilter
 }
 
 export class TokenSync implements PullListener {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #pulls: Pulls
   readonly #applier: CopyApplier
   readonly #fetched: FetchedKeys
   readonly #fetches: Fetches
-  readonly #syncing = new Map<number, Syncing>()
+  readonly #syncing = new Map<number, SyncState>()
   /** The tokens that are syncing, as a bitmap because every command checks it. */
-  readonly #unsettled = new TokenSet()
+  readonly #unsynced = new TokenSet()
   /** The incarnation of each member at the last view change. */
   readonly #incarnations = new Map<string, number>()
   /** Keys whose fetch failed and is retried on the next tick. */
-  #unanswered: KeyWanted[] = []
+  #fetchRetries: PendingKeyFetch[] = []
   /** Called after the sync of newly claimed tokens has started. */
   onClaimed: (tokens: TokenSet) => void = () => {}
 
-  constructor({ core, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
-    this.#core = core
+  constructor({ context: core, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
+    this.#context = core
     this.#ownership = ownership
     this.#pulls = pulls
     this.#applier = applier
@@ -86,7 +86,7 @@ export class TokenSync implements PullListener {
     this.#fetches = new Fetches(
       core,
       applier,
-      (place, copy) => !this.isSettled(place.token) && acceptsFetched(place, copy),
+      (location, record) => !this.isSynced(location.token) && acceptsFetched(location, record),
     )
     pulls.addListener(this)
   }
@@ -108,8 +108,8 @@ export class TokenSync implements PullListener {
   }
 
   /** Returns whether the token is fully synced. Every command calls this. */
-  isSettled(token: number): boolean {
-    return this.#unsettled.size === 0 || !this.#unsettled.has(token)
+  isSynced(token: number): boolean {
+    return this.#unsynced.size === 0 || !this.#unsynced.has(token)
   }
 
   /**
@@ -121,18 +121,18 @@ export class TokenSync implements PullListener {
     // Running pulls of these tokens are cancelled, because they started before the sources reported their current
     // digests.
     if (claimed.some((token) => this.#syncing.has(token))) {
-      this.#pulls.forget((token) => !tokens.has(token) || !this.#syncing.has(token))
+      this.#pulls.cancelExcept((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
     const held = sourcesOf(digests)
-    const { floors } = this.#core.store
+    const { floors } = this.#context.store
     for (const token of claimed) {
-      const mine = this.#core.store.digest(token)
+      const mine = this.#context.store.digest(token)
       const before = this.#syncing.get(token)?.sources ?? []
       this.#abandon(token)
       const older = before.filter(({ peers }) => !peers.some((peer) => digests.has(peer)))
       const sources = [...(held.get(token) ?? []), ...older]
       if (sources.length === 0 && !floors.wasComplete(token)) floors.startEmpty(token)
-      this.#core.floors.claimed(
+      this.#context.floors.claimed(
         token,
         sources.map(({ digest }) => digest),
       )
@@ -141,8 +141,13 @@ export class TokenSync implements PullListener {
       else if (holder !== undefined && mine.entries > 0 && !held.has(token)) {
         sources.unshift({ digest: { token, entries: 0, low: 0, high: 0 }, peers: [holder] })
       }
-      this.#syncing.set(token, { sources, spares: [], wasEmpty: mine.entries === 0, claimedAt: this.#core.clock.last })
-      this.#unsettled.add(token)
+      this.#syncing.set(token, {
+        sources,
+        fallbacks: [],
+        wasEmpty: mine.entries === 0,
+        claimedAt: this.#context.clock.last,
+      })
+      this.#unsynced.add(token)
       this.#pull(token)
     }
     this.#pulls.pump()
@@ -155,24 +160,24 @@ export class TokenSync implements PullListener {
    */
   #putOwnersLast(token: number, sources: SyncSource[]): void {
     if (sources.length === 0) return
-    const owners = this.#core.ring.owners(token).filter((owner) => owner !== this.#core.self)
+    const owners = this.#context.ring.owners(token).filter((owner) => owner !== this.#context.self)
     const hasOwner = ({ peers }: SyncSource) => peers.some((peer) => owners.includes(peer))
     if (sources.every(hasOwner)) return
     sources.sort((a, b) => Number(hasOwner(a)) - Number(hasOwner(b)))
     for (const owner of owners) {
-      if (sources.some(({ peers }) => peers.includes(owner)) || this.#core.isAway(owner)) continue
+      if (sources.some(({ peers }) => peers.includes(owner)) || this.#context.isAway(owner)) continue
       sources.push({ digest: { token, ...unknown }, peers: [owner] })
     }
   }
 
   /** Records another peer's digests of syncing tokens, so that it can replace a source that is lost. */
-  alsoHeld(peer: string, digests: readonly TokenDigest[]): void {
+  addFallbackSource(peer: string, digests: readonly TokenDigest[]): void {
     for (const digest of digests) {
       const syncing = this.#syncing.get(digest.token)
       if (syncing === undefined) continue
-      const alike = [...syncing.sources, ...syncing.spares].find((source) => isEqual(source.digest, digest))
-      if (alike === undefined) syncing.spares.push({ digest, peers: [peer] })
-      else if (!alike.peers.includes(peer)) alike.peers.push(peer)
+      const equivalent = [...syncing.sources, ...syncing.fallbacks].find((source) => isEqual(source.digest, digest))
+      if (equivalent === undefined) syncing.fallbacks.push({ digest, peers: [peer] })
+      else if (!equivalent.peers.includes(peer)) equivalent.peers.push(peer)
     }
   }
 
@@ -185,30 +190,30 @@ export class TokenSync implements PullListener {
    * if a source and its equivalents did not reply within the request timeout, in which case the local entry may be
    * stale.
    */
-  fetchKey(place: KeyLocation, done: (isFetched: boolean) => void): void {
-    const { requestTimeoutMs: askTimeoutMs, replicaTimeoutMs } = this.#core.settings
-    const until = this.#core.now + Math.max(0, askTimeoutMs - replicaTimeoutMs)
-    this.#fetch({ place, done, until, attempt: 0 })
+  fetchKey(location: KeyLocation, done: (isFetched: boolean) => void): void {
+    const { requestTimeoutMs, replicaTimeoutMs } = this.#context.settings
+    const until = this.#context.now + Math.max(0, requestTimeoutMs - replicaTimeoutMs)
+    this.#fetch({ location, done, until, attempt: 0 })
   }
 
   dropped(): void {
     this.#syncing.clear()
-    this.#unsettled.clear()
+    this.#unsynced.clear()
     this.#fetched.clear()
     this.#pulls.clear()
   }
 
   /** Cancels the pulls of tokens that this node no longer owns, and replaces sources that have a new incarnation. */
   ringChanged(): void {
-    this.#distrust(this.#replaced())
+    this.#replaceSources(this.#peersWithNewIncarnation())
     for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
-    this.#pulls.forget((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
+    this.#pulls.cancelExcept((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
   }
 
   /** Returns the peers whose incarnation has changed. They may have restarted and lost entries. */
-  #replaced(): ReadonlySet<string> {
+  #peersWithNewIncarnation(): ReadonlySet<string> {
     const replaced = new Set<string>()
-    for (const { name, incarnation } of this.#core.view.values()) {
+    for (const { name, incarnation } of this.#context.view.values()) {
       const before = this.#incarnations.get(name)
       this.#incarnations.set(name, incarnation)
       if (before !== undefined && before !== incarnation) replaced.add(name)
@@ -220,10 +225,10 @@ export class TokenSync implements PullListener {
    * Replaces the given peers with sources that have the same digest. If there are none, all other peers are added as
    * sources.
    */
-  #distrust(replaced: ReadonlySet<string>): void {
+  #replaceSources(replaced: ReadonlySet<string>): void {
     if (replaced.size === 0) return
     for (const [token, syncing] of this.#syncing) {
-      const { sources, spares } = syncing
+      const { sources, fallbacks: spares } = syncing
       const first = sources[0]?.peers[0]
       for (const { peers } of [...sources, ...spares]) {
         const others = peers.filter((peer) => !replaced.has(peer))
@@ -236,18 +241,18 @@ export class TokenSync implements PullListener {
   }
 
   /** Adds all remaining peers as sources of a token after one of its sources was lost. */
-  #addFallbacks(token: number, syncing: Syncing): void {
-    syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.spares.splice(0))
+  #addFallbacks(token: number, syncing: SyncState): void {
+    syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.fallbacks.splice(0))
     // These peers may have missed deletes whose tombstones this node has dropped. The floor now has to keep their copies
     // out, although that also hides older entries that have not been pulled yet.
-    const { floors } = this.#core.store
+    const { floors } = this.#context.store
     floors.raiseCeiling(token, floors.dropped(token))
   }
 
   tick(): void {
-    const unanswered = this.#unanswered
-    this.#unanswered = []
-    for (const wanted of unanswered) this.#fetch(wanted)
+    const retries = this.#fetchRetries
+    this.#fetchRetries = []
+    for (const pending of retries) this.#fetch(pending)
     this.#pulls.tick()
   }
 
@@ -264,7 +269,7 @@ export class TokenSync implements PullListener {
     if (purpose !== 'sync' || syncing?.sources[0]?.peers[0] !== source) return
     syncing.sources[0].peers.shift()
     if (syncing.sources[0].peers.length === 0) {
-      this.#core.log('debug', 'lost a sync source, and no other peer has the same entries for the token', {
+      this.#context.log('debug', 'lost a sync source, and no other peer has the same entries for the token', {
         token,
         source,
       })
@@ -274,27 +279,27 @@ export class TokenSync implements PullListener {
 
   /** Requests the token from its next source, or marks it as synced if none remains. */
   #pull(token: number): void {
-    const syncing = this.#syncing.get(token) as Syncing
+    const syncing = this.#syncing.get(token) as SyncState
     for (let source = syncing.sources[0]; source !== undefined; source = syncing.sources[0]) {
-      while (source.peers[0] !== undefined && this.#core.isAway(source.peers[0])) source.peers.shift()
+      while (source.peers[0] !== undefined && this.#context.isAway(source.peers[0])) source.peers.shift()
       const [peer] = source.peers
       if (peer === undefined) this.#addFallbacks(token, syncing)
-      if (peer !== undefined && !this.#core.floors.matches(source.digest)) {
+      if (peer !== undefined && !this.#context.floors.matches(source.digest)) {
         const by = syncing.wasEmpty ? 'pages' : 'keys'
-        this.#pulls.want({ source: peer, digest: source.digest, purpose: 'sync', by })
+        this.#pulls.enqueue({ source: peer, digest: source.digest, purpose: 'sync', by })
         return
       }
-      if (peer !== undefined && source.digest.floor !== undefined) this.#core.floors.merge(source.digest.floor)
+      if (peer !== undefined && source.digest.floor !== undefined) this.#context.floors.merge(source.digest.floor)
       syncing.sources.shift()
     }
-    this.#settle(token)
-    if (this.#ownership.holds(token)) this.#core.store.floors.removeCeiling(token)
+    this.#endSync(token)
+    if (this.#ownership.holds(token)) this.#context.store.floors.removeCeiling(token)
   }
 
   /** Returns the sources to fetch a key from. If one of the token's sources is lost, that is all peers. */
-  #sourcesOf(token: number, syncing: Syncing): readonly SyncSource[] {
-    const { sources, spares } = syncing
-    const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#core.isAway(peer))
+  #sourcesOf(token: number, syncing: SyncState): readonly SyncSource[] {
+    const { sources, fallbacks: spares } = syncing
+    const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#context.isAway(peer))
     return sources.some(isLost) ? [...sources, ...spares, ...this.#unreportedPeers(token, syncing)] : sources
   }
 
@@ -302,9 +307,9 @@ export class TokenSync implements PullListener {
    * Returns the peers that have not reported a digest of the token, because the claim completed before they knew its
    * ring.
    */
-  #unreportedPeers(token: number, { sources, spares }: Syncing): SyncSource[] {
+  #unreportedPeers(token: number, { sources, fallbacks: spares }: SyncState): SyncSource[] {
     const named = new Set([...sources, ...spares].flatMap(({ peers }) => peers))
-    const others = this.#core.peers.filter((peer) => !named.has(peer) && !this.#core.isAway(peer))
+    const others = this.#context.peers.filter((peer) => !named.has(peer) && !this.#context.isAway(peer))
     return others.map((peer) => ({ digest: { token, ...unknown }, peers: [peer] }))
   }
 
@@ -313,25 +318,25 @@ export class TokenSync implements PullListener {
    * keys still kept the sources' copies out, so the floor has to take over, although that hides entries not yet pulled.
    */
   #abandon(token: number): void {
-    const { floors } = this.#core.store
+    const { floors } = this.#context.store
     const syncing = this.#syncing.get(token)
     if (syncing === undefined) return
     if (floors.dropped(token) > syncing.claimedAt) floors.fixCeiling(token)
-    this.#settle(token)
+    this.#endSync(token)
   }
 
-  #settle(token: number): void {
+  #endSync(token: number): void {
     this.#syncing.delete(token)
     this.#fetched.forget(token)
-    this.#unsettled.delete(token)
+    this.#unsynced.delete(token)
   }
 
-  #fetch(wanted: KeyWanted): void {
-    const { place, done, attempt } = wanted
+  #fetch(pending: PendingKeyFetch): void {
+    const { location: place, done, attempt } = pending
     const syncing = this.#syncing.get(place.token)
     const peers = (syncing === undefined ? [] : this.#sourcesOf(place.token, syncing)).flatMap(({ peers }) => {
-      const there = peers.filter((peer) => !this.#core.isAway(peer))
-      return there[attempt % there.length] ?? []
+      const available = peers.filter((peer) => !this.#context.isAway(peer))
+      return available[attempt % available.length] ?? []
     })
     let open = peers.length
     let isFetched = true
@@ -348,11 +353,11 @@ export class TokenSync implements PullListener {
           isFetched &&= answered && syncing?.sources.some(({ peers }) => peers.includes(peer)) === true
           if (--open > 0) return
           // The key must be fetched again if the token was claimed again and has new sources.
-          const isStill = this.#syncing.get(place.token) === syncing
-          if (isFetched && isStill) this.#fetched.add(place)
-          if (isFetched && (isStill || this.isSettled(place.token))) done(true)
-          else if (this.#core.now >= wanted.until) done(false)
-          else this.#unanswered.push({ ...wanted, attempt: attempt + 1 })
+          const isUnchanged = this.#syncing.get(place.token) === syncing
+          if (isFetched && isUnchanged) this.#fetched.add(place)
+          if (isFetched && (isUnchanged || this.isSynced(place.token))) done(true)
+          else if (this.#context.now >= pending.until) done(false)
+          else this.#fetchRetries.push({ ...pending, attempt: attempt + 1 })
         },
       })
     }
@@ -368,7 +373,7 @@ interface Fetch {
   readonly done: (answered: boolean) => void
 }
 
-interface Lane {
+interface FetchQueue {
   isInFlight: boolean
   waiting: Fetch[]
 }
@@ -378,58 +383,58 @@ interface Lane {
  * meantime are batched into the next one.
  */
 export class Fetches {
-  readonly #core: ReplicationContext
+  readonly #context: ReplicationContext
   readonly #applier: CopyApplier
-  readonly #accepts: Acceptance
-  readonly #lanes = new Map<string, Lane>()
+  readonly #accepts: RecordFilter
+  readonly #queues = new Map<string, FetchQueue>()
 
-  constructor(core: ReplicationContext, applier: CopyApplier, accepts: Acceptance) {
-    this.#core = core
+  constructor(context: ReplicationContext, applier: CopyApplier, accepts: RecordFilter) {
+    this.#context = context
     this.#applier = applier
     this.#accepts = accepts
   }
 
   fetch(source: string, { reference, done }: Fetch): void {
-    let lane = this.#lanes.get(source)
-    if (lane === undefined) {
-      lane = { isInFlight: false, waiting: [] }
-      this.#lanes.set(source, lane)
+    let queue = this.#queues.get(source)
+    if (queue === undefined) {
+      queue = { isInFlight: false, waiting: [] }
+      this.#queues.set(source, queue)
     }
-    lane.waiting.push({ reference, done })
-    this.#go(source, lane)
+    queue.waiting.push({ reference, done })
+    this.#sendNext(source, queue)
   }
 
-  #go(source: string, lane: Lane): void {
-    if (lane.isInFlight) return
-    if (lane.waiting.length === 0) {
-      this.#lanes.delete(source)
+  #sendNext(source: string, queue: FetchQueue): void {
+    if (queue.isInFlight) return
+    if (queue.waiting.length === 0) {
+      this.#queues.delete(source)
       return
     }
     let count = 0
-    for (let bytes = 0; count < lane.waiting.length && bytes < requestBytesMax; count++) {
-      bytes += keyReferenceBytes((lane.waiting[count] as Fetch).reference)
+    for (let bytes = 0; count < queue.waiting.length && bytes < requestBytesMax; count++) {
+      bytes += keyReferenceBytes((queue.waiting[count] as Fetch).reference)
     }
-    const asked = lane.waiting.splice(0, count)
-    lane.isInFlight = true
-    const request = { type: 'fetch', references: asked.map(({ reference }) => reference) } as const
-    this.#core.sendRequest(
+    const batch = queue.waiting.splice(0, count)
+    queue.isInFlight = true
+    const request = { type: 'fetch', references: batch.map(({ reference }) => reference) } as const
+    this.#context.sendRequest(
       source,
       request,
-      (outcome) => this.#settled(source, asked, outcome),
-      this.#core.settings.replicaTimeoutMs,
+      (result) => this.#onResult(source, batch, result),
+      this.#context.settings.replicaTimeoutMs,
     )
   }
 
-  #settled(source: string, asked: Fetch[], outcome: RpcResult): void {
-    const lane = this.#lanes.get(source) as Lane
-    lane.isInFlight = false
-    const reply = outcome.type === 'reply' && outcome.reply.type === 'copies' ? outcome.reply : undefined
-    if (reply !== undefined) this.#applier.take(reply.copies, this.#accepts)
+  #onResult(source: string, batch: Fetch[], result: RpcResult): void {
+    const queue = this.#queues.get(source) as FetchQueue
+    queue.isInFlight = false
+    const reply = result.type === 'reply' && result.reply.type === 'copies' ? result.reply : undefined
+    if (reply !== undefined) this.#applier.apply(reply.copies, this.#accepts)
     // If the reply was full, its cursor says how many of the keys it covers.
-    const looked = reply === undefined ? asked.length : Math.max(1, reply.cursor ?? asked.length)
-    lane.waiting.unshift(...asked.slice(looked))
-    this.#go(source, lane)
-    for (const { done } of asked.slice(0, looked)) done(reply !== undefined)
+    const processed = reply === undefined ? batch.length : Math.max(1, reply.cursor ?? batch.length)
+    queue.waiting.unshift(...batch.slice(processed))
+    this.#sendNext(source, queue)
+    for (const { done } of batch.slice(0, processed)) done(reply !== undefined)
   }
 }
 
@@ -449,8 +454,8 @@ export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>):
   for (const [peer, held] of digests) {
     for (const digest of held) {
       const sources = byToken.get(digest.token)
-      const alike = sources?.find((source) => isEqual(source.digest, digest))
-      if (alike !== undefined) alike.peers.push(peer)
+      const equivalent = sources?.find((source) => isEqual(source.digest, digest))
+      if (equivalent !== undefined) equivalent.peers.push(peer)
       else if (sources === undefined) byToken.set(digest.token, [{ digest, peers: [peer] }])
       else sources.push({ digest, peers: [peer] })
     }

@@ -37,10 +37,10 @@ export class Reservations implements CacheFilter {
   readonly #caches: readonly string[]
   #exempt: CacheState | undefined
 
-  /** `reserves` holds the reserved bytes by cache name. */
-  constructor(names: CacheNames, reserves: ReadonlyMap<string, number> = new Map()) {
+  /** `reservedByCache` maps each cache name to its reserved bytes. */
+  constructor(names: CacheNames, reservedByCache: ReadonlyMap<string, number> = new Map()) {
     this.#names = names
-    this.#caches = [...reserves].filter(([, bytes]) => bytes > 0).map(([name]) => name)
+    this.#caches = [...reservedByCache].filter(([, bytes]) => bytes > 0).map(([name]) => name)
   }
 
   /** Recomputes the totals of protected entries. The entries of `exempt` are not protected until the next call. */

@@ -6,7 +6,7 @@
  *                                               every window ──► switch to the best, if it is clearly better
  *
  * The sampling rate falls as the store fills, which bounds the cost: with a million entries, one operation in a
- * thousand is simulated. Sampling starts only at `wake`, because a store that is far from full evicts nothing under any
+ * thousand is simulated. Sampling starts only at `startSampling`, because a store that is far from full evicts nothing under any
  * setting. Keys written before that enter the simulations when they are read.
  */
 
@@ -34,7 +34,7 @@ export class Tuner {
   readonly #simulations = candidateSettings.map((settings) => new SimulatedCache(settings))
   #current = 0
   #rate = 1
-  /** A key is sampled if these bits of its hash are 0. Before `wake`, the mask covers all bits. */
+  /** A key is sampled if these bits of its hash are 0. Before `startSampling`, the mask covers all bits. */
   #mask = -1
   #reads = 0
   #window = 0
@@ -49,7 +49,7 @@ export class Tuner {
   }
 
   /** Starts sampling. The store calls it once it is full enough that it may soon have to evict. */
-  wake(): void {
+  startSampling(): void {
     this.#mask = this.#rate - 1
   }
 
@@ -69,14 +69,14 @@ export class Tuner {
 
   write(hash: number, bytes: number, bytesMax: number): void {
     for (const simulated of this.#simulations) simulated.write(hash, bytes, bytesMax / this.#rate)
-    while ((this.#simulations[0] as SimulatedCache).entries > sampledEntriesMax) this.#thin()
+    while ((this.#simulations[0] as SimulatedCache).entries > sampledEntriesMax) this.#halveSample()
   }
 
   remove(hash: number): void {
     for (const simulated of this.#simulations) simulated.remove(hash)
   }
 
-  #thin(): void {
+  #halveSample(): void {
     this.#rate *= 2
     this.#mask = this.#rate - 1
     for (const simulated of this.#simulations) simulated.keep((hash) => this.isSampled(hash))
@@ -106,7 +106,7 @@ interface Item {
   bytes: number
   frequency: number
   log: Queue
-  gone: boolean
+  isRemoved: boolean
 }
 
 /** A FIFO queue that does not shift its array on every removal. */
@@ -128,15 +128,15 @@ class Queue {
         this.#items = this.#items.slice(this.#taken)
         this.#taken = 0
       }
-      if (item.gone) continue
+      if (item.isRemoved) continue
       this.bytes -= item.bytes
       return item
     }
     return undefined
   }
 
-  keep(stays: (item: Item) => boolean): void {
-    this.#items = this.#items.slice(this.#taken).filter((item) => !item.gone && stays(item))
+  keep(shouldKeep: (item: Item) => boolean): void {
+    this.#items = this.#items.slice(this.#taken).filter((item) => !item.isRemoved && shouldKeep(item))
     this.#taken = 0
     this.bytes = this.#items.reduce((sum, item) => sum + item.bytes, 0)
   }
@@ -189,17 +189,17 @@ export class SimulatedCache {
       present.log.bytes += bytes - present.bytes
       present.bytes = bytes
     }
-    const wasFull = this.#makeRoom(present === undefined ? bytesMax - bytes : bytesMax)
+    const wasFull = this.#evictToFit(present === undefined ? bytesMax - bytes : bytesMax)
     if (present !== undefined) return
     const evicted = this.#ghosts.get(hash)
     this.#ghosts.delete(hash)
     const isRecent = evicted !== undefined && this.#evictions - evicted <= this.#items.size * ghostShare
-    const isWanted = isRecent && this.#maySkip && maySkipProbation(bytes, this.#meanBytes())
+    const skipsProbation = isRecent && this.#maySkip && maySkipProbation(bytes, this.#meanBytes())
     const hasRoom = this.#maySkip ? !wasFull : !this.#isFull
     const fills = hasRoom && this.#main.bytes < bytesMax * (1 - this.#probationShare)
-    const toMain = isWanted || this.#probationShare === 0 || fills
+    const toMain = skipsProbation || this.#probationShare === 0 || fills
     const queue = toMain ? this.#main : this.#probation
-    const item: Item = { hash, bytes, frequency: 0, log: queue, gone: false }
+    const item: Item = { hash, bytes, frequency: 0, log: queue, isRemoved: false }
     this.#items.set(hash, item)
     queue.push(item)
   }
@@ -207,7 +207,7 @@ export class SimulatedCache {
   remove(hash: number): void {
     const item = this.#items.get(hash)
     if (item === undefined) return
-    item.gone = true
+    item.isRemoved = true
     item.log.bytes -= item.bytes
     this.#items.delete(hash)
   }
@@ -224,7 +224,7 @@ export class SimulatedCache {
     return this.bytes / this.#items.size
   }
 
-  #makeRoom(room: number): boolean {
+  #evictToFit(room: number): boolean {
     let wasFull = false
     if (this.bytes < room * fullUntilShare) this.#isFull = false
     while (this.bytes > room && this.#items.size > 0) {

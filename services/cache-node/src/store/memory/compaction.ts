@@ -61,7 +61,7 @@ export class Compaction {
   }
 
   /** Must be called when a segment is freed, so that a compaction run that involves it is abandoned. */
-  leave(segment: number): void {
+  onSegmentFreed(segment: number): void {
     const run = this.#run
     if (run === undefined) return
     const target = run.isFilling ? this.#segments.previous[run.source] : 0

@@ -72,7 +72,7 @@ export class LogCursor {
    * Must be called when a segment is removed from the log. If the cursor is in that segment, it steps back to the
    * previous one, because compaction moves entries there.
    */
-  leave(segment: number): void {
+  onSegmentFreed(segment: number): void {
     if (segment === this.#segment) this.#enter(this.#segments.previous[segment] as number)
   }
 

@@ -226,7 +226,7 @@ export class Log {
 
   #freeSegment(segment: number): void {
     this.#segments.free(segment)
-    this.cursor.leave(segment)
+    this.cursor.onSegmentFreed(segment)
     this.#onFree(segment)
   }
 }

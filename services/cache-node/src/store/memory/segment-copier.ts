@@ -75,21 +75,21 @@ export class SegmentCopier {
     visit: (bytes: Uint8Array, at: number, done: number, count: number) => void,
   ): void {
     const segments = this.#segments
-    let place = address
-    let at = segments.byteIn(place) + skip
-    let room = segments.bytes - segments.offsetOf(place) - skip
+    let pieceAddress = address
+    let at = segments.byteIn(pieceAddress) + skip
+    let room = segments.bytes - segments.offsetOf(pieceAddress) - skip
     // The range may start in a later segment than the entry does.
     for (; room < 0; room += segments.bytes) {
-      place = this.#nextPiece(place)
-      at = segments.byteIn(place) - room
+      pieceAddress = this.#nextPiece(pieceAddress)
+      at = segments.byteIn(pieceAddress) - room
     }
     for (let done = 0; done < length; ) {
       const count = Math.min(room, length - done)
-      if (count > 0) visit(segments.bytesOf(place), at, done, count)
+      if (count > 0) visit(segments.bytesOf(pieceAddress), at, done, count)
       done += count
       if (done === length) break
-      place = this.#nextPiece(place)
-      at = segments.byteIn(place)
+      pieceAddress = this.#nextPiece(pieceAddress)
+      at = segments.byteIn(pieceAddress)
       room = segments.bytes
     }
   }
