@@ -106,8 +106,8 @@ test('JSON sizes are measured exactly', async (t) => {
 
 test('no message exceeds 16 KiB, regardless of the number of members and the characters in their names', async (t) => {
   const fit = anyMember.filter((member) => parsePeerMessage(gossipFrom(member)) !== undefined)
-  const roster = fc.tuple(fit, fc.array(fit, { minLength: 60, maxLength: 150 }))
-  const property = fc.property(roster, fc.nat({ max: 200 }), ([self, members], leads) => {
+  const fleets = fc.tuple(fit, fc.array(fit, { minLength: 60, maxLength: 150 }))
+  const property = fc.property(fleets, fc.nat({ max: 200 }), ([self, members], leads) => {
     const core = new MembershipCore({
       self,
       fleet: { name: 'ü'.repeat(60), copies: 2 },

@@ -23,8 +23,8 @@ function handshake(asks: Keyring, answers: Keyring, onTheWay: { there?: Changes;
   return { asking: outgoing?.finish(answer, knows), answering: accepted?.sessionKeys }
 }
 
-function talk({ signer: sealer }: SessionKeys, { verifier: unsealer }: SessionKeys): string {
-  return Buffer.concat(unsealer.verify(new Uint8Array(Buffer.concat(sealer.sign(Buffer.from('hello')))))).toString()
+function talk({ signer }: SessionKeys, { verifier }: SessionKeys): string {
+  return Buffer.concat(verifier.verify(new Uint8Array(Buffer.concat(signer.sign(Buffer.from('hello')))))).toString()
 }
 
 test('two nodes that share a secret can communicate, whatever other secrets they have', async (t) => {

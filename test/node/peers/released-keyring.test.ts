@@ -37,14 +37,11 @@ function signed(key: Buffer, sequence: number, bytes: Buffer): Buffer {
 }
 
 /** Returns true if each side can verify two consecutive writes from the other. */
-function understands(
-  { signer: sealer, verifier: unsealer }: SessionKeys,
-  { mine, theirs }: { mine: Buffer; theirs: Buffer },
-): boolean {
+function understands({ signer, verifier }: SessionKeys, { mine, theirs }: { mine: Buffer; theirs: Buffer }): boolean {
   return ['hello', 'again'].every((word, number) => {
     const bytes = Buffer.from(word)
-    const read = Buffer.concat(unsealer.verify(new Uint8Array(signed(theirs, number, bytes))))
-    return read.equals(bytes) && Buffer.concat(sealer.sign(bytes)).equals(signed(mine, number, bytes))
+    const read = Buffer.concat(verifier.verify(new Uint8Array(signed(theirs, number, bytes))))
+    return read.equals(bytes) && Buffer.concat(signer.sign(bytes)).equals(signed(mine, number, bytes))
   })
 }
 
