@@ -33,6 +33,6 @@ function ambiguityOf({ headers, rawHeaders, httpVersion, httpVersionMajor }: Inc
     const name = rawHeaders[at] as string
     if (name.length === 4 && name.toLowerCase() === 'host') hosts++
   }
-  if (hosts === 0 && httpVersion === '1.1') return 'the request has no Host header, which HTTP/1.1 requires'
+  if (hosts === 0 && httpVersion === '1.1') return 'the request has no Host header, which is required in HTTP/1.1'
   return hosts > 1 ? `the request has ${hosts} Host headers; only one is allowed` : undefined
 }
