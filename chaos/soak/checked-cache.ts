@@ -7,7 +7,14 @@ import type { Cache } from '@ringhold/sdk'
 import { keyPath } from '@ringhold/sdk/protocol'
 import { request } from 'undici'
 import type { Findings } from './findings.ts'
-import { describeOperation, Model, type Operation, type Result, type Violation, type WriteSettings } from './model.ts'
+import {
+  describeOperation,
+  Model,
+  type Result,
+  type SoakOperation,
+  type SoakViolation,
+  type WriteSettings,
+} from './model.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
 /** One client's handle on the cache. */
@@ -128,7 +135,7 @@ export class CheckedCache {
     if (this.#loading.has(flight)) return
     this.#loading.add(flight)
     await this.#call(`getOrSet by ${caller.name}`, async (operation) => {
-      let loaded: { operation: Operation; value: Buffer } | undefined
+      let loaded: { operation: SoakOperation; value: Buffer } | undefined
       const load = async (): Promise<Buffer> => {
         const loading = this.#model.beginLoad(`load by ${caller.name}`)
         loaded = { operation: loading, value: this.#valueOf(loading, write) }
@@ -242,7 +249,7 @@ export class CheckedCache {
   }
 
   /** Runs one operation, and reports it as a failed call if `run` rejects. */
-  async #call(name: string, run: (operation: Operation) => Promise<Result | undefined>): Promise<void> {
+  async #call(name: string, run: (operation: SoakOperation) => Promise<Result | undefined>): Promise<void> {
     const operation = this.#model.begin(name)
     let result: Result = 'failed'
     try {
@@ -255,7 +262,7 @@ export class CheckedCache {
     if (ms > this.#findings.slowestCall.ms) this.#findings.slowestCall = { name: `${name} in ${this.name}`, ms }
   }
 
-  #checkRead(read: Operation, key: string, value: unknown, lagMs: number): void {
+  #checkRead(read: SoakOperation, key: string, value: unknown, lagMs: number): void {
     if (value === undefined) {
       this.#findings.misses++
       this.#report(read, key, this.#model.checkMiss(read, key, lagMs))
@@ -267,7 +274,7 @@ export class CheckedCache {
   }
 
   /** A delete must not report that it removed more values than can have existed. */
-  #checkDeleted(operation: Operation, keys: readonly string[], removed: number): void {
+  #checkDeleted(operation: SoakOperation, keys: readonly string[], removed: number): void {
     if (removed === 0) return
     const gone = keys.filter((key) => !this.#model.mayExist(operation, key))
     const possible = keys.length - gone.length
@@ -276,7 +283,7 @@ export class CheckedCache {
     this.#report(operation, gone[0] ?? '', { kind: 'resurrected', message })
   }
 
-  #report(operation: Operation, key: string, violation: Violation | undefined): void {
+  #report(operation: SoakOperation, key: string, violation: SoakViolation | undefined): void {
     if (violation === undefined) return
     this.#findings.add(violation.kind, () => {
       const reply = `${describeOperation(operation)}, answered at ${(performance.now() / 1000).toFixed(4)} s`
@@ -284,7 +291,7 @@ export class CheckedCache {
     })
   }
 
-  #valueOf(operation: Operation, write: Write): Buffer {
+  #valueOf(operation: SoakOperation, write: Write): Buffer {
     return encodeValue(this.#pathOf(write.key), this.#model.write(operation, write.key, write), write.bytes)
   }
 

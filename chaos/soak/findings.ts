@@ -1,7 +1,7 @@
 /** Collects what a run has observed: counts of everything, and details of the first violations and failed calls. */
-import type { ViolationKind } from './model.ts'
+import type { SoakViolationKind } from './model.ts'
 
-export type FindingKind = ViolationKind | 'failed'
+export type FindingKind = SoakViolationKind | 'failed'
 
 /** Examples are limited per kind, so that a flood of one kind does not hide another. */
 const examplesPerKindMax = 4

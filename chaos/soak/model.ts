@@ -12,15 +12,15 @@
  * the number of keys and tags. The model does no I/O, and its clock is an argument.
  */
 
-export type ViolationKind = 'stale' | 'resurrected' | 'expired' | 'foreign' | 'corrupt' | 'lost' | 'miscounted'
+export type SoakViolationKind = 'stale' | 'resurrected' | 'expired' | 'foreign' | 'corrupt' | 'lost' | 'miscounted'
 
-export interface Violation {
-  readonly kind: ViolationKind
+export interface SoakViolation {
+  readonly kind: SoakViolationKind
   readonly message: string
 }
 
 /** One call, which may cover many keys. Times are infinite while it is in flight. */
-export interface Operation {
+export interface SoakOperation {
   readonly name: string
   readonly beganMs: number
   endedMs: number
@@ -40,7 +40,7 @@ export interface WriteSettings {
 
 /** A write or a removal in the history of a key, a tag or the whole cache. */
 export interface HistoryEvent extends WriteSettings {
-  readonly operation: Operation
+  readonly operation: SoakOperation
   /** Identifies the value among the writes of its key; undefined for a removal. */
   readonly id?: number
   isTaken?: boolean
@@ -74,7 +74,7 @@ export class Model {
   readonly #tags = new Map<string, HistoryEvent[]>()
   #clears: HistoryEvent[] = []
   /** In the order in which they began. */
-  readonly #inFlight = new Set<Operation>()
+  readonly #inFlight = new Set<SoakOperation>()
 
   constructor(options: ModelOptions) {
     this.#options = options
@@ -85,7 +85,7 @@ export class Model {
     return [...this.#keys.keys()]
   }
 
-  begin(name: string): Operation {
+  begin(name: string): SoakOperation {
     const operation = { name, beganMs: this.#options.now(), endedMs: Infinity, orderedMs: Infinity, isCertain: false }
     this.#inFlight.add(operation)
     return operation
@@ -95,14 +95,14 @@ export class Model {
    * Begins the load of a `getOrSet`. Its lease makes the fleet refuse the value after any write, delete or
    * invalidation that begins from now on, however late the value is stored.
    */
-  beginLoad(name: string): Operation {
+  beginLoad(name: string): SoakOperation {
     const operation = this.begin(name)
     operation.orderedMs = operation.beganMs
     return operation
   }
 
   /** Ends an operation. Check its replies first: afterwards the model may drop the events that explain them. */
-  end(operation: Operation, result: Result): void {
+  end(operation: SoakOperation, result: Result): void {
     operation.endedMs = this.#options.now() + (result === 'failed' ? lateEffectMs : 0)
     operation.orderedMs = Math.min(operation.orderedMs, operation.endedMs)
     operation.isCertain = result === 'applied'
@@ -110,7 +110,7 @@ export class Model {
   }
 
   /** Records a write, and returns the id that its value must carry. */
-  write(operation: Operation, key: string, { tags, ttlMs }: WriteSettings = {}): number {
+  write(operation: SoakOperation, key: string, { tags, ttlMs }: WriteSettings = {}): number {
     const history = this.#historyOf(key)
     const id = ++history.lastId
     history.events = this.#appended(history.events, { operation, id, tags, ttlMs })
@@ -118,7 +118,7 @@ export class Model {
   }
 
   /** Notes that a write was acknowledged with one copy. This excuses nothing, but it is shown in the history. */
-  noteSingleCopy(operation: Operation, key: string): void {
+  noteSingleCopy(operation: SoakOperation, key: string): void {
     const write = this.#eventsOf(key).findLast((event) => event.operation === operation)
     if (write !== undefined) write.isSingleCopy = true
   }
@@ -129,21 +129,21 @@ export class Model {
     history.events = history.events.filter((event) => event.id !== id)
   }
 
-  delete(operation: Operation, key: string): void {
+  delete(operation: SoakOperation, key: string): void {
     const history = this.#historyOf(key)
     history.events = this.#appended(history.events, { operation })
   }
 
-  invalidate(operation: Operation, tag: string): void {
+  invalidate(operation: SoakOperation, tag: string): void {
     this.#tags.set(tag, this.#appended(this.#tags.get(tag) ?? [], { operation }))
   }
 
-  clear(operation: Operation): void {
+  clear(operation: SoakOperation): void {
     this.#clears = this.#appended(this.#clears, { operation })
   }
 
   /** Checks that a read in flight may return the value with this id. `lagMs` is how old its answer may be. */
-  checkHit(read: Operation, key: string, id: number, lagMs = 0): Violation | undefined {
+  checkHit(read: SoakOperation, key: string, id: number, lagMs = 0): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
     if (write !== undefined) return this.#whyGone(key, write, read.beganMs - lagMs)
     if (!(id >= 1 && id <= (this.#keys.get(key)?.lastId ?? 0))) {
@@ -153,13 +153,13 @@ export class Model {
     return { kind, message: `value ${id} was superseded before the recorded history begins` }
   }
 
-  checkMiss(read: Operation, key: string, lagMs = 0): Violation | undefined {
+  checkMiss(read: SoakOperation, key: string, lagMs = 0): SoakViolation | undefined {
     if (this.#options.isEvictable || this.#mayBeRemoved(key, read.beganMs - lagMs)) return undefined
     return { kind: 'lost', message: 'the entry is missing, but it was not deleted, invalidated or expired' }
   }
 
   /** Checks the value that a `take` returned: of all callers only one may get it. */
-  checkTake(take: Operation, key: string, id: number): Violation | undefined {
+  checkTake(take: SoakOperation, key: string, id: number): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
     if (write?.isTaken) return { kind: 'resurrected', message: `value ${id} was taken twice` }
     if (write !== undefined) write.isTaken = true
@@ -170,7 +170,7 @@ export class Model {
    * Checks the results of all concurrent increments by one of the counter that the write `id` created. They must be
    * the next numbers in sequence, in any order: a repeated number is a lost increment, and a gap is a doubled one.
    */
-  checkIncrements(key: string, id: number, counts: readonly number[]): Violation | undefined {
+  checkIncrements(key: string, id: number, counts: readonly number[]): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
     if (write === undefined) return undefined
     const before = write.increments ?? 0
@@ -181,7 +181,7 @@ export class Model {
   }
 
   /** Returns whether the key may have had a value at some time during an operation in flight. */
-  mayExist(read: Operation, key: string): boolean {
+  mayExist(read: SoakOperation, key: string): boolean {
     const isVisible = (event: HistoryEvent): boolean =>
       event.id !== undefined && this.#whyGone(key, event, read.beganMs) === undefined
     return this.#eventsOf(key).findLast(isVisible) !== undefined
@@ -201,7 +201,7 @@ export class Model {
   }
 
   /** Returns why a value could no longer be read at `atMs`, or undefined if it could. */
-  #whyGone(key: string, write: HistoryEvent, atMs: number): Violation | undefined {
+  #whyGone(key: string, write: HistoryEvent, atMs: number): SoakViolation | undefined {
     const later = superseding(write, this.#eventsOf(key), atMs)
     let removal = later ?? superseding(write, this.#clears, atMs)
     for (const tag of write.tags ?? []) removal ??= superseding(write, this.#tags.get(tag) ?? [], atMs)
@@ -252,7 +252,7 @@ export class Model {
   }
 }
 
-export function describeOperation({ name, beganMs, endedMs, isCertain }: Operation): string {
+export function describeOperation({ name, beganMs, endedMs, isCertain }: SoakOperation): string {
   const seconds = (ms: number): string => (ms / 1000).toFixed(4)
   if (endedMs === Infinity) return `[${seconds(beganMs)} s, in flight] ${name}`
   return `[${seconds(beganMs)} s, ${seconds(endedMs)} s] ${name}${isCertain ? '' : ' (possibly applied)'}`

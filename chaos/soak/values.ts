@@ -2,7 +2,7 @@
  * Values that identify their own write, so that the model need not keep their bytes. A value is the line
  * `CACHE/KEY ID LENGTH`, followed by a slice of fixed noise whose position depends on that line.
  */
-import type { Violation } from './model.ts'
+import type { SoakViolation } from './model.ts'
 import { Random } from './random.ts'
 
 export const valueBytesMax = 8 * 2 ** 20
@@ -22,7 +22,7 @@ export function encodeValue(path: string, id: number, bytes: number): Buffer {
 }
 
 /** Returns the id of the write that made a value, after checking every byte and that it belongs to `path`. */
-export function decodeValue(path: string, value: unknown): number | Violation {
+export function decodeValue(path: string, value: unknown): number | SoakViolation {
   if (!(value instanceof Uint8Array)) return { kind: 'corrupt', message: `expected bytes, got ${typeof value}` }
   const bytes = Buffer.isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.length)
   const header = bytes.toString('latin1', 0, Math.min(bytes.indexOf(10) + 1, headerBytesMax))

@@ -8,8 +8,8 @@ import {
   lateEffectMs,
   Model,
   nearCacheLagMs,
-  type Operation,
   type Result,
+  type SoakOperation,
 } from '#chaos/soak/model.js'
 import { growthMiB } from '#chaos/soak/resources.js'
 import type { SoakOptions, SoakResult } from '#chaos/soak/run.js'
@@ -26,7 +26,7 @@ class History {
   }
 
   /** Runs an operation from its beginning to its acknowledgement. */
-  run<T>(record: (operation: Operation) => T, result: Result = 'applied'): T {
+  run<T>(record: (operation: SoakOperation) => T, result: Result = 'applied'): T {
     const operation = this.model.begin('call')
     const returned = record(operation)
     this.model.end(operation, result)
@@ -46,7 +46,7 @@ class History {
   }
 }
 
-const removals: Record<string, (model: Model, operation: Operation) => void> = {
+const removals: Record<string, (model: Model, operation: SoakOperation) => void> = {
   delete: (model, operation) => model.delete(operation, 'key'),
   invalidation: (model, operation) => model.invalidate(operation, 'b'),
   clear: (model, operation) => model.clear(operation),

@@ -1,7 +1,7 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { DeferredResult } from '../replication/commands/executed.ts'
-import type { CommandResult, Prefetcher } from '../replication/commands/executor.ts'
+import type { CommandPrefetcher, CommandResult } from '../replication/commands/executor.ts'
 import type { Watches } from '../replication/commands/watches.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
@@ -23,7 +23,7 @@ export interface SessionHandler {
     receivedAt: number,
   ) => CommandResult | DeferredResult | undefined
   /** Prefetches the store's memory for the keys of consecutive commands before they are executed. */
-  readonly ahead: Prefetcher
+  readonly ahead: CommandPrefetcher
   /** The clients' subscriptions to key invalidations. */
   readonly watches: Watches
   /**

@@ -36,7 +36,7 @@ export interface ExecutorOptions {
 }
 
 /** Prefetches the store's memory for a batch of commands that are about to be executed. */
-export interface Prefetcher {
+export interface CommandPrefetcher {
   /** The buffer into which a session parses the keys of its upcoming commands. */
   readonly keysAhead: KeysAhead
   /**
@@ -53,7 +53,7 @@ const noCaches: Caches = new Map()
  */
 const wallReadEveryMs = 1
 
-export class Executor implements Prefetcher {
+export class Executor implements CommandPrefetcher {
   readonly keysAhead = new KeysAhead()
   readonly #options: ExecutorOptions
   readonly #moment: { now: number; wallMs: number } & Moment = { now: 0, wallMs: 0 }
