@@ -82,7 +82,7 @@ testEachTransport(
     await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, failOpen: true })
     const changes: string[] = []
     cache.on('lateDelete', ({ key, state }) => changes.push(`${key} ${state}`))
-    const keys = ['one', 'some', 'more', 'nobody waits']
+    const keys = ['one', 'some', 'more', 'not awaited']
     await cache.setMany([...keys, 'conditional'].map((key) => [key, 'old']))
     node.onCommand = (exchange) => {
       exchange.answer(new RingholdError('RINGHOLD_NOT_READY'))
@@ -90,7 +90,7 @@ testEachTransport(
     }
     t.equal(await cache.delete('one'), false)
     t.equal(await cache.deleteMany(['some', 'more', 'one']), 0)
-    await cache.delete('nobody waits', { ack: 'none' })
+    await cache.delete('not awaited', { ack: 'none' })
     await cache.delete('conditional', { ifVersion: 1 })
     t.equal(cache.stats().lateDeletes, 4)
     node.onCommand = undefined

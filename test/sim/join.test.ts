@@ -41,7 +41,7 @@ test('a sixth node joins within 1 s through any single seed, even if its other s
   const times: number[] = []
   underSeeds(t, 10, (seed, say) => {
     const fleet = runningFleet(five, { seed })
-    fleet.start('node-6', { seeds: [urlOf('nobody'), urlOf('node-6'), urlOf(five[seed % 5] ?? 'node-1')] })
+    fleet.start('node-6', { seeds: [urlOf('absent'), urlOf('node-6'), urlOf(five[seed % 5] ?? 'node-1')] })
     const ms = fleet.msUntil(() => fleet.agreed([...five, 'node-6']), 10_000) ?? 10_000
     times.push(ms)
     if (ms > 1_000) t.fail(say(`alive for all after ${ms} ms`), { views: describe(fleet.up) })

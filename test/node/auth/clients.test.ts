@@ -69,7 +69,7 @@ test('each command is authorized separately, over both transports', async (t) =>
     }
     const wrong = { nodes: node.clientUrl, transport, timeoutMs: 20_000, connectTimeoutMs: 20_000 }
     await t.rejects(Ringhold.connect(wrong), { code: 'RINGHOLD_UNAUTHORIZED' })
-    await t.rejects(Ringhold.connect({ ...wrong, token: 'token-nobody' }), { code: 'RINGHOLD_UNAUTHORIZED' })
+    await t.rejects(Ringhold.connect({ ...wrong, token: 'token-unknown' }), { code: 'RINGHOLD_UNAUTHORIZED' })
   }
 })
 

@@ -107,7 +107,7 @@ test('every route rejects a missing, wrong or insufficient access token without 
       })
       return status === 401 && headers['www-authenticate'] !== 'Bearer' ? 'a 401 without a challenge' : status
     }
-    for (const wrong of [undefined, 'Bearer token-nobody', 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
+    for (const wrong of [undefined, 'Bearer token-unknown', 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
       t.equal(await ask(wrong), 401, `${name} with ${wrong}`)
     // Skip the event stream, whose reply never ends. It uses the same authorizer as the other routes.
     if (url === '/v1/events') continue

@@ -23,7 +23,7 @@ test('each line grants its permissions, and a per-cache scope overrides the gene
     [list.passOf('token-of-reports'), 'default', 'none'],
     [list.anonymous, 'default', 'read'],
     [list.anonymous, 'stock', 'none'],
-    [list.passOf('token-of-nobody'), 'default', 'none'],
+    [list.passOf('token-of-unknown'), 'default', 'none'],
     [unrestricted, 'default', 'admin'],
   ]
   for (const [principal, cache, scope] of rows) {

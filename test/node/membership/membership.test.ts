@@ -169,7 +169,7 @@ test('hints trigger at most one probe or push/pull per second', async (t) => {
   const hint = (now: number): number => only(membership.disconnected(a.urls.peer, now), 'exchange').length
   t.equal(hint(100), 1)
   t.equal(hint(110), 0)
-  t.equal(only(membership.disconnected('http://nobody:1', 120), 'exchange').length, 0)
+  t.equal(only(membership.disconnected('http://unknown:1', 120), 'exchange').length, 0)
   t.equal(only(membership.suspectRing(a.urls.peer, 130), 'exchange').length, 1)
   t.equal(only(membership.suspectRing(a.urls.peer, 140), 'exchange').length, 0)
 })

@@ -9,5 +9,5 @@ test('with failOpen, no request is rate-limited while the fleet is unreachable',
   const store = expressRateLimitStore(client.cache('limits', { failOpen: true }))
   store.init({ windowMs: 60_000 })
   await fleet.node('node-1').crash()
-  for (let hit = 0; hit < 3; hit++) t.match(await store.increment('somebody'), { totalHits: 1, resetTime: Date })
+  for (let hit = 0; hit < 3; hit++) t.match(await store.increment('client-1'), { totalHits: 1, resetTime: Date })
 })

@@ -1,11 +1,13 @@
-/** Plans that once failed, by what they showed. They are run for ever. */
+/**
+ * Regression plans for the simulator. Each plan once exposed a bug and is named after the scenario that triggered it.
+ */
 import type { Plan } from './plan.ts'
 
 /** Each store has room for about four tombstones, so both sides of the partition drop nearly all of them. */
 export const overflowingPartition = 'the budgets for deletion records overflow during a partition'
 
 export const keptPlans: Readonly<Record<string, Plan>> = {
-  'a new coordinator gets a floor instead of tombstones, and then pulls from a source that missed the delete': {
+  'a new coordinator receives a version floor instead of tombstones, then pulls from a source that missed the delete': {
     seed: 20005344,
     nodes: 2,
     seedsKnown: 2,
@@ -82,7 +84,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 5708, node: 1, ms: 208 },
     ],
   },
-  'five nodes start at once, and two of them see all others joining': {
+  'five nodes start at once, and two of them see all the others as still joining': {
     seed: 5,
     nodes: 5,
     seedsKnown: 5,
@@ -141,7 +143,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a process is replaced within the time that a replica remembers it as out of reach': {
+  'a node restarts while it is still recorded as an unreachable replica': {
     seed: 15,
     nodes: 3,
     seedsKnown: 3,
@@ -182,7 +184,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'an older version waits at a source while the newer one is evicted': {
+  'a sync source still holds an older version when the newer version is evicted': {
     seed: 150,
     nodes: 2,
     seedsKnown: 2,
@@ -230,7 +232,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a peer that answered a claim is replaced by an empty process before the claim is settled': {
+  'a peer answers a claim and restarts empty before the claim completes': {
     seed: 617,
     nodes: 5,
     copies: 3,
@@ -271,7 +273,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a command that found an owner gone goes on under another ring': {
+  'a command finds an owner down and continues after the ring has changed': {
     seed: 733,
     nodes: 3,
     copies: 2,
@@ -306,7 +308,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a difference comes about after the list that was to find it': {
+  'copies diverge just after the key listing that should have detected the difference': {
     seed: 740,
     nodes: 3,
     copies: 2,
@@ -351,7 +353,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'of two writes in flight the newer is applied and evicted before the older': {
+  'the newer of two concurrent writes is applied and evicted before the older one is applied': {
     seed: 1112,
     nodes: 3,
     seedsKnown: 3,
@@ -396,7 +398,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'versions are issued again that nobody knows of any more': {
+  'version numbers are reused after all nodes have forgotten them': {
     seed: 253,
     nodes: 5,
     seedsKnown: 1,
@@ -448,7 +450,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'an evicted entry stays with a stray and with the coordinator that got it from there': {
+  'an evicted entry survives as a stray and on the coordinator that pulled it from the stray': {
     seed: 1326,
     nodes: 5,
     seedsKnown: 5,
@@ -493,7 +495,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'what had expired on one side of a split was written on the other': {
+  'a key expires on one side of a partition and is written on the other': {
     seed: 2038,
     nodes: 6,
     seedsKnown: 1,
@@ -541,7 +543,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'both sides of a split count through the same versions': {
+  'both sides of a partition issue the same version numbers': {
     seed: 141,
     nodes: 7,
     seedsKnown: 1,
@@ -597,7 +599,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a write that waits for nobody is evicted before an older one that waits': {
+  'a write that waits for no replica is evicted before an older write that still waits for replicas': {
     seed: 2570,
     nodes: 3,
     seedsKnown: 3,
@@ -649,7 +651,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a replica is not reached by what it is to evict': {
+  'an eviction notice does not reach a replica': {
     seed: 2575,
     nodes: 3,
     seedsKnown: 3,
@@ -697,7 +699,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'a replica knows of a difference, and its coordinator does not': {
+  'a replica knows that the copies differ, but its coordinator does not': {
     seed: 22285,
     nodes: 3,
     seedsKnown: 1,
@@ -719,7 +721,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'cut-client', at: 10439, ms: 356, client: 3, node: 2 },
     ],
   },
-  'an older version waits with a stray until the newer one has expired': {
+  'an older version survives as a stray until the newer version has expired': {
     seed: 20547,
     nodes: 3,
     seedsKnown: 5,
@@ -735,7 +737,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     chaosMs: 8894,
     faults: [{ type: 'crash', at: 3765, node: 1, ms: 2418 }],
   },
-  'one side of a split deleted what the other had overwritten and let expire': {
+  'one side of a partition deletes a key that was overwritten and has expired on the other side': {
     seed: 22359,
     nodes: 3,
     seedsKnown: 1,
@@ -754,7 +756,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'split', at: 3000, side: [2], ways: 'both', ms: 13000 },
     ],
   },
-  'a batch from a leaving node comes in after its token has another coordinator': {
+  'a batch from a leaving node arrives after its token has moved to another coordinator': {
     seed: 24582,
     nodes: 4,
     seedsKnown: 4,
@@ -774,7 +776,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 3779, node: 4, ms: 286 },
     ],
   },
-  'of several writes in flight an overtaken one is the last that is applied': {
+  'concurrent writes are reordered, so an older one is applied last': {
     seed: 20924,
     nodes: 1,
     seedsKnown: 1,
@@ -794,7 +796,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'join', at: 4791, nodes: [2, 3, 4] },
     ],
   },
-  'the ring changes and changes back while the owners of strays are asked': {
+  'the ring changes and changes back while strays are being compared with their owners': {
     seed: 20095,
     nodes: 5,
     seedsKnown: 5,
@@ -815,7 +817,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'freeze', at: 5076, node: 4, ms: 4734 },
     ],
   },
-  'a node becomes an owner between the crash of a coordinator and the verdict': {
+  'a node becomes an owner after a coordinator crashes and before that coordinator is declared dead': {
     seed: 23182,
     nodes: 3,
     seedsKnown: 3,
@@ -835,7 +837,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 6290, node: 1, ms: 10714 },
     ],
   },
-  'a refusal by the process before arrives after the claim of its successor': {
+  'a refusal from the previous process of a node arrives after the claim of its new process': {
     seed: 25508,
     nodes: 6,
     seedsKnown: 6,
@@ -851,7 +853,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     chaosMs: 4797,
     faults: [{ type: 'crash', at: 3797, node: 5, ms: 119 }],
   },
-  'who claims the tokens of a leaving node crashes before that one has released them': {
+  'a node claims the tokens of a leaving node and crashes before they are released': {
     seed: 900008,
     nodes: 3,
     seedsKnown: 3,
@@ -870,7 +872,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 2032, node: 2, ms: 3000 },
     ],
   },
-  'the same while a split keeps the claim from the leaving node': {
+  'a node claims the tokens of a leaving node and crashes while a partition blocks its claim': {
     seed: 500001,
     nodes: 3,
     seedsKnown: 1,
@@ -892,7 +894,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 6260, node: 2, ms: 391 },
     ],
   },
-  'an older entry is with a stray still when its owners have deleted the key': {
+  'an older entry survives as a stray after the owners have deleted the key': {
     seed: 500131,
     nodes: 2,
     seedsKnown: 2,
@@ -915,7 +917,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'squeeze', at: 6733, ms: 2311.750889173709 },
     ],
   },
-  'the only holder of a token crashes while it is pulled, and its replicas have all of it': {
+  'the only holder of a token crashes while the token is being pulled, and its replicas have all entries': {
     seed: 44722,
     nodes: 4,
     seedsKnown: 4,
@@ -934,7 +936,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 1828, node: 3, ms: 6067 },
     ],
   },
-  'all nodes leave, and a write that waited is answered by a fleet that knows of nothing': {
+  'all nodes leave, and a waiting write is answered by a new, empty fleet': {
     seed: 46716,
     nodes: 3,
     seedsKnown: 3,
@@ -954,7 +956,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 7612, node: 2, ms: 4480 },
     ],
   },
-  'a key that one side of a split had evicted was deleted on the other': {
+  'a key is evicted on one side of a partition and deleted on the other': {
     seed: 44390,
     nodes: 3,
     seedsKnown: 1,
@@ -979,7 +981,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'cut-client', at: 8352, ms: 2060, client: 2, node: 1 },
     ],
   },
-  'a node that was unplugged starts anew, alone, and counts through versions that went with it': {
+  'a disconnected node restarts alone and reuses version numbers that were lost with its previous process': {
     seed: 48070,
     nodes: 5,
     seedsKnown: 1,
@@ -999,7 +1001,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'unplug', at: 6762, node: 3, ms: 229 },
     ],
   },
-  'a source is replaced by an empty process while a key is asked for that a command waits for': {
+  'a sync source restarts empty while a key is being fetched from it for a waiting command': {
     seed: 48488,
     nodes: 5,
     seedsKnown: 5,
@@ -1019,7 +1021,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'unplug', at: 4341, node: 1, ms: 705 },
     ],
   },
-  'an owner drops what it pulled when another comes back, and is an owner again when that one crashes': {
+  'an owner drops its pulled entries when another node returns, and is an owner again when that node crashes': {
     seed: 48900,
     nodes: 3,
     seedsKnown: 3,
@@ -1039,29 +1041,30 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 5562, node: 1, ms: 9376 },
     ],
   },
-  'what one side of a split wrote meets owners that evicted an older version of it, and later ones of other keys': {
-    seed: 48444,
-    nodes: 5,
-    seedsKnown: 1,
-    copies: 2,
-    keys: 120,
-    clients: 3,
-    gapMs: 6,
-    latencyMs: [2, 20],
-    ordered: true,
-    duplicates: 0,
-    expiring: 0.1,
-    tombstoneGraceMs: 60000,
-    chaosMs: 16000,
-    faults: [
-      { type: 'leave', at: 700, node: 1, ms: 60000 },
-      { type: 'squeeze', at: 1572, ms: 2785.277095506899 },
-      { type: 'split', at: 3000, side: [2, 4], ways: 'both', ms: 13000 },
-      { type: 'squeeze', at: 8324, ms: 2749.305264558643 },
-      { type: 'leave', at: 9630, node: 4, ms: 2609 },
-    ],
-  },
-  'a late copy brings back to a replica what its coordinator had it evict': {
+  'after a partition, a write reaches owners that evicted an older version of its key and newer versions of other keys':
+    {
+      seed: 48444,
+      nodes: 5,
+      seedsKnown: 1,
+      copies: 2,
+      keys: 120,
+      clients: 3,
+      gapMs: 6,
+      latencyMs: [2, 20],
+      ordered: true,
+      duplicates: 0,
+      expiring: 0.1,
+      tombstoneGraceMs: 60000,
+      chaosMs: 16000,
+      faults: [
+        { type: 'leave', at: 700, node: 1, ms: 60000 },
+        { type: 'squeeze', at: 1572, ms: 2785.277095506899 },
+        { type: 'split', at: 3000, side: [2, 4], ways: 'both', ms: 13000 },
+        { type: 'squeeze', at: 8324, ms: 2749.305264558643 },
+        { type: 'leave', at: 9630, node: 4, ms: 2609 },
+      ],
+    },
+  'a delayed record restores an entry on a replica after its coordinator told it to evict the entry': {
     seed: 50393,
     nodes: 4,
     seedsKnown: 4,
@@ -1083,7 +1086,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'squeeze', at: 12907, ms: 1327.8524060733616 },
     ],
   },
-  'the last node of a fleet has said farewell, and the next one asks it before it ends': {
+  'the last node of a fleet has announced that it is leaving, and a new node contacts it before it exits': {
     seed: 51758,
     nodes: 2,
     seedsKnown: 2,
@@ -1102,7 +1105,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 7405, node: 2, ms: 1940 },
     ],
   },
-  'the same in a fleet that was full: what it evicted is remembered by nobody': {
+  'a new node contacts the last, leaving node of a full fleet, and all records of evictions are lost': {
     seed: 50325,
     nodes: 2,
     seedsKnown: 2,
@@ -1122,7 +1125,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 3342, node: 2, ms: 8431 },
     ],
   },
-  'two nodes come up when a split has just healed, and hear of each side that the other is gone': {
+  'two nodes start just after a partition heals, and each side reports the other as dead': {
     seed: 55897,
     nodes: 6,
     seedsKnown: 1,
@@ -1143,7 +1146,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 3039, node: 3, ms: 554 },
     ],
   },
-  'what a node that leaves holds of a write on its way is told to be out of date by that very write': {
+  'a leaving node holds the record of an in-flight write, and that same write marks the record as outdated': {
     seed: 1000347,
     nodes: 2,
     seedsKnown: 2,
@@ -1164,7 +1167,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 4230, node: 1, ms: 171 },
     ],
   },
-  'what a delete with one copy replaced is let go by a node that leaves, and the one copy crashes': {
+  'a leaving node drops the entry that a delete replaced, and the only node that has the tombstone crashes': {
     seed: 57405,
     nodes: 4,
     seedsKnown: 1,
@@ -1185,28 +1188,27 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 6014, node: 3, ms: 5898 },
     ],
   },
-  'a value was overwritten and evicted, a node that leaves still has it, and who takes its token over pulls it from there':
-    {
-      seed: 500144,
-      nodes: 2,
-      seedsKnown: 2,
-      copies: 2,
-      keys: 120,
-      clients: 1,
-      gapMs: 10,
-      latencyMs: [0.5, 3],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0,
-      tombstoneGraceMs: 60000,
-      chaosMs: 10429,
-      faults: [
-        { type: 'squeeze', at: 8705, ms: 878.5353392595425 },
-        { type: 'leave', at: 8830, node: 2, ms: 2921 },
-        { type: 'join', at: 9429, nodes: [3, 4] },
-      ],
-    },
-  'the first owner is back while the second is found gone, and the third stands in for it': {
+  'a leaving node still has a value that was overwritten and evicted, and the next coordinator pulls it': {
+    seed: 500144,
+    nodes: 2,
+    seedsKnown: 2,
+    copies: 2,
+    keys: 120,
+    clients: 1,
+    gapMs: 10,
+    latencyMs: [0.5, 3],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    chaosMs: 10429,
+    faults: [
+      { type: 'squeeze', at: 8705, ms: 878.5353392595425 },
+      { type: 'leave', at: 8830, node: 2, ms: 2921 },
+      { type: 'join', at: 9429, nodes: [3, 4] },
+    ],
+  },
+  'the first owner returns while the second is found to be down, and the token fails over to the third': {
     seed: 53813,
     nodes: 4,
     seedsKnown: 4,
@@ -1226,7 +1228,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 3616, node: 2, ms: 242 },
     ],
   },
-  'a fleet comes back, the first node alone, and of the other two one hears of the other first': {
+  'a fleet restarts with the first node alone, and one of the other two nodes discovers the other one first': {
     seed: 246,
     nodes: 3,
     seedsKnown: 3,
@@ -1246,7 +1248,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 5442, node: 1, ms: 2434 },
     ],
   },
-  'a replica has an older value of the other side of a split than the one that expired at its coordinator': {
+  'a value expires on its coordinator while a replica has an older value from the other side of a partition': {
     seed: 62897,
     nodes: 3,
     seedsKnown: 1,
@@ -1266,7 +1268,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'squeeze', at: 5702, ms: 812.6436483580619 },
     ],
   },
-  'a fleet comes back while its last node leaves, which answers each of the others': {
+  'a fleet restarts while its last old node is leaving and still answers each of the new nodes': {
     seed: 72906,
     nodes: 4,
     seedsKnown: 4,
@@ -1287,7 +1289,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'leave', at: 7054, node: 1, ms: 9305 },
     ],
   },
-  'nodes leave and come back while those that they gave their tokens to are cut off': {
+  'nodes leave and return while the nodes that took over their tokens are partitioned away': {
     seed: 1073870,
     nodes: 3,
     seedsKnown: 3,
@@ -1311,7 +1313,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'unplug', at: 4890, node: 1, ms: 2311 },
     ],
   },
-  'a holder dies while its token syncs, and a replica that knew another ring has not said what it holds': {
+  'a holder dies while its token syncs, and a replica with a different ring has not reported what it holds': {
     seed: 76947,
     nodes: 3,
     seedsKnown: 3,
@@ -1330,7 +1332,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 3070, node: 1, ms: 381 },
     ],
   },
-  'a holder comes back empty while its token syncs, and a replica has not said what it holds': {
+  'a holder restarts empty while its token syncs, and a replica has not reported what it holds': {
     seed: 1076480,
     nodes: 3,
     seedsKnown: 3,
@@ -1351,7 +1353,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'unplug', at: 5131, node: 3, ms: 46 },
     ],
   },
-  'a key that was fetched for a command comes when its token is settled, and it was written and evicted since': {
+  'a key fetched for a command arrives after its token has synced and the key has been written and evicted': {
     seed: 1085860,
     nodes: 7,
     seedsKnown: 7,
@@ -1375,7 +1377,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'join', at: 11174, nodes: [8, 9] },
     ],
   },
-  'what a zombie asked is replied to after a second freeze, too short to count': {
+  'a node that was declared dead while paused receives a reply after a second pause that is too short to detect': {
     seed: 100996,
     nodes: 2,
     seedsKnown: 2,
@@ -1395,7 +1397,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'freeze', at: 12881, node: 1, ms: 1633 },
     ],
   },
-  'a write with a short life that waited in a frozen node is stored when it has expired, and evicted': {
+  'a write with a short TTL waits in a paused node, is stored after it has expired, and is then evicted': {
     seed: 103556,
     nodes: 2,
     seedsKnown: 2,
@@ -1415,7 +1417,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'freeze', at: 4705, node: 2, ms: 5084 },
     ],
   },
-  'a node that crashed is given up just when the process that takes its place has become a member': {
+  'a crashed node is declared dead just as the process that replaces it has joined': {
     seed: 110543,
     nodes: 3,
     seedsKnown: 3,
@@ -1434,7 +1436,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 2905, node: 1, ms: 1063 },
     ],
   },
-  'a coordinator executes what it gets, and nobody hears its answers': {
+  'a coordinator executes the commands that it receives, but all its replies are lost': {
     seed: 1,
     nodes: 4,
     seedsKnown: 4,
@@ -1451,7 +1453,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     chaosMs: 9000,
     faults: [{ type: 'split', at: 1500, side: [1], ways: 'one', ms: 6500 }],
   },
-  'a replica takes over from a coordinator that evicted a key, of which a former owner has an old value': {
+  'a replica takes over from a coordinator that evicted a key, while a former owner has an old value of the key': {
     seed: 8000004,
     nodes: 7,
     seedsKnown: 7,
@@ -1472,7 +1474,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
       { type: 'crash', at: 4003, node: 4, ms: 1482 },
     ],
   },
-  'an increment comes again after a node has joined whose clock is far ahead': {
+  'an increment is retried after a node whose clock is far ahead has joined': {
     seed: 8000223,
     nodes: 1,
     seedsKnown: 1,
@@ -1561,7 +1563,7 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     chaosMs: 16000,
     faults: [{ type: 'split', at: 2000, ms: 12000, side: [3], ways: 'both' }],
   },
-  'a coordinator crashes while only a replica that is being filled knows of a delete': {
+  'a coordinator crashes while only a replica that is still syncing knows about a delete': {
     seed: 20002146,
     nodes: 3,
     seedsKnown: 1,

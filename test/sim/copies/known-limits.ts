@@ -1,4 +1,7 @@
-/** Plans that break a rule today, by the reason. Each stands in docs/guarantees.md, "What falls short"; mended, it becomes a kept plan. */
+/**
+ * Simulator plans that still violate a guarantee, each named after the cause. docs/guarantees.md describes these
+ * limits. Once a limit is fixed, its plan moves to kept-plans.ts.
+ */
 import type { Plan } from './plan.ts'
 
 export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; readonly plan: Plan }>> = {
@@ -43,29 +46,30 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         ],
       },
     },
-  'a replica misses an increment, gets the next one, which includes it, and takes over before the first is answered': {
-    breach: /count-\d is \d+ after \d+ increments/,
-    plan: {
-      seed: 8000420,
-      nodes: 2,
-      seedsKnown: 4,
-      copies: 2,
-      keys: 20,
-      clients: 1,
-      gapMs: 10,
-      latencyMs: [0.5, 3],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0,
-      tombstoneGraceMs: 180000,
-      chaosMs: 7624,
-      faults: [
-        { type: 'split', at: 6092, ms: 178, side: [1, 3], ways: 'both' },
-        { type: 'crash', at: 6624, node: 1, ms: 7422 },
-      ],
+  'a replica misses an increment, receives the next one, which includes it, and takes over before the first is answered':
+    {
+      breach: /count-\d is \d+ after \d+ increments/,
+      plan: {
+        seed: 8000420,
+        nodes: 2,
+        seedsKnown: 4,
+        copies: 2,
+        keys: 20,
+        clients: 1,
+        gapMs: 10,
+        latencyMs: [0.5, 3],
+        ordered: true,
+        duplicates: 0,
+        expiring: 0,
+        tombstoneGraceMs: 180000,
+        chaosMs: 7624,
+        faults: [
+          { type: 'split', at: 6092, ms: 178, side: [1, 3], ways: 'both' },
+          { type: 'crash', at: 6624, node: 1, ms: 7422 },
+        ],
+      },
     },
-  },
-  'a node that leaves with the only copy of a number is given up for its broken connections, and the number begins anew':
+  'a leaving node with the only copy of a counter is declared dead because its connections broke, so the counter resets':
     {
       breach: /count-\d is \d+, \d+ were acknowledged/,
       plan: {
@@ -90,7 +94,7 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         ],
       },
     },
-  'all nodes end and start anew while a client sends a write again: nobody is left who knows it': {
+  'all nodes restart while a client retries a write, so no node is left that can deduplicate it': {
     breach: /was written at \d+ and \d+ by one command/,
     plan: {
       seed: 8001456,
@@ -112,29 +116,30 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
       ],
     },
   },
-  'a flapping link loses the copies of two increments and brings the next, and the coordinator of two nodes crashes': {
-    breach: /count-\d is \d+ after \d+ increments/,
-    plan: {
-      seed: 9001582,
-      nodes: 2,
-      seedsKnown: 5,
-      copies: 3,
-      keys: 20,
-      clients: 1,
-      gapMs: 10,
-      latencyMs: [0.5, 3],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0,
-      tombstoneGraceMs: 60000,
-      chaosMs: 3151,
-      faults: [
-        { type: 'flap', at: 1148, node: 1, times: 4, periodMs: 101 },
-        { type: 'crash', at: 2151, node: 2, ms: 71 },
-      ],
+  'a flapping link loses the records of two increments but delivers the next, and the coordinator in a two-node fleet crashes':
+    {
+      breach: /count-\d is \d+ after \d+ increments/,
+      plan: {
+        seed: 9001582,
+        nodes: 2,
+        seedsKnown: 5,
+        copies: 3,
+        keys: 20,
+        clients: 1,
+        gapMs: 10,
+        latencyMs: [0.5, 3],
+        ordered: true,
+        duplicates: 0,
+        expiring: 0,
+        tombstoneGraceMs: 60000,
+        chaosMs: 3151,
+        faults: [
+          { type: 'flap', at: 1148, node: 1, times: 4, periodMs: 101 },
+          { type: 'crash', at: 2151, node: 2, ms: 71 },
+        ],
+      },
     },
-  },
-  'a flapping link loses the copies of two increments and brings the next, and a replica that joined takes over': {
+  'a flapping link loses the records of two increments but delivers the next, and a newly joined replica takes over': {
     breach: /count-\d is \d+ after \d+ increments/,
     plan: {
       seed: 9001936,

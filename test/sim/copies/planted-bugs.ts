@@ -203,7 +203,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a write that was passed on is new to whoever executes it again',
-    seed: 'a coordinator executes what it gets, and nobody hears its answers',
+    seed: 'a coordinator executes the commands that it receives, but all its replies are lost',
     file: '/replication/commands/routing.js',
     find: 'pending.command.reserved ||= pending.reserved;',
     replace: '',
