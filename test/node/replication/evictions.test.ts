@@ -178,7 +178,7 @@ test('a leaving node drops only the entries that their new coordinator has since
   peers.put('c', same, { version: 9 })
   peers.put('c', newer, { version: 12 })
   t.capture(store, 'takeEvicted', () => ({
-    evicted: [{ place: peers.place(evicted), version: 9, role: 'coordinator' }],
+    evicted: [{ location: peers.place(evicted), version: 9, role: 'coordinator' }],
     unlisted: 0,
   }))
   for (const key of [written, newer, same]) parts.evictions.notifyOverwrite(peers.place(key), 9)

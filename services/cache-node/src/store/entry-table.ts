@@ -68,9 +68,9 @@ export class EntryTable {
   readonly #copier: SegmentCopier
   readonly #hash: KeyHash
 
-  constructor({ bytesMax, secret, now, reservedByCache: reserves, segmentBytes }: EntryTableOptions) {
-    this.names = new CacheNames(reserves)
-    this.reservations = new Reservations(this.names, reserves)
+  constructor({ bytesMax, secret, now, reservedByCache, segmentBytes }: EntryTableOptions) {
+    this.names = new CacheNames(reservedByCache)
+    this.reservations = new Reservations(this.names, reservedByCache)
     this.segments = new Segments(bytesMax, segmentBytes)
     this.fields = new EntryFields(this.segments, this.droppedTokens)
     this.#copier = new SegmentCopier(this.segments)

@@ -51,7 +51,7 @@ export class DigestBuckets {
   }
 
   /** Returns the buckets that have enough changed tokens and contain only tokens that may be compared by a sum. */
-  static of(ring: Ring, pair: ReplicaPair, { changed, isEligible: isWorthIt }: BucketSelection): DigestBuckets {
+  static of(ring: Ring, pair: ReplicaPair, { changed, isEligible }: BucketSelection): DigestBuckets {
     if (changed.length < changedMin) return new DigestBuckets(tokenCount, new Map())
     const tokens = tokensOfPair(ring, pair)
     const width = widthFor(tokens.length)
@@ -59,7 +59,7 @@ export class DigestBuckets {
     const ofPair = groupByBucket(tokens, width)
     for (const [bucket, { length }] of groupByBucket(changed, width)) {
       const members = ofPair.get(bucket) ?? []
-      if (length >= changedMin && members.every(isWorthIt)) buckets.set(bucket, members)
+      if (length >= changedMin && members.every(isEligible)) buckets.set(bucket, members)
     }
     return new DigestBuckets(width, buckets)
   }

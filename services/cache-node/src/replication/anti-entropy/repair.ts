@@ -383,9 +383,9 @@ export class Repair implements PullListener {
     return status === 'equal' || status === 'known'
   }
 
-  #end({ peer, comparison, unconfirmed: due }: RepairRound): void {
+  #end({ peer, comparison, unconfirmed }: RepairRound): void {
     const left = comparison.toRecheck.size + this.#countUnconfirmed(peer, comparison)
-    if (left < due || left === 0) comparison.backoffMs = 0
+    if (left < unconfirmed || left === 0) comparison.backoffMs = 0
     if (left === 0) comparison.dueAt = comparison.periodicAt
     else this.#retry(comparison)
   }

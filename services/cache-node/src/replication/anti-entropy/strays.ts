@@ -52,11 +52,11 @@ export class Strays {
   #batches: StrayBatch[] = []
   #droppedInPass = 0
 
-  constructor({ context: core, ownership, applier }: StraysOptions) {
-    this.#context = core
+  constructor({ context, ownership, applier }: StraysOptions) {
+    this.#context = context
     this.#ownership = ownership
     this.#applier = applier
-    this.#ringChanges = core.ringChanges
+    this.#ringChanges = context.ringChanges
   }
 
   get tokens(): number {

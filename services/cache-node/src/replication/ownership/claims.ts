@@ -109,10 +109,10 @@ export class Claims {
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
-  constructor({ context: core, ownership, sync, invalidator: cuts, readiness: answers }: ClaimsOptions) {
-    this.#readiness = answers
-    this.#invalidator = cuts
-    this.#context = core
+  constructor({ context, ownership, sync, invalidator, readiness }: ClaimsOptions) {
+    this.#readiness = readiness
+    this.#invalidator = invalidator
+    this.#context = context
     this.#ownership = ownership
     this.#sync = sync
   }
@@ -192,8 +192,8 @@ export class Claims {
     const { now } = this.#context
     let isSlow = false
     for (const claim of this.#open) {
-      for (const [name, { hasReplied: hasAnswered, retryAt }] of claim.progressByPeer) {
-        if (!hasAnswered && retryAt <= now) this.#send(claim, name)
+      for (const [name, { hasReplied, retryAt }] of claim.progressByPeer) {
+        if (!hasReplied && retryAt <= now) this.#send(claim, name)
       }
       isSlow ||= now - claim.startedAt > slowClaimMs
     }
@@ -315,9 +315,9 @@ export class Claims {
 
   #logSlowClaim(): void {
     const waitsFor = new Set<string>()
-    for (const { progressByPeer: asked } of this.#open) {
-      for (const [name, { hasReplied: hasAnswered, lastResult: last }] of asked)
-        if (!hasAnswered) waitsFor.add(`${name}: ${last}`)
+    for (const { progressByPeer } of this.#open) {
+      for (const [name, { hasReplied, lastResult }] of progressByPeer)
+        if (!hasReplied) waitsFor.add(`${name}: ${lastResult}`)
     }
     const tokens = this.#ownership.count('claiming')
     this.#context.log('warn', 'token claim is slow: some peers have not replied', { tokens, waitsFor: [...waitsFor] })
@@ -404,7 +404,7 @@ export class Claims {
     if (claim.tokens.size === 0) this.#open.delete(claim)
     if (!this.#open.has(claim)) return
     const pendingPeers = new Set<string>()
-    for (const [name, { hasReplied: hasAnswered }] of claim.progressByPeer) if (!hasAnswered) pendingPeers.add(name)
+    for (const [name, { hasReplied }] of claim.progressByPeer) if (!hasReplied) pendingPeers.add(name)
     if (pendingPeers.size > 0 && claim.requiredReplies === 'all-peers') return
     const { ring } = this.#context
     const granted = new TokenSet()

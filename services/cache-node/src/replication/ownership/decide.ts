@@ -49,8 +49,8 @@ const fenced = notReady('the node was paused or disconnected and has not reached
 const emptyRing = notReady('the ring has no members')
 
 /** Returns whether this node should execute, delay, forward or reject a command. */
-export function decide({ self, readiness: answers, origin, state, owners }: RoutingInput): Decision {
-  if (answers !== 'yes') return answers === 'joining' ? joining : fenced
+export function decide({ self, readiness, origin, state, owners }: RoutingInput): Decision {
+  if (readiness !== 'yes') return readiness === 'joining' ? joining : fenced
   if (state === 'held' || state === 'provisional') return execute
   const [coordinator] = owners
   if (coordinator === undefined) return emptyRing

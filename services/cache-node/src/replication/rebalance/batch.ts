@@ -104,13 +104,13 @@ export class PullBatch implements Pull {
 
   /** Sends the next request, unless one is in flight or the batch is backing off or throttled. */
   step(): void {
-    const { context: core, throttle } = this.#host
-    if (this.#hasEnded || this.#isInFlight || core.now < this.#resumeAt || !throttle.allows(core.now)) return
+    const { context, throttle } = this.#host
+    if (this.#hasEnded || this.#isInFlight || context.now < this.#resumeAt || !throttle.allows(context.now)) return
     if (this.#incarnation !== this.#sourceIncarnation()) this.#restart()
     this.#isInFlight = true
-    this.#requestedAt = core.now
+    this.#requestedAt = context.now
     const { request, references } = this.#nextRequest()
-    core.sendRequest(this.source, request, (result) => this.#onResult(result, references))
+    context.sendRequest(this.source, request, (result) => this.#onResult(result, references))
   }
 
   /** Removes the tokens for which `keep` returns false, and ends the batch if none remain. */
@@ -168,11 +168,11 @@ export class PullBatch implements Pull {
       this.step()
       return
     }
-    const { context: core, ownership } = this.#host
+    const { context, ownership } = this.#host
     for (const floor of this.#floors) {
       if (!this.#tokens.has(floor.token)) continue
-      if (ownership.holds(floor.token)) core.floors.merge(floor)
-      else core.floors.adopt(floor)
+      if (ownership.holds(floor.token)) context.floors.merge(floor)
+      else context.floors.adopt(floor)
     }
     this.#end('pulled')
   }
@@ -222,17 +222,17 @@ export class PullBatch implements Pull {
 
   /** Adds the local entries that the source may have deleted to the keys that are fetched. */
   #addUnlisted(): void {
-    const { context: core, ownership } = this.#host
+    const { context, ownership } = this.#host
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
     // A coordinator may also have missed a write that has since expired or been evicted at the source.
-    if (this.purpose === 'sync' || core.absences.isMerging) {
+    if (this.purpose === 'sync' || context.absences.isMerging) {
       for (const token of this.#tokens) if (ownership.holds(token)) checked.add(token)
     }
     if (checked.size === 0) return
     const all = { changesMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }
-    const { keyVersions } = core.store.list(
+    const { keyVersions } = context.store.list(
       { tokens: (token) => checked.has(token), omitsTombstones: () => true, ...all },
-      core.now,
+      context.now,
     )
     for (const { location, version } of keyVersions) {
       if (version > this.#startClock) continue

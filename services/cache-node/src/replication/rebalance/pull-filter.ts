@@ -29,8 +29,8 @@ export class PullFilter {
   readonly #evictions: EvictionNotices
   readonly #fetched: FetchedKeys
 
-  constructor({ context: core, ownership, differences, evictions, fetched }: PullFilterOptions) {
-    this.#context = core
+  constructor({ context, ownership, differences, evictions, fetched }: PullFilterOptions) {
+    this.#context = context
     this.#ownership = ownership
     this.#differences = differences
     this.#evictions = evictions

@@ -42,15 +42,15 @@ export class Pulls {
   /** When pulls were first deferred for the open claims. */
   #claimsSince: number | undefined
 
-  constructor({ context: core, ownership, applier, shouldFetch: lacks, accepts }: PullsOptions) {
-    this.#context = core
+  constructor({ context, ownership, applier, shouldFetch, accepts }: PullsOptions) {
+    this.#context = context
     this.#ownership = ownership
-    const throttle = new Throttle(core.settings.pullBytesPerSecond)
+    const throttle = new Throttle(context.settings.pullBytesPerSecond)
     this.#host = {
-      context: core,
+      context,
       ownership,
       applier,
-      shouldFetch: lacks,
+      shouldFetch,
       accepts,
       throttle,
       pageBytes: undefined,

@@ -76,15 +76,15 @@ export class TokenSync implements PullListener {
   /** Called after the sync of newly claimed tokens has started. */
   onClaimed: (tokens: TokenSet) => void = () => {}
 
-  constructor({ context: core, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
-    this.#context = core
+  constructor({ context, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
+    this.#context = context
     this.#ownership = ownership
     this.#pulls = pulls
     this.#applier = applier
     this.#fetched = fetched
     // A record that arrives after its token is synced is either present already, or was overwritten and then evicted.
     this.#fetches = new Fetches(
-      core,
+      context,
       applier,
       (location, record) => !this.isSynced(location.token) && acceptsFetched(location, record),
     )
@@ -228,9 +228,9 @@ export class TokenSync implements PullListener {
   #replaceSources(replaced: ReadonlySet<string>): void {
     if (replaced.size === 0) return
     for (const [token, syncing] of this.#syncing) {
-      const { sources, fallbacks: spares } = syncing
+      const { sources, fallbacks } = syncing
       const first = sources[0]?.peers[0]
-      for (const { peers } of [...sources, ...spares]) {
+      for (const { peers } of [...sources, ...fallbacks]) {
         const others = peers.filter((peer) => !replaced.has(peer))
         if (others.length > 0) peers.splice(0, peers.length, ...others)
       }
@@ -298,17 +298,17 @@ export class TokenSync implements PullListener {
 
   /** Returns the sources to fetch a key from. If one of the token's sources is lost, that is all peers. */
   #sourcesOf(token: number, syncing: SyncState): readonly SyncSource[] {
-    const { sources, fallbacks: spares } = syncing
+    const { sources, fallbacks } = syncing
     const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#context.isAway(peer))
-    return sources.some(isLost) ? [...sources, ...spares, ...this.#unreportedPeers(token, syncing)] : sources
+    return sources.some(isLost) ? [...sources, ...fallbacks, ...this.#unreportedPeers(token, syncing)] : sources
   }
 
   /**
    * Returns the peers that have not reported a digest of the token, because the claim completed before they knew its
    * ring.
    */
-  #unreportedPeers(token: number, { sources, fallbacks: spares }: SyncState): SyncSource[] {
-    const named = new Set([...sources, ...spares].flatMap(({ peers }) => peers))
+  #unreportedPeers(token: number, { sources, fallbacks }: SyncState): SyncSource[] {
+    const named = new Set([...sources, ...fallbacks].flatMap(({ peers }) => peers))
     const others = this.#context.peers.filter((peer) => !named.has(peer) && !this.#context.isAway(peer))
     return others.map((peer) => ({ digest: { token, ...unknown }, peers: [peer] }))
   }
