@@ -332,19 +332,19 @@ export class TokenSync implements PullListener {
   }
 
   #fetch(pending: PendingKeyFetch): void {
-    const { location: place, done, attempt } = pending
-    const syncing = this.#syncing.get(place.token)
-    const peers = (syncing === undefined ? [] : this.#sourcesOf(place.token, syncing)).flatMap(({ peers }) => {
+    const { location, done, attempt } = pending
+    const syncing = this.#syncing.get(location.token)
+    const peers = (syncing === undefined ? [] : this.#sourcesOf(location.token, syncing)).flatMap(({ peers }) => {
       const available = peers.filter((peer) => !this.#context.isAway(peer))
       return available[attempt % available.length] ?? []
     })
     let open = peers.length
     let isFetched = true
-    if (open === 0 || this.#fetched.has(place)) {
+    if (open === 0 || this.#fetched.has(location)) {
       done(true)
       return
     }
-    const reference = { cache: place.cache, key: place.key }
+    const reference = { cache: location.cache, key: location.key }
     for (const peer of peers) {
       this.#fetches.fetch(peer, {
         reference,
@@ -353,9 +353,9 @@ export class TokenSync implements PullListener {
           isFetched &&= answered && syncing?.sources.some(({ peers }) => peers.includes(peer)) === true
           if (--open > 0) return
           // The key must be fetched again if the token was claimed again and has new sources.
-          const isUnchanged = this.#syncing.get(place.token) === syncing
-          if (isFetched && isUnchanged) this.#fetched.add(place)
-          if (isFetched && (isUnchanged || this.isSynced(place.token))) done(true)
+          const isUnchanged = this.#syncing.get(location.token) === syncing
+          if (isFetched && isUnchanged) this.#fetched.add(location)
+          if (isFetched && (isUnchanged || this.isSynced(location.token))) done(true)
           else if (this.#context.now >= pending.until) done(false)
           else this.#fetchRetries.push({ ...pending, attempt: attempt + 1 })
         },
