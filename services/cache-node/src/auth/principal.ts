@@ -23,7 +23,7 @@ export interface Principal {
 }
 
 /** The principal of all clients when authentication is off. */
-export const unrestricted: Principal = { name: 'everybody', scope: 'admin', caches: new Map(), perSecond: undefined }
+export const unrestricted: Principal = { name: 'unrestricted', scope: 'admin', caches: new Map(), perSecond: undefined }
 
 /** An operation to authorize: a command on one key, or on a whole cache. */
 export interface AccessRequest {
