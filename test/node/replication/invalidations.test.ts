@@ -159,13 +159,11 @@ test('a touch misses during a pending invalidation, because its new version woul
   t.match(touched.answer, { outcome: { type: 'miss' } })
 })
 
-test('the capability check runs only once, so the second clear takes two round trips', async (t) => {
+test('a clear takes two round trips', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
-  clear(net, 'c')
-  net.run(invalidationMs)
-  const next = clear(net, 'c')
+  const cleared = clear(net, 'c')
   net.run(5)
-  t.equal(next.error, 'none')
+  t.equal(cleared.error, 'none')
 })
 
 test('an invalidation times out if a member neither responds nor is declared dead', async (t) => {

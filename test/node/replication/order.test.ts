@@ -45,18 +45,20 @@ function fleet(): SmallNet {
   return net
 }
 
-test('a tagged write that waits for the capability check is not reordered with later writes', async (t) => {
+test('a forwarded write that is delayed is not reordered with later writes', async (t) => {
   const net = fleet()
-  const key = net.keyOf('a', ['a', 'b'])
+  const key = net.keyOf('b', ['b', 'a'])
   const send = clientOf(net.node('a'), key)
+  net.fate = () => 20
   send('tagged', 'first')
+  net.run(2)
+  net.fate = () => 1
   send('set', 'second')
-  t.equal(found(clientOf(net.node('a'), key, 4_712)('get').answer), 'nothing', 'another client does not wait')
-  t.equal(
-    found(clientOf(net.node('a'), net.keyOf('a', ['a', 'b'], 1))('get').answer),
-    'nothing',
-    'another key does not wait',
-  )
+  const otherClient = clientOf(net.node('a'), key, 4_712)('get')
+  const otherKey = clientOf(net.node('a'), net.keyOf('b', ['b', 'a'], 1))('get')
+  net.run(5)
+  t.equal(found(otherClient.answer), 'nothing', 'another client does not wait')
+  t.equal(found(otherKey.answer), 'nothing', 'another key does not wait')
   net.run(100)
   t.strictSame([net.node('a').storedValue(key), net.node('b').storedValue(key)], ['second', 'second'])
 })
@@ -73,9 +75,15 @@ test('a read between two writes returns the first value', async (t) => {
 
 test('a command queued behind a write that must be retried does not execute before that write', async (t) => {
   const net = fleet()
-  const key = net.keyOf('a', ['a', 'b'])
+  const key = net.keyOf('b', ['b', 'a'])
   const send = clientOf(net.node('a'), key)
-  net.fate = ({ request }) => (request.type === 'cut' ? 'lost' : 1)
+  const coordinator = net.node('b').copies
+  const receive = coordinator.receive.bind(coordinator)
+  const error = new RingholdError('RINGHOLD_NOT_READY')
+  coordinator.receive = (requestId, envelope, request, moment) =>
+    request.type === 'command' && CommandView.of(request.command).tags !== undefined
+      ? [{ type: 'answer', requestId, envelope, reply: { type: 'refused', error } }]
+      : receive(requestId, envelope, request, moment)
   const first = send('tagged', 'first')
   net.run(settings.plainTimeoutMs / 2)
   const second = send('set', 'second')
