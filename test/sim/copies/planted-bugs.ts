@@ -200,7 +200,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: "if (sequence === 0 || type === 'in-flight' || this.savedReplyOf(number) !== undefined)",
   },
   {
-    name: 'a forwarded write loses its idempotency key when it is retried',
+    name: 'a forwarded write loses its reserved version when it is retried',
     seed: 'a coordinator executes the commands that it receives, but all its replies are lost',
     file: '/replication/commands/routing.js',
     find: 'pending.command.reserved ||= pending.reserved;',
