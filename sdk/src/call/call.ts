@@ -224,7 +224,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     const { counters, lateDeletes } = this.#dependencies
     const { command, settings } = this
     counters.failures++
-    const isSwallowed = settings.failOpen || ackOf(command) === 'none'
+    // A late delete may have been dropped from the full queue while it was in flight, and must not enter it again.
+    const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
     if (isSwallowed && command.type === 'delete' && command.condition === undefined && isRetryable(error))
       lateDeletes.add(command)
     this.#reject(error, this)
