@@ -44,7 +44,7 @@ export interface CallDependencies {
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
   readonly near: NearCaches
-  /** Handles calls that cannot take the fast path, and calls whose attempt failed. */
+  /** Handles calls whose attempt failed, and calls that cannot be sent straight to the key's coordinator. */
   readonly recovery: {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
     readonly queuedKeys: number
@@ -98,11 +98,14 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
   /**
-   * Set while the call is in a per-key queue, and called when the call ends. The argument is the node that returned an
-   * outcome or a permanent error, if any.
+   * Set while the call is queued with other calls on the same key to keep their order, and called when the call ends.
+   * The argument is the node that returned a result or a permanent error, if any.
    */
   onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
-  /** Set for a late delete. It bypasses the per-key queue, because the queued calls are waiting for this delete. */
+  /**
+   * Set for the background retry of a failed delete. Such a call bypasses the queue that orders the calls on its key,
+   * because the queued calls are waiting for this delete.
+   */
   skipsQueue = false
   /** The call's result, once it has succeeded. */
   value: R | undefined = undefined

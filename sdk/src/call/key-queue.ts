@@ -12,7 +12,7 @@
  * calls in flight also bounds its queues.
  */
 
-/** The fields of a call that the per-key queue uses. */
+/** The fields of a call that are needed to keep calls on the same key in order. */
 export interface QueuedCall {
   /** The position of this call in the order in which the client started its calls. */
   readonly number: number
@@ -27,8 +27,9 @@ export interface KnownRoute<C> {
 }
 
 /**
- * How a queued call's wait ended. `'alone'`: it must now route itself. `'sent'`: the queue has sent it along the
- * leader's route. `'ended'`: it timed out or was aborted.
+ * How a call's wait behind earlier writes to its key ended. `'alone'`: the call must now choose a node itself.
+ * `'sent'`: the queue has sent the call to the node that answered the write ahead of it. `'ended'`: the call timed out
+ * or was aborted.
  */
 export type WaitResult = 'alone' | 'sent' | 'ended'
 
@@ -36,7 +37,7 @@ export class KeyQueue<C extends QueuedCall> {
   readonly #inFlight = new Set<C>()
   readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
   readonly #onDrained: () => void
-  /** The write that is currently sent on its own to find a responding node. */
+  /** The write that is sent ahead of the other queued calls on this key, to find a node that responds. */
   #leader: C | undefined
   #isDrained = false
 
@@ -50,7 +51,10 @@ export class KeyQueue<C extends QueuedCall> {
     this.#inFlight.add(call)
   }
 
-  /** Moves a call that has entered to the waiting list, and resolves when it may proceed. */
+  /**
+   * Moves a call that was added with `enter()` from the in-flight set to the waiting list, and resolves when the call
+   * may proceed.
+   */
   wait(call: C): Promise<WaitResult> {
     return new Promise((resolve) => {
       const before = this.#waiting.findLastIndex((other) => other.call.number < call.number)

@@ -6,10 +6,13 @@
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
 import { setTimeout } from '../time/timers.ts'
 
-/** Maximum number of pending late deletes. When it is reached, the oldest one is dropped. */
+/**
+ * Maximum number of failed deletes that the client keeps for retrying in the background. When the limit is reached, the
+ * oldest one is dropped.
+ */
 export const lateDeletesMax = 10_000
 const retryMs = 250
-/** Number of late deletes that are sent concurrently after one has succeeded. */
+/** Number of failed deletes that are retried concurrently, once a first retry has got through to a node. */
 const sentAtOnce = 256
 
 /**
@@ -34,7 +37,7 @@ export class LateDeletes {
   readonly #commands = new Map<string, DeleteCommand>()
   readonly #sending = new Map<DeleteCommand, Promise<boolean>>()
   #isRetrying = false
-  /** Number of pending late deletes. */
+  /** Number of failed deletes that are waiting to be retried. */
   size = 0
 
   constructor(options: LateDeletesOptions) {
@@ -59,7 +62,10 @@ export class LateDeletes {
     if (!this.#isRetrying) void this.#retry()
   }
 
-  /** Sends a late delete. Resolves with true if it is no longer pending, and with false if it must be retried. */
+  /**
+   * Retries a failed delete. Resolves with true if it succeeded or failed permanently, and with false if it must be
+   * retried again.
+   */
   send(command: DeleteCommand): Promise<boolean> {
     let sending = this.#sending.get(command)
     if (sending === undefined) {

@@ -1,11 +1,12 @@
 /**
  * The slow path of a call: carries out the router's decisions to retry, wait or give up.
  *
- *       failed ─► decide ─┬─► back off, or wait for a new ring ─► route ─► retry
- *                         └─► the call rejects
+ *        failed ─► decide ─┬─► back off, or wait for a new ring ─► route ─► retry
+ *                          └─► the call rejects
  *
- * Retries are charged to the retry budget. Calls that follow a leader in a per-key queue share the leader's charge. A
- * call that has meanwhile timed out or been aborted is not retried.
+ * Retries are charged to the retry budget. Calls that are queued behind a retried write to the same key, and then sent
+ * to the node that answered it, are not charged separately. A call that has meanwhile timed out or been aborted is not
+ * retried.
  */
 
 import type { Fleet, Peer } from '../fleet/fleet.ts'
@@ -84,16 +85,19 @@ export class Recovery {
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
     else if (decision.isFree || waited === 'sent') this.#countRetry(call)
     if (waited === 'sent') return
-    // If the node responded, fetch the topology from it first, because it has the relevant ring. Do not prefer a node
-    // that was silent.
+    // If the node responded with an error, fetch the topology from that node first, because its view of the ring caused
+    // the error. Do not prefer a node that did not respond.
     await this.#perform(decision, call, failure.type === 'reply' ? fleet.urls.get(node) : undefined)
     await this.#sendWhenPossible(call)
   }
 
-  /** Routes a new call that cannot take the fast path. */
+  /**
+   * Routes a new call that cannot be sent straight to the key's coordinator, for example because that node has recently
+   * failed or an earlier write to the key is being retried.
+   */
   async route(call: Call): Promise<void> {
-    // While the coordinator is failing, one call may go to it and the next to its replica, so the calls must queue to
-    // stay in order.
+    // While the key's coordinator is failing, one call may go to the coordinator and the next to a replica, so calls on
+    // the key must queue to stay in order.
     const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
     const isQueued = this.mustQueue(call) || (isInDoubt && !call.skipsQueue)
     if (!isQueued || (await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)

@@ -10,7 +10,8 @@ export const tokensMax = 500
 export const retryCost = 5
 export const timeoutCost = 10
 /**
- * How long after running out the budget starts to refill over time. It then gains `tokensPerMs` tokens per millisecond.
+ * How long after the retry budget runs out it starts to refill over time. It then gains `tokensPerMs` tokens per
+ * millisecond.
  */
 export const refillDelayMs = 500
 export const tokensPerMs = 2
@@ -18,8 +19,8 @@ export const tokensPerMs = 2
 export class RetryBudget {
   tokens = tokensMax
   /**
-   * The time up to which the time-based refill has been credited, or at which it will start. Undefined if the budget
-   * has not run out since it was last full.
+   * The time up to which the retry budget's time-based refill has been credited, or at which that refill will start.
+   * Undefined if the budget has not run out since it was last full.
    */
   #filledUntil: number | undefined
 

@@ -59,7 +59,10 @@ export class NearCache {
   clearedAt = 0
   hits = 0
   misses = 0
-  /** The number of misses that transferred no value, because the node confirmed the cached version. */
+  /**
+   * The number of near cache misses that transferred no value, because the node replied that the cached version was
+   * still current.
+   */
   unchanged = 0
   readonly #dependencies: NearCacheDependencies
   readonly #entries: LRUCache<string, NearEntry>
@@ -150,13 +153,15 @@ export class NearCache {
     const { hit, isMissing } = keptOf(outcome)
     const isFresh = !isMissing && (hit.ttlMs === undefined || hit.ttlMs > 0)
     const present = outcome.isKnown ? kept : isFresh ? this.#entryOf(hit, key) : undefined
-    // The value has gone stale. Drop it, so that a caller that accepts stale values fetches it in full.
+    // The cached value is unchanged but past its TTL. Drop it from the near cache, so that a caller that accepts stale
+    // values fetches it from the node in full.
     if (outcome.isKnown && !isFresh) this.#entries.delete(key)
     if (present === undefined) return outcome
     if (!isFresh) return expired
     if (outcome.isKnown) this.unchanged++
     if (!outcome.isWatched || heardBy === undefined) {
-      // The node will not send invalidations for this reply, so it is not cached. The caller still needs its TTL.
+      // The node will not send invalidations for this value, so it is not stored in the near cache. The caller still
+      // needs the value's TTL.
       if (!outcome.isKnown) present.expiresMs = requested.requestedMs + (hit.ttlMs ?? Number.POSITIVE_INFINITY)
       return present
     }
@@ -202,8 +207,8 @@ class PendingGet implements Watching {
 const nothing = new Uint8Array(0)
 
 /**
- * When a value was requested (by the clock, and in the near caches' logical time), and the stream that reports later
- * changes to it.
+ * When a near cache value was requested from a node, both in milliseconds and on the logical clock that orders requests
+ * and invalidations, and the invalidation stream that reports later changes to the value.
  */
 export interface FetchOrigin {
   readonly requestedMs: number
@@ -223,7 +228,7 @@ export class NearEntry implements Hit {
   /** The decoded value, or undefined if the value is bytes, which are then in `value`. */
   readonly decoded: unknown
   readonly value: Uint8Array
-  /** The slot of the change table in which changes to this key are recorded. */
+  /** This key's index in the hash table that records when keys were last invalidated. */
   readonly slot: number
   /** When the entry expires, and when it must be revalidated at the latest. */
   expiresMs = 0
@@ -245,7 +250,10 @@ export class NearEntry implements Hit {
     return this.expiresMs === Number.POSITIVE_INFINITY ? undefined : Math.max(0, Math.ceil(this.expiresMs - now()))
   }
 
-  /** Records that the value was current when it was requested, and had the given TTL. */
+  /**
+   * Records that the node reported this value as current, with the given TTL. The expiry and the next revalidation are
+   * counted from the time at which the request was sent.
+   */
   renew({ requestedMs, order, stream }: FetchOrigin, ttlMs = Number.POSITIVE_INFINITY, checkAfterMs = ttlMs): void {
     this.expiresMs = requestedMs + ttlMs
     this.checkMs = requestedMs + Math.min(ttlMs, checkAfterMs)

@@ -13,15 +13,18 @@ export interface NearCacheStats {
   /** The number of gets that a near cache served (`hits`), and the number that went to a node (`misses`). */
   readonly hits: number
   readonly misses: number
-  /** The number of misses that transferred no value, because the node confirmed the cached version. */
+  /**
+   * The number of near cache misses that transferred no value, because the node replied that the cached version was
+   * still current.
+   */
   readonly unchanged: number
   readonly entries: number
   readonly bytes: number
 }
 
 /**
- * The number of slots in the change table. Keys share slots by hash, so a change to one key makes the others in its
- * slot revalidate.
+ * The number of slots in the hash table that records when keys were last invalidated. Keys with the same slot are
+ * invalidated together, which only costs extra revalidations.
  */
 const slots = 65_536
 const defaultBytesMax = 67_108_864
@@ -32,8 +35,8 @@ export class NearCaches {
   /** The logical clock, which advances with every invalidation. */
   order = 0
   /**
-   * The change table: the logical time of the last invalidation in each slot. It is allocated with the first near
-   * cache.
+   * A table, indexed by key hash, that holds the logical time of the last invalidation in each slot. It is allocated
+   * when the first near cache is created.
    */
   #changeTable: Float64Array | undefined
   readonly #caches = new Map<string, NearCache>()
@@ -80,12 +83,12 @@ export class NearCaches {
     if (this.#changeTable !== undefined) this.#changeTable[hash & (slots - 1)] = this.next()
   }
 
-  /** Returns a key's slot in the change table. */
+  /** Returns a key's index in the hash table that records when keys were last invalidated. */
   slotOf(key: string): number {
     return this.#hashOf(key) & (slots - 1)
   }
 
-  /** Returns the logical time of the last invalidation in a slot of the change table. */
+  /** Returns the logical time of the last invalidation of any key that hashes to this slot. */
   changedAt(slot: number): number {
     return (this.#changeTable as Float64Array)[slot] as number
   }

@@ -28,8 +28,8 @@ export interface Attempt {
   /** The request id on the connection that the attempt was sent on, or 0 if it has not been sent. */
   id: number
   /**
-   * The sequence number of a write. The node must start the write within `leftMs` of `sentMs`, the time when it was
-   * submitted.
+   * The sequence number by which nodes deduplicate a retried write. The node must start the write within `leftMs`
+   * milliseconds of `sentMs`, the time when this attempt was submitted.
    */
   readonly sequence: number
   readonly sentMs: number
@@ -39,14 +39,14 @@ export interface Attempt {
   /** The HTTP request to notify if the attempt is cancelled, if any. */
   carrier: Carrier | undefined
   /**
-   * Receives the outcome. A hit and its value are overwritten after this method returns, so copy anything that must
-   * live longer.
+   * Receives the node's result for the command. The object for a cache hit, and its value bytes, are reused after this
+   * method returns, so copy anything that must live longer.
    */
   succeed(outcome: Outcome): void
   fail(failure: Unanswered): void
 }
 
-/** The failure of an attempt that ended without an outcome. */
+/** Describes why sending a command to a node produced no result: an error response, or a connection failure. */
 export type Unanswered =
   /** The node responded with an error. */
   | { readonly type: 'reply'; readonly error: RingholdError; readonly ring: string | undefined }
@@ -55,18 +55,18 @@ export type Unanswered =
    */
   | { readonly type: 'refused' | 'lost'; readonly error: RingholdError; readonly ring: undefined }
 
-/** A request that carries attempts, and that can free resources when they are cancelled. */
+/** An HTTP request that carries several commands, and that can free its socket when all of them are cancelled. */
 export interface Carrier {
   /** Called for each attempt that is cancelled. */
   left(attempt: Attempt): void
 }
 
-/** Sends attempts to one node. */
+/** Sends commands to one node. Each transmission of a command is called an attempt. */
 export interface Transport {
   submit(attempt: Attempt): void
   /**
-   * Reports that a response has been outstanding since `sinceMs`. Connections that have received nothing since then get
-   * no new attempts.
+   * Reports that a response has been outstanding since `sinceMs`. Connections that have received nothing since then are
+   * not used for new commands.
    */
   distrust(sinceMs: number): void
   /** Closes the transport gracefully, and resolves when the attempts in flight have completed. */
@@ -76,8 +76,8 @@ export interface Transport {
 }
 
 /**
- * Returns the frame fields for sending an attempt to a node with the given capabilities. If the command is a watching
- * get and the node supports watches, also links it to the invalidation stream `feed`.
+ * Returns the frame fields for sending a command to a node with the given capabilities. If the command is a get for a
+ * near cache and the node can report key changes, also records that those invalidations will arrive on `feed`.
  */
 export function sendingOf(attempt: Attempt, supported: number, feed?: object): Sending {
   const { command } = attempt
@@ -135,9 +135,9 @@ export function connectionFailure(
 }
 
 /**
- * Returns the failure for an attempt on a connection that had a protocol error. An invalid response from the node fails
- * all pending attempts with that error. If the node could not parse a frame, only one unknown attempt was at fault, so
- * all are treated as having lost their connection.
+ * Returns the failure to report for a command whose connection had a protocol error. An invalid response from the node
+ * fails all pending commands with that error. If the node could not parse a frame, the client cannot tell which command
+ * was at fault, so all of them fail as if the connection had been lost.
  */
 export function protocolFailure(url: string, error: RingholdError): Unanswered {
   if (error.code === 'RINGHOLD_BAD_REPLY') return { type: 'reply', error, ring: undefined }

@@ -90,8 +90,8 @@ export interface ConnectionOptions {
   /** The near caches that receive invalidation messages. Default: none. */
   readonly near?: InvalidationListener | undefined
   /**
-   * The client's count of calls in flight. A single call is written immediately, while concurrent calls are batched.
-   * Default: each stream counts its own.
+   * The number of calls that the whole client has in flight. A single call is written to the socket immediately, while
+   * concurrent calls are batched. Default: each connection counts only its own calls.
    */
   readonly underWay?: { readonly calls: number } | undefined
   /** Called with the node's ring checksum after each handshake, and whenever the ring changes. */
@@ -132,10 +132,10 @@ class NodeConnection implements Connection {
   #usesStreams: boolean
   /** The largest value that the node accepts. The default limit is assumed until the handshake. */
   #valueBytesMax = defaultLimits.valueBytesMax
-  /** Attempts that are waiting for the handshake, or undefined if none is waiting. */
+  /** Commands that are held back until the handshake with the node completes, or undefined if there are none. */
   #held: Attempt[] | undefined
   #postHandshake: Promise<Unanswered | undefined> | undefined
-  /** The time at which to try a stream again after a declined upgrade. */
+  /** The time at which to try a connection upgrade again, after the server or a proxy declined the last one. */
   #retryMs = Number.POSITIVE_INFINITY
 
   constructor(options: ConnectionOptions) {
@@ -211,15 +211,15 @@ class NodeConnection implements Connection {
   }
 
   /**
-   * Returns whether an attempt must wait for the handshake. A stream does that by itself, but a POST request sent too
-   * early would carry writes without their idempotency keys.
+   * Returns whether a command must be held until the handshake with the node completes. An upgraded connection waits
+   * for the handshake by itself, but a POST request sent too early would carry writes without their idempotency keys.
    */
   #needsHandshake({ command }: Attempt): boolean {
     if (command.type === 'get') return false
     if (this.#usesStreams || this.#streams.isOpen)
       return !this.#hasHello && command.type === 'set' && command.value.length > this.#valueBytesMax
-    // Without a persistent connection, the client does not notice that the node was upgraded, so repeat the handshake
-    // if a capability is missing.
+    // Without a persistent connection, the client does not notice that the node now runs a newer version. Repeat the
+    // handshake if the command needs a capability that the node has not announced.
     return !this.#hasHello || (capabilityOf(command) & ~this.capabilities) !== 0
   }
 
@@ -302,7 +302,8 @@ class NodeConnection implements Connection {
     this.#usesStreams = false
     this.#helloWaiters.notify()
     this.#planRetry()
-    // The attempts that waited for the stream were submitted before the held ones, so they go first.
+    // The commands that waited for the declined upgrade were submitted before those held for the handshake, so they are
+    // sent first.
     if (this.#held !== undefined) this.#held = [...waiting, ...this.#held]
     else for (const attempt of waiting) if (!attempt.isCancelled) this.submit(attempt)
   }

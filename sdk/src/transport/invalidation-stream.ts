@@ -1,10 +1,11 @@
 /**
- * The invalidation stream of one node: its messages report changes to the keys in this client's near caches. They are
- * numbered, and ordered with the node's replies. After a gap in the numbers, or when the stream ends, every value that
- * came over the stream must be revalidated.
+ * The invalidation stream of one node: its messages report changes to the keys in this client's near caches. The
+ * messages are numbered, and ordered with the node's replies. After a gap in the numbers, or when the connection ends,
+ * every cached value that came over that connection must be revalidated.
  *
- * A silent node may have nothing to report, or may be unreachable. The client therefore polls the node while its values
- * are in use, and trusts them for `staleMsMax` from the time at which it sent the last poll that was answered.
+ * A silent node may have nothing to report, or may be unreachable. The client therefore polls the node while it serves
+ * cached values from that node, and trusts those values for `staleMsMax` from the time at which it sent the last poll
+ * that was answered.
  */
 import type { News } from '../protocol/index.ts'
 
@@ -12,7 +13,10 @@ import type { News } from '../protocol/index.ts'
  * The longest time for which a near cache can serve an overwritten value, whatever happens to the nodes or the network.
  */
 export const staleMsMax = 1_000
-/** How long after the last confirmation the client polls the node again. */
+/**
+ * How long after sending its last answered request the client polls a node, to check that no near cache invalidation
+ * was missed.
+ */
 const askAfterMs = 250
 
 /** The receiver of invalidation messages, which is the client's set of near caches. */
@@ -26,25 +30,33 @@ export interface InvalidationListener {
 }
 
 export class InvalidationStream {
-  /** Values that were requested before this logical time must be revalidated. */
+  /**
+   * Near cache values that were requested over this connection before this logical time must be revalidated, because an
+   * invalidation message may have been missed.
+   */
   doubtedAt = 0
   readonly #near: InvalidationListener
   readonly #ask: (id: number) => void
   #number = 0
-  /** The ID of the last poll, when it was sent, and whether it is still unanswered. */
+  /**
+   * The ID of the last poll that checks for missed invalidations, when it was sent, and whether it is still unanswered.
+   */
   #id = 0
   #askedMs = 0
   #isAsked = false
   /** When the last answered request was sent. The node has reported every change up to that time. */
   #confirmedMs = 0
 
-  /** `ask` sends a poll with the given ID, which the node repeats in its reply. */
+  /** `ask` sends the node a poll that checks for missed invalidations. The node echoes the given ID in its reply. */
   constructor(near: InvalidationListener, ask: (id: number) => void) {
     this.#near = near
     this.#ask = ask
   }
 
-  /** Returns whether the node has confirmed the stream recently enough, and sends the next poll when it is due. */
+  /**
+   * Returns whether the node has responded recently enough for near cache values from it to be served. Also polls the
+   * node for missed invalidations when a poll is due.
+   */
   isTrusted(nowMs: number): boolean {
     const silentMs = nowMs - this.#confirmedMs
     if (silentMs > askAfterMs && (!this.#isAsked || nowMs - this.#askedMs > staleMsMax)) {
@@ -72,7 +84,10 @@ export class InvalidationStream {
     this.confirm(this.#askedMs)
   }
 
-  /** Marks the stream as ended, so that none of its values is served again without revalidation. */
+  /**
+   * Marks the invalidation stream as ended, so that near cache values that came over its connection are not served
+   * again without revalidation.
+   */
   end(): void {
     this.doubtedAt = Number.POSITIVE_INFINITY
   }

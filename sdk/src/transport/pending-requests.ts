@@ -37,7 +37,9 @@ export class PendingRequests {
   size = 0
   readonly #options: PendingRequestsOptions
   readonly #reader: FrameReader
-  /** Reused for every hit. An attempt must read it immediately or copy it. */
+  /**
+   * The object into which every cache hit is decoded. It is reused, so the receiver must read or copy it immediately.
+   */
   readonly #hit = new ReceivedHit()
   readonly #attempts: (Attempt | undefined)[] = [undefined]
   readonly #free: number[] = []
@@ -100,8 +102,8 @@ export class PendingRequests {
         throw answer instanceof RingholdError ? unparsedByNode(answer) : reader.bad(`no pending request has id ${id}`)
       }
       if (attempt.isCancelled) continue
-      // The node considers the deadline expired although the client does not, so one of them was stalled. Reconnect, so
-      // that the node measures the clock offset again.
+      // The node reports that the command's deadline has passed although the client's timer has not fired, so one of
+      // the two processes was stalled. Reconnect, so that the node measures the offset between their clocks again.
       if (answer instanceof RingholdError && answer.code === 'RINGHOLD_TIMEOUT') this.#options.onGoodbye?.()
       if (answer instanceof RingholdError) attempt.fail({ type: 'reply', error: answer, ring: answer.facts.ring })
       else attempt.succeed(answer)

@@ -86,7 +86,7 @@ export class PostTransport implements Transport {
 
   distrust(sinceMs: number): void {
     if (this.#receivedMs === 0 || this.#receivedMs >= sinceMs) return
-    // The old pool's requests still end when the deadlines of their commands pass.
+    // Requests in flight in the old connection pool cannot hang, because they end when their commands time out.
     void this.#pool.close()
     this.#pool = poolOf(this.#options)
     this.#active = 0
@@ -123,8 +123,8 @@ export class PostTransport implements Transport {
   }
 
   /**
-   * Removes cancelled attempts from the queue. Admission control limits only the live ones, so cancelled ones could
-   * otherwise accumulate.
+   * Removes cancelled commands from the send queue. They do not count towards the client's in-flight limit, so they
+   * could otherwise accumulate without bound.
    */
   #sweep(): void {
     this.#queue = this.#queue.filter(({ isCancelled }) => !isCancelled)
@@ -201,7 +201,10 @@ const headers = { 'content-type': framesContentType }
 
 interface PostOptions extends PendingRequestsOptions {
   readonly url: string
-  /** The keys in flight across all requests. An attempt is removed when it is answered or cancelled. */
+  /**
+   * The keys of the unanswered commands in all POST requests to this node. A command is removed when it is answered or
+   * cancelled.
+   */
   readonly keys: KeysInFlight
   /** Called when the response headers arrive. */
   readonly onResponse: () => void
@@ -223,7 +226,10 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
     this.pending = new KeyedPendingRequests(options)
   }
 
-  /** Handles a cancelled attempt. If it was the last live one, aborts the request to free its socket. */
+  /**
+   * Handles a cancelled command. If no other command in this POST request still needs a response, aborts the request to
+   * free its socket.
+   */
   left(attempt: Attempt): void {
     this.#options.keys.delete(attempt)
     if (this.pending.isAwaited) return
@@ -298,7 +304,10 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
   }
 }
 
-/** Pending requests that also release an attempt's key when its response arrives, before the caller is notified. */
+/**
+ * A table of pending requests that also marks a command's key as no longer in flight when the response arrives, before
+ * the caller is notified.
+ */
 class KeyedPendingRequests extends PendingRequests {
   readonly #keys: KeysInFlight
 

@@ -34,7 +34,7 @@ export interface StreamTransportOptions {
   readonly underWay?: { readonly calls: number } | undefined
   readonly onRing: (ring: string) => void
   readonly onHello?: ((hello: Hello) => void) | undefined
-  /** Called with the waiting attempts when the server responds but declines the upgrade. */
+  /** Called when the server declines the HTTP upgrade, with the commands that were waiting for the connection. */
   readonly onDeclined: (waiting: readonly Attempt[], error: Error) => void
 }
 
@@ -75,7 +75,8 @@ export class StreamTransport implements Transport {
   }
 
   distrust(sinceMs: number): void {
-    // Retire silent streams. Each one closes once its outstanding responses have arrived or a ping has timed out.
+    // Stop using connections that have received nothing since `sinceMs`. Each one closes once its outstanding responses
+    // have arrived or a ping has timed out.
     for (const stream of [...this.#streams]) if (stream.isSilentSince(sinceMs)) void stream.close()
   }
 

@@ -46,10 +46,14 @@ const outputBytesHigh = 1_048_576
 const writeBytes = 262_144
 /** Interval between a stream's liveness checks. */
 export const checkMs = 200
-/** Number of liveness checks without any input after a ping, beyond which the stream is closed. */
+/**
+ * The connection is closed if more than this many periodic liveness checks pass after a ping without any data from the
+ * node.
+ */
 export const silentChecksMax = 3
 /**
- * For every this many bytes sent since the last input, a stream waits one more liveness check, to allow for slow links.
+ * Extends the ping timeout on slow links: for every this many bytes sent since data was last received, the connection
+ * waits one more liveness check interval.
  */
 const bytesPerExtraCheck = 262_144
 /** Number of liveness checks after which an idle stream sends a keep-alive ping. */
@@ -62,7 +66,10 @@ export interface StreamOptions {
   readonly client?: number | undefined
   /** The near caches that receive invalidation messages. Default: none. */
   readonly near?: InvalidationListener | undefined
-  /** The client's count of calls in flight. Default: the count on this stream. */
+  /**
+   * The number of calls that the whole client has in flight, which decides whether socket writes are batched. Default:
+   * the number on this connection.
+   */
   readonly underWay?: { readonly calls: number } | undefined
   /** Called with the node's ring checksum after the handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
@@ -92,11 +99,11 @@ export class Stream {
   #isScheduled = false
   #isGone = false
   #isClosing = false
-  /** Number of liveness checks since the last input or ping. */
+  /** Number of periodic liveness checks since data was last received or a ping was sent. */
   #silentChecks = 0
   #isPinged = false
   #receivedMs = now()
-  /** Number of bytes written since the last input. */
+  /** Number of bytes written to the socket since data was last received from the node. */
   #bytesSinceInput = 0
   readonly #closed: Promise<void>
 
@@ -134,8 +141,8 @@ export class Stream {
   }
 
   /**
-   * Processes the bytes that arrived with the upgrade response. They may contain a goodbye that triggers `onGone`, so
-   * the owner must register the stream first.
+   * Processes the bytes that arrived with the upgrade response. They may contain the node's goodbye frame, which
+   * triggers `onGone`, so the caller must register this stream before calling this method.
    */
   begin(): void {
     if (this.#head.length > 0) this.#receive(this.#head)
@@ -219,8 +226,8 @@ export class Stream {
   }
 
   /**
-   * Removes cancelled attempts from the queue. Admission control limits only the live ones, so cancelled ones could
-   * otherwise accumulate.
+   * Removes cancelled commands from the send queue. They do not count towards the client's in-flight limit, so they
+   * could otherwise accumulate without bound.
    */
   #sweep(): void {
     this.#queue = this.#queue.filter(({ isCancelled }) => !isCancelled)
@@ -237,7 +244,7 @@ export class Stream {
     writeAttempt(this.#writer, attempt, supported, isPlain ? attempt : sendingOf(attempt, supported, this.#feed))
   }
 
-  /** Sends a watch ping, to check that no invalidation message was missed. */
+  /** Polls the node, to check that no invalidation message for the near caches was missed. */
   #ask(id: number): void {
     writeAsk(this.#writer, id)
     this.#write()
@@ -280,7 +287,7 @@ export class Stream {
       if (!(error instanceof RingholdError)) throw error
       this.#break(error)
     }
-    // Send the attempts that were held back until some responses had arrived.
+    // Send the queued commands that were held back because too many responses were outstanding.
     if (this.#queue.length > 0 && !this.#isScheduled) this.#flush()
     if (this.#isClosing) this.#endWhenDone()
   }
