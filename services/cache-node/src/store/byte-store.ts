@@ -53,7 +53,10 @@ const testBytesMaxMin = 128 * 1024
 const fragmentedShare = 1.05
 /** The bytes that one call of `compact` moves. This takes about 2 ms with small entries, and less with large ones. */
 const compactSliceBytes = 1_500_000
-/** The number of timing-wheel steps that `sweep` may take per entry that it may free, and the minimum per call. */
+/**
+ * Limits on the search for expired entries: `sweep` may take this many timing-wheel steps per entry that it may free,
+ * and always gets a minimum number of steps per call.
+ */
 const stepsPerFree = 4
 const stepsMin = 1_024
 /** The number of expired entries that `stats` frees first, so that they do not appear in the statistics. */
@@ -73,7 +76,10 @@ export interface ByteStoreOptions {
    * that a short run reaches the limits of the store. Default: 256 KiB, or 1 MiB from a `bytesMax` of 1 GiB.
    */
   readonly segmentBytes?: number | undefined
-  /** For tests: overrides the budgets for deletion records, which are otherwise derived from `bytesMax`. */
+  /**
+   * For tests: overrides the memory budgets for tombstones, tag invalidations and the versions of expired entries. By
+   * default they are derived from `bytesMax`.
+   */
   readonly budgets?: Partial<DeletionBudgets> | undefined
 }
 

@@ -13,13 +13,15 @@ export interface CacheState {
   /** The bytes reserved for this cache, which other caches cannot take through eviction. */
   readonly reservedBytes: number
   entries: number
-  /** The number of the cache's entries that are in the replica log. */
+  /** The number of the cache's entries that this node holds as a replica. They are stored in a separate log. */
   replicas: number
   bytes: number
   tombstones: number
-  /** Entries and tombstones up to this version count as deleted. */
+  /**
+   * The version at which the whole cache was last cleared. Entries and tombstones up to this version count as deleted.
+   */
   clearedUpTo: Version
-  /** The number of the cache's tags that have a record in the tag log. */
+  /** The number of the cache's tags for which the store currently remembers an invalidation. */
   tagRecords: number
   /** An upper bound on the versions of all invalidations of this cache and its tags. */
   invalidatedUpTo: Version

@@ -12,10 +12,16 @@ const knownMax = 1_024
 /** The content type id which means that the type is stored before the value, with its length in the first byte. */
 export const inlineType = 0x3fff
 
-/** The id flag for content types that `getOrSet` uses to mark a value with a stale period, or a cached miss. */
+/**
+ * A flag bit in a content type id. It is set for the special content types with which `getOrSet` stores a value that
+ * may be served stale after its TTL, or a cached miss (negative caching).
+ */
 export const marked = 0x4000
 
-/** The id flag which means that the stored value begins with tags, preceded by their length in two bytes. */
+/**
+ * A flag bit in a content type id. If it is set, the stored value begins with the entry's tags, preceded by their
+ * length in two bytes.
+ */
 export const tagged = 0x8000
 
 /** The size of the length field that precedes an entry's tags. */
@@ -27,7 +33,10 @@ export const inlineTypeCharsMax = 255
 export class ContentTypes {
   readonly #numbers = new Map<string, number>()
   readonly #types: string[] = []
-  /** Whether any content type seen so far marks a value with a stale period, or a cached miss. */
+  /**
+   * Whether the store has seen any of the special content types with which `getOrSet` stores a cached miss, or a value
+   * that may be served stale after its TTL.
+   */
   areMarked = false
   /** The result of the last lookup. Consecutive writes usually have the same content type. */
   #last = { type: '', number: inlineType }

@@ -1,6 +1,7 @@
 /**
- * Does, in short slices, the work that is deferred when ring tokens are dropped (dropped-tokens.ts), caches or tags are
- * invalidated (invalidations.ts), or the node's roles change (roles.ts).
+ * Does background cleanup in short time slices. It frees the entries of dropped ring tokens (dropped-tokens.ts) and of
+ * invalidated caches or tags (invalidations.ts), and moves entries between logs when the node changes from coordinator
+ * to replica of a ring token or back (roles.ts).
  */
 import type { StoreEngine } from './engine.ts'
 import { main, replicas } from './memory/entry.ts'
@@ -10,11 +11,14 @@ import { main, replicas } from './memory/entry.ts'
  * touched for the first time.
  */
 const slice = { bytes: 250_000, steps: 64, frees: 1_500, releaseSteps: 128 }
-/** The number of entries that one slice checks against invalidations. The slice always finishes its index table. */
+/**
+ * The number of entries that one cleanup slice checks against cache and tag invalidations. A slice may exceed this
+ * number, because it always finishes the index table that it has started.
+ */
 const sweptEntriesPerSlice = 3_000
 /**
- * The bytes that one slice moves when memory is short. Compaction must then free the space first, which moves about
- * twelve times as many bytes.
+ * The bytes of entries that one cleanup slice moves between logs when memory is short. The limit is low because
+ * compaction must first free the space, which moves about twelve times as many bytes.
  */
 const shortBytes = 40_000
 /** The fixed cost of finding and moving one entry, expressed as the bytes that could be copied in the same time. */
@@ -48,8 +52,8 @@ function sweepInvalidated({ invalidations, now }: StoreEngine): void {
 }
 
 /**
- * Moves about `bytes` of the given entries to the log that matches their role, as far as free segments allow. Returns
- * the cost of the work in bytes.
+ * Moves about `bytes` of the given entries to the log that matches this node's role for them (coordinator or replica),
+ * as far as free segments allow. Returns the cost of the work in bytes.
  */
 function moveToRoleLogs({ entryTable, roles }: StoreEngine, addresses: readonly number[], bytes: number): number {
   const { fields } = entryTable

@@ -27,7 +27,10 @@ export class Digests {
     return { entries, low: this.#records[at] as number, high: this.#records[at + 1] as number }
   }
 
-  /** Loads the digests of the first `count` tokens into the CPU cache, because they are about to change. */
+  /**
+   * Prefetches the digests of the first `count` ring tokens in `tokens` into the CPU cache, because writes are about to
+   * update those digests.
+   */
   touch(tokens: Uint32Array, count: number): number {
     const records = this.#records
     let seen = 0

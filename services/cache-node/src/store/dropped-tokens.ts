@@ -24,14 +24,18 @@ export class DroppedTokens {
   /** The number of dropped entries and tombstones whose memory has not been freed yet. */
   count = 0
   readonly #counts = new Uint32Array(tokenCount)
-  /** How often each token's generation was incremented since the token last had no dropped entries to free. */
+  /**
+   * For each ring token, how often it has been dropped since all of its dropped entries were last freed. The count
+   * shows when the token's 8-bit generation number would wrap around.
+   */
   readonly #raised = new Uint8Array(tokenCount)
   #table = 0
   #bucket = 0
 
   /**
-   * Drops a token's entries by incrementing its generation. Returns false if the generation would wrap around, in which
-   * case the caller must first free the entries dropped earlier.
+   * Drops all entries of a ring token by incrementing the token's generation number, which makes entries with an older
+   * number invisible. Returns false if the number would wrap around, in which case the caller must first free the
+   * entries dropped earlier.
    */
   drop(token: number, entries: number): boolean {
     if (this.#raised[token] === generationsMax) return false

@@ -19,9 +19,15 @@ import { StaleSweep } from './stale-sweep.ts'
 import type { EvictedEntry, EvictionBatch, KeyLocation, KeyRange } from './store.ts'
 import { type DeletionBudgets, deletionBudgetsOf, VersionFloors } from './version-floors.ts'
 
-/** The memory for the eviction history, as a fraction of the store's memory limit and on top of it. */
+/**
+ * The memory for the eviction history, which remembers why recently removed keys left the store. It is a fraction of
+ * the store's memory limit, and is allocated in addition to that limit.
+ */
 const evictionHistoryShare = 1 / 50
-/** The memory for eviction floors, as a fraction of the store's memory limit and on top of it. */
+/**
+ * The memory for eviction floors, the per-key minimum versions that stop replication from restoring evicted entries. It
+ * is a fraction of the store's memory limit, and is allocated in addition to that limit.
+ */
 const evictionFloorsShare = 1 / 128
 
 /** The data that some entries store before their value: tags, and a content type that has no id. */
@@ -78,7 +84,10 @@ export class StoreEngine {
     this.evictionFloors = new ExpiredVersions(bytesMax * evictionFloorsShare)
   }
 
-  /** The bytes available to the index and the entries that this node coordinates: the limit minus replica entries. */
+  /**
+   * The bytes available to the index and to the entries that this node coordinates: the memory limit minus the bytes of
+   * the entries that the node holds as a replica.
+   */
   get ownBytesMax(): number {
     return this.bytesMax - (this.entryTable.logs[replicas]?.bytes ?? 0)
   }
@@ -113,7 +122,8 @@ export class StoreEngine {
     if (!fields.isTombstone(address) && fields.isCurrent(address)) {
       if (reason === 'expired') this.#countExpiry(address, hash)
       else if (reason !== 'deleted') this.#countEviction(address, hash)
-      // Record the version, because older versions of the key may lack the invalidated tag and must not return.
+      // Remember the version of an entry that a tag invalidation removed. An older version of the key on another node
+      // may lack that tag, and must not be replicated back.
       else if (fields.contentType(address) >= tagged) this.#noteVersion(address, hash)
       this.evictionHistory.note(hash, reason, counters.entries)
     }
@@ -133,13 +143,19 @@ export class StoreEngine {
     else this.evicted.add({ location, version, role: this.roles.coordinates(token) ? 'coordinator' : 'replica' })
   }
 
-  /** Runs one step of the sweep for stale values, and evicts those that it finds. */
+  /**
+   * Runs one step of the index scan for stale values, which are kept past their TTL for `getOrSet`, and evicts the
+   * values that the step finds.
+   */
   evictStale(): void {
     const addresses = this.staleSweep.next(this.entryTable.index, this.now, (address) => this.isEvictableStale(address))
     for (const address of addresses) this.drop(address, 'evicted')
   }
 
-  /** Drops up to `max` of the oldest tombstones until `bytes` more fit into their budget; returns how many it dropped. */
+  /**
+   * Drops up to `max` of the oldest tombstones, until another `bytes` fit into the memory budget for tombstones.
+   * Returns the number of dropped tombstones.
+   */
   trimTombstones(bytes: number, max: number): number {
     const { fields, logs } = this.entryTable
     const log = logs[tombstones]
@@ -174,8 +190,8 @@ export class StoreEngine {
   }
 
   /**
-   * Returns whether an entry is a stale value that may be evicted first: this node coordinates it, and its cache's
-   * memory share does not protect it.
+   * Returns whether an entry is a stale value (kept past its TTL) that may be evicted before fresh ones. This node must
+   * coordinate the entry, and the entry's cache must not be protected by a memory reservation.
    */
   isEvictableStale(address: number): boolean {
     const { fields, names } = this.entryTable
@@ -272,7 +288,10 @@ export class StoreEngine {
 
 const listedMax = 16_384
 
-/** A bounded list of the evictions that replication has not collected yet. Those that do not fit are only counted. */
+/**
+ * A bounded list of evicted entries that the replication engine has yet to report to other nodes. When the list is
+ * full, further evictions are only counted.
+ */
 export class EvictionList {
   #evicted: EvictedEntry[] = []
   #unlisted = 0

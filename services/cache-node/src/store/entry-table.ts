@@ -58,7 +58,10 @@ export class EntryTable {
   readonly index: HashIndex
   readonly wheel: TimingWheel
   readonly digests = new Digests()
-  /** The part of the digests that tombstones contribute. */
+  /**
+   * Per-token checksums of the tombstones alone. Subtracting them from `digests` gives the checksums of the live
+   * entries.
+   */
   readonly tombstoneDigests = new Digests()
   readonly droppedTokens = new DroppedTokens()
   readonly names: CacheNames
@@ -108,7 +111,10 @@ export class EntryTable {
     return this.#hash.of(fields.cache(address), segments.bytesOf(address), from, fields.keyLength(address))
   }
 
-  /** Returns the checksum that identifies the key of the entry at an address in digests. */
+  /**
+   * Returns the checksum of the key of the entry at an address. The checksum represents the key in the digests that
+   * anti-entropy repair compares.
+   */
   checksumAt(address: number): number {
     const { fields, segments } = this
     const from = segments.byteIn(address) + fields.headerLength(address)
@@ -141,7 +147,10 @@ export class EntryTable {
     }
   }
 
-  /** Whether `moveToLog` may be called. If not, call `ensureSegments` first, which changes the addresses of entries. */
+  /**
+   * Whether a memory segment is free, so that `moveToLog` may be called. If not, call `ensureSegments` first, which
+   * runs compaction and so changes the addresses of entries.
+   */
   get canMoveToLog(): boolean {
     return this.segments.room > 0
   }
@@ -174,8 +183,8 @@ export class EntryTable {
   }
 
   /**
-   * Overwrites an entry in place with a new version of the same key. Returns false, and changes nothing, if the value's
-   * length or the log differs, or if only one of the two versions expires.
+   * Overwrites an entry in place with a new version of the same key. Returns false, and changes nothing, if the two
+   * versions differ in value length, belong in different logs (eviction queues), or if only one of them has a TTL.
    */
   overwrite(address: number, head: EntryHeader, draft: EntryDraft): boolean {
     const { fields } = this
@@ -325,7 +334,7 @@ export class EntryTable {
   }
 }
 
-/** Returns the checksum that identifies a key in digests. */
+/** Returns the checksum that represents a key in the digests that anti-entropy repair compares. */
 export function checksumOf(cache: CacheState, { bytes, from, to }: ByteRange): number {
   return keyChecksum(cache.checksum, bytes, from, to - from)
 }

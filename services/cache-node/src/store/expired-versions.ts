@@ -3,7 +3,8 @@
  * An older version of such a key may still exist on another node, and must not be replicated back.
  *
  * The table is set-associative with eight slots per set, and identifies a key by a 64-bit fingerprint. When a set is
- * full, its oldest record is displaced, and a callback lets the store raise a version floor in its place.
+ * full, its oldest record is displaced. A callback then lets the store raise the ring token's version floor, a single
+ * version below which keys that the store does not hold count as deleted.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 
@@ -18,7 +19,10 @@ export interface KeyFingerprint {
   readonly checksum: number
 }
 
-/** Called when a record is displaced from a full set, with its ring token, its version and its approximate time. */
+/**
+ * Called when the table of expired versions overwrites an old record for lack of space. It receives the record's ring
+ * token, its version, and the approximate time at which it was recorded.
+ */
 export type OnDisplaced = (token: number, version: Version, notedAt: number) => void
 
 export class ExpiredVersions {

@@ -136,7 +136,10 @@ export class HashIndex {
     return 0
   }
 
-  /** Returns the address of the first of a tag's two buckets, or 0 if the token's table has no buckets yet. */
+  /**
+   * Returns the address of the first of the two hash buckets in which a key with this index tag can be stored, or 0 if
+   * the ring token's hash table has no buckets yet.
+   */
   bucketAddressOf(token: number, tag: number): number {
     const table = token >>> tableShift
     const buckets = (this.#heads[2 * table] as number) << this.#pageShift
@@ -390,7 +393,10 @@ export class HashIndex {
     return unplaced
   }
 
-  /** `owner` encodes the table and the position of the page in it. */
+  /**
+   * Allocates a zeroed page of index buckets. `owner` encodes the hash table that gets the page and the page's position
+   * in that table.
+   */
   #takePage(owner: number): number {
     const page = this.#allocator.take(owner)
     this.#clear(page)
@@ -403,7 +409,10 @@ export class HashIndex {
   }
 }
 
-/** Scales a tag's hash to the number of buckets. Scaling preserves order, so growth only moves entries up. */
+/**
+ * Returns the first of a key's two buckets, by scaling the hash in its index tag to the number of buckets. Scaling
+ * preserves order, so when a table grows, entries move only to higher buckets.
+ */
 function firstBucket(tag: number, buckets: number): number {
   return (((tag << tableShift) >>> 0) * buckets * per32Bits) | 0
 }

@@ -22,13 +22,17 @@ export const versionEpochMs = 1_577_836_800_000
 export const versionsPerMs = 2_048
 
 /**
- * The highest version that follows from a wall clock, which reaches it in 2155. It leaves room for two trillion more
- * versions, so even a wall clock that is centuries ahead cannot push versions out of the safe integers.
+ * The highest version that can be derived from a wall-clock time. A correct clock reaches it in 2155. The cap leaves
+ * room for two trillion more versions, so even a wall clock that is centuries ahead cannot push versions out of the
+ * safe integers.
  */
 export const versionMax = 2 ** 53 - 2 ** 48
 const acceptedMax = 2 ** 53 - 2 ** 47
 
-/** A clock that is ahead of the wall clock advances at this share of real time, so that the wall clock catches up. */
+/**
+ * While the hybrid logical clock is ahead of the wall clock, it advances at this fraction of real time, so that the
+ * wall clock catches up.
+ */
 const aheadRate = 0.9
 
 /** The number of distinct node ids that the lowest bits of a version can hold. */
@@ -66,14 +70,18 @@ export class HybridClock {
     return Math.ceil((version + 1 - this.#nodeId) / nodeIdsMax) * nodeIdsMax + this.#nodeId
   }
 
-  /** Makes every later version higher than this one, however far ahead of the wall clock it is. */
+  /**
+   * Advances the clock to a received version, so that every version issued afterwards is higher. This applies however
+   * far the received version is ahead of the wall clock.
+   */
   accept(version: Version): void {
     if (version > this.#last && version <= acceptedMax) this.#last = version
   }
 
   /**
-   * Lets the clock advance while it is ahead of the wall clock. Without that it would only count writes, and `agoMs`
-   * could not tell a late message from a fresh one. `now` is the monotonic clock.
+   * Moves the hybrid logical clock forward with elapsed time while it is ahead of the wall clock. Otherwise only writes
+   * would advance it, and `agoMs` could not tell a delayed message from a fresh one by its version. `now` is the
+   * monotonic clock.
    */
   advance(now: number, wallMs: number): void {
     const isAhead = this.#advanced.last > versionAt(wallMs) && this.#advanced.last < versionMax

@@ -1,11 +1,12 @@
 /**
  * Invalidations make all entries of a cache, or all entries with a tag, count as deleted up to a version. They take
- * effect at once, because every lookup checks them. A sweep then frees the entries in the background.
+ * effect at once, because every lookup checks them. A background sweep of the index then frees the entries.
  *
- * The sweep visits each table of the index once per round, so a round always ends, whatever is invalidated meanwhile.
- * After a full round that began after an invalidation, no entry that it covers is left. Only then may its record be
- * dropped: at the end of its grace period, or earlier if the tag log is full (see version-floors.ts). If invalidations
- * arrive faster than the background sweep runs, each one does a share of the round itself, so none is ever refused.
+ * One round of the sweep visits each table of the index once, so a round always ends, whatever is invalidated
+ * meanwhile. After a full round that began after an invalidation, none of the invalidated entries is left. Only then
+ * may the store forget the invalidation: at the end of its grace period, or earlier if the log of tag invalidations is
+ * full (see version-floors.ts). If invalidations arrive faster than the background sweep runs, each new invalidation
+ * sweeps part of the index synchronously, so none is ever refused.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import { type CacheState, neverInvalidated } from './cache-names.ts'
@@ -16,7 +17,8 @@ import { someTagHash, TagLog, type TagRecord } from './tag-log.ts'
 import type { VersionFloors } from './version-floors.ts'
 
 /**
- * The pause between two sweep rounds for tags is this multiple of the last round's duration, within the bounds below.
+ * After a full scan of the index for entries with invalidated tags, the next scan waits for this multiple of the last
+ * scan's duration, within the bounds below.
  */
 const sweepDelayFactor = 20
 const sweepDelayMs = { min: 1_000, max: 60_000 }
@@ -26,14 +28,17 @@ const expiriesPerCall = 4_096
 export interface StoreInvalidationsOptions {
   readonly entryTable: EntryTable
   readonly floors: VersionFloors
-  /** The capacity of the tag log. */
+  /** The maximum number of tag invalidations that the store remembers. */
   readonly tagRecordsMax: number
   readonly secret: number
   /** Frees the invalidated entries in one table of the index, and returns their number. */
   readonly sweepTable: (table: number) => number
 }
 
-/** One pass of the sweep. It covers the tag log up to `position`, and cache clears applied before `begunAt`. */
+/**
+ * One full scan of the index that frees invalidated entries. It covers the tag invalidations logged before `position`,
+ * and the cache clears applied before `startedAt`.
+ */
 interface SweepRound {
   readonly position: number
   readonly startedAt: number
@@ -45,10 +50,13 @@ export class StoreInvalidations {
   #round: SweepRound | undefined
   #completed: SweepRound = { position: 0, startedAt: Number.NEGATIVE_INFINITY }
   #table = 0
-  /** The time at which the next sweep round starts, or undefined if none is needed. */
+  /** The time at which the next index scan for invalidated entries starts, or undefined if none is needed. */
   #dueAt: number | undefined
   #nextSweepAt = Number.NEGATIVE_INFINITY
-  /** The number of index tables that incoming invalidations must sweep inline, because the background sweep lags. */
+  /**
+   * The number of index tables that incoming invalidations must scan synchronously for invalidated entries, because the
+   * background scan has fallen behind.
+   */
   #owedTables = 0
 
   constructor(options: StoreInvalidationsOptions) {
@@ -56,7 +64,10 @@ export class StoreInvalidations {
     this.#log = new TagLog(options.tagRecordsMax, options.secret)
   }
 
-  /** The position after the last tag invalidation that some member has missed; 0 if none is left. */
+  /**
+   * The position in the log of tag invalidations just after the last one that some fleet member may not have received,
+   * or 0 if the log holds no such invalidation.
+   */
   get missedEnd(): number {
     return this.#log.missedEnd > this.#log.start ? this.#log.missedEnd : 0
   }
@@ -69,7 +80,8 @@ export class StoreInvalidations {
     if (state !== undefined && version <= state.clearedUpTo) return false
     if (state !== undefined && tag !== undefined) return this.#addTag(state, { ...invalidation, tag }, now)
     if (state === undefined) {
-      // The cache limit has been reached, so the store holds no entries of this cache and needs only a version floor.
+      // The maximum number of caches has been reached, so the store holds no entries of this cache. It only raises a
+      // version floor, a version below which entries that it does not hold count as deleted.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
@@ -89,15 +101,15 @@ export class StoreInvalidations {
     )
   }
 
-  /** Returns the current record of a tag. */
+  /** Returns the latest invalidation of a tag, or undefined if the store does not remember one. */
   recordOf(cache: string, tag: number): TagRecord | undefined {
     const state = this.#options.entryTable.names.find(cache)
     return state && this.#log.get(state.id, tag)
   }
 
   /**
-   * Returns up to `max` tag invalidations that some member has missed, starting at log position `from`. With
-   * `isWholeLog`, it also returns those that no member missed.
+   * Returns up to `max` tag invalidations that some fleet member may not have received, starting at position `from` in
+   * the log of tag invalidations. With `isWholeLog`, it also returns those that all members received.
    */
   missed(from: number, max: number, isWholeLog: boolean): MissedInvalidations {
     const { names } = this.#options.entryTable
@@ -113,7 +125,10 @@ export class StoreInvalidations {
     return { cuts, position }
   }
 
-  /** Forgets a cache clear that was applied at time `since`. Returns false if its entries have not been swept yet. */
+  /**
+   * Forgets that a cache was cleared at time `since`. Returns false, and keeps the record, if the background scan may
+   * not have freed the cleared entries yet.
+   */
   forgetClear(cache: string, since: number): boolean {
     const state = this.#options.entryTable.names.find(cache)
     if (state === undefined) return true
@@ -133,12 +148,12 @@ export class StoreInvalidations {
     while (log.start < end && (log.at(log.start)?.keptUntil ?? now) <= now) this.#dropOldest(now)
   }
 
-  /** Returns whether the sweep has something to do now. */
+  /** Returns whether the background scan that frees invalidated entries is in progress or due. */
   hasWork(now: number): boolean {
     return this.#round !== undefined || (this.#dueAt !== undefined && now >= this.#dueAt)
   }
 
-  /** Sweeps the next table of the index, and returns how many entries the table had. */
+  /** Frees the invalidated entries in the next table of the index, and returns how many entries the table had. */
   step(now: number): number {
     if (this.#round === undefined) {
       this.#round = { position: this.#log.end, startedAt: now }
@@ -162,7 +177,8 @@ export class StoreInvalidations {
     const before = log.get(state.id, tag)
     const isHigher = before === undefined || version > before.version
     if (!isHigher && (before.isMissed || !isMissed)) return false
-    // Count the record first, so that dropping the cache's last other record does not reset `invalidatedUpTo`.
+    // Count the new tag invalidation before making space for it. Otherwise, dropping the cache's only other tag
+    // invalidation would reset `invalidatedUpTo`.
     state.tagRecords++
     state.invalidatedUpTo = Math.max(state.invalidatedUpTo, version)
     this.#freeLogSlot(now)
@@ -172,7 +188,8 @@ export class StoreInvalidations {
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
       isComing,
-      // A member that missed the earlier invalidation needs it until this one has reached all members.
+      // A fleet member that missed the earlier invalidation of this tag still needs it until the new invalidation has
+      // reached all members, so keep the flag during the new one's first phase.
       isMissed: isMissed || (isComing && before?.isMissed === true),
     }
     if (log.append(record)) state.tagRecords--
@@ -182,8 +199,10 @@ export class StoreInvalidations {
   }
 
   /**
-   * Makes space for one record in the tag log. Once half of the log is unswept, each invalidation sweeps enough tables
-   * that a round takes a quarter of the log. Two rounds therefore finish before the log is full.
+   * Makes space for one record in the log of tag invalidations. A record can be dropped only after a full index scan
+   * has freed the entries that it invalidates. Once half of the log is waiting for that, each new invalidation scans
+   * enough index tables that a full scan finishes while a quarter of the log fills. Two full scans therefore finish
+   * before the log is full.
    */
   #freeLogSlot(now: number): void {
     const log = this.#log

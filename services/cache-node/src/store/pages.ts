@@ -97,7 +97,9 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: PageSelectio
   }
 }
 
-/** The number of pages' worth of keys that are collected before they are sorted and trimmed to one page. */
+/**
+ * A key listing buffers up to this many times the page size in keys before it sorts them and trims them to one page.
+ */
 const keptPages = 4
 
 /**

@@ -23,7 +23,10 @@ import type { KeyRange } from './store.ts'
 
 /** The maximum number of keys in a prefetch batch, chosen so that the loaded memory fits into the CPU's L1 cache. */
 export const keysAheadMax = 32
-/** A ticket consists of the batch number, in this many bits, and the key's position in the batch. */
+/**
+ * Each prefetched key gets an integer ticket for finding its lookup result later. The ticket consists of the batch
+ * number, in this many bits, and the key's position in the batch.
+ */
 const batchBits = 25
 const keyBits = Math.log2(keysAheadMax)
 
@@ -48,7 +51,10 @@ export class Prefetcher {
     this.#entryTable = entryTable
   }
 
-  /** Adds a key to the batch and gives it a ticket. The key is ignored if the batch is full or its cache is unknown. */
+  /**
+   * Adds a key to the prefetch batch, and stores its batch number and position in `key.ticket`. The key is ignored if
+   * the batch is full or its cache is unknown.
+   */
   add(token: number, key: KeyRange, isWrite: boolean): void {
     if (this.#isFetched) this.#begin()
     const cache = this.#entryTable.names.find(key.cache)
@@ -82,8 +88,8 @@ export class Prefetcher {
   }
 
   /**
-   * Returns whether a ticket belongs to the last prefetched batch and to this cache. Only then may it be passed to
-   * `hashOf` and `find`.
+   * Returns whether a key's ticket (its prefetch batch number and position) belongs to the last prefetched batch and to
+   * this cache. Only then may the ticket be used with `hashOf` and `find`.
    */
   isValid(ticket: number, cache: CacheState): boolean {
     return ticket >> keyBits === this.#batch && this.#isFetched && this.#caches[ticket % keysAheadMax] === cache.id

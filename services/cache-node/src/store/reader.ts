@@ -143,7 +143,8 @@ export class StoreReader {
   }
 
   /**
-   * The slow path of `readInto`, for entries with tags, an inline content type or a stale period, and cached misses.
+   * The slow path of `readInto`. It handles entries whose tags or content type are stored before the value, values that
+   * may be served stale after their TTL, and cached misses.
    */
   #readWithPrefix(address: number, readTarget: ReadTarget): 'hit' | AbsenceReason {
     const { entryTable, now } = this.#engine

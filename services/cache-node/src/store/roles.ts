@@ -15,11 +15,20 @@ import { type HashIndex, tableCount, tableOf, tokenOfTag } from './hash-index.ts
 const bucketsPerStep = 64
 
 export class Roles {
-  /** Whether the node's roles have been set. Until then, evictions are not recorded for replication. */
+  /**
+   * Whether the store has been told which ring tokens this node coordinates. Until then, evictions are not recorded for
+   * replication.
+   */
   areKnown = false
-  /** One bit per ring token. Every write checks this bitmap, so it is kept small enough to stay in the CPU cache. */
+  /**
+   * One bit per ring token, set if this node coordinates the token. Every write checks this bitmap, so it is kept small
+   * enough to stay in the CPU cache.
+   */
   readonly #coordinated = new Uint8Array(tokenCount / 8).fill(0xff)
-  /** Flags for the tokens whose entries may be in the wrong log, and for the index tables that have such tokens. */
+  /**
+   * Flags for the ring tokens for which this node has changed between coordinator and replica, and for the index tables
+   * that hold such tokens. Their entries may have to move to another log (eviction queue).
+   */
   readonly #changed = new Uint8Array(tokenCount)
   readonly #pending = new Uint8Array(tableCount)
   #table = tableCount
@@ -43,8 +52,9 @@ export class Roles {
   }
 
   /**
-   * Returns the addresses of the next entries that may be in the wrong log, or undefined if there are no more. It scans
-   * the same buckets until `advance` is called.
+   * Returns the addresses of the next entries that may have to move to another log (eviction queue), because this node
+   * has changed between coordinator and replica for them. Returns undefined if there are no more. It scans the same
+   * buckets until `advance` is called.
    */
   next(index: HashIndex): readonly number[] | undefined {
     while (this.#table < tableCount && this.#pending[this.#table] === 0) this.#table++

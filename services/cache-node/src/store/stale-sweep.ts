@@ -7,7 +7,10 @@ import { type HashIndex, tableCount } from './hash-index.ts'
 
 /** The number of index buckets that one step scans. They hold at most 512 entries. */
 const bucketsPerStep = 64
-/** The pause between two sweeps is this multiple of the last sweep's duration, clamped to the bounds below. */
+/**
+ * The pause between two index scans for stale values is this multiple of the last scan's duration, clamped to the
+ * bounds below.
+ */
 const sweepDelayFactor = 20
 const sweepDelayMs = { min: 1_000, max: 60_000 }
 
@@ -19,13 +22,13 @@ export class StaleSweep {
   #startedAt = 0
   #nextSweepAt = Number.NEGATIVE_INFINITY
 
-  /** Returns whether a sweep is in progress, after starting one if it is due. */
+  /** Returns whether an index scan for stale values is in progress, after starting one if it is due. */
   hasWork(now: number): boolean {
     if (this.#isRequested && this.#isOver && now >= this.#nextSweepAt) this.#begin(now)
     return !this.#isOver
   }
 
-  /** Starts another sweep of the index. */
+  /** Starts another scan of the index for stale values. */
   #begin(now: number): void {
     this.#hasFound = true
     this.#isRequested = false
@@ -33,7 +36,7 @@ export class StaleSweep {
     if (this.#isOver) this.#table = 0
   }
 
-  /** Requests another sweep, which starts when the pause after the previous one is over. */
+  /** Requests another index scan for stale values. The scan starts when the pause after the previous scan is over. */
   requestSweep(): void {
     this.#isRequested = true
   }

@@ -41,8 +41,9 @@ export interface Entry {
 export interface Tombstone {
   readonly version: Version
   /**
-   * The end of the grace period, in milliseconds on the monotonic clock. If the tombstone has to be dropped earlier, a
-   * version floor replaces it.
+   * The end of the tombstone's grace period, in milliseconds on the monotonic clock. If the store has to drop the
+   * tombstone earlier, it raises the ring token's version floor instead: a version below which keys that the store does
+   * not hold count as deleted.
    */
   readonly keptUntil: number
 }
@@ -82,7 +83,10 @@ export type Role = 'coordinator' | 'replica'
 export interface EvictedEntry {
   readonly location: KeyLocation
   readonly version: Version
-  /** The node's role for the entry. A replica is evicted only if the node has no coordinated entry left to evict. */
+  /**
+   * Whether this node was the coordinator or a replica for the evicted entry. An entry held as a replica is evicted
+   * only if the node has no coordinated entry left to evict.
+   */
   readonly role: Role
 }
 
@@ -90,8 +94,8 @@ export interface EvictedEntry {
 export interface EvictionBatch {
   readonly evicted: readonly EvictedEntry[]
   /**
-   * The number of further evictions that did not fit into the list. The owners' digests differ by these entries until
-   * anti-entropy repair runs.
+   * The number of further evictions that did not fit into the list and so are not reported to other nodes. The
+   * coordinator and its replicas differ by these entries until anti-entropy repair runs.
    */
   readonly unlisted: number
 }
@@ -151,16 +155,19 @@ export interface StoreInvalidation {
   readonly version: Version
   /** For a tag invalidation, the end of its grace period on the monotonic clock. Default: it is kept forever. */
   readonly keptUntil?: number
-  /** Whether this is the first phase of a two-phase invalidation, so a higher version will follow. Default: false. */
+  /**
+   * Whether this is the first of the two phases of a tag invalidation, so that a second invalidation of the same tag
+   * with a higher version will follow. Default: false.
+   */
   readonly isComing?: boolean
   /** For a tag invalidation, whether some member may not have received it. Default: false. */
   readonly isMissed?: boolean
 }
 
-/** One page of the tag invalidations that some member has missed. */
+/** One page of the tag invalidations that some fleet member may not have received. */
 export interface MissedInvalidations {
   readonly cuts: readonly Required<StoreInvalidation>[]
-  /** The position in the store's log at which the next page begins. */
+  /** The position in the store's log of tag invalidations at which the next page begins. */
   readonly position: number
 }
 
@@ -228,9 +235,9 @@ export interface Store {
    */
   queuePrefetch(token: number, key: KeyRange, isWrite: boolean): void
   prefetch(): void
-  /** Puts or replaces an entry, whatever is there; keeps a copy of its bytes. */
+  /** Stores a copy of an entry, and replaces any existing entry for the key regardless of its version. */
   write(location: KeyLocation, entry: Entry, now: number): WriteResult
-  /** Whether there was an entry to remove. It leaves no tombstone. */
+  /** Removes a key's entry without leaving a tombstone. Returns whether there was an entry to remove. */
   remove(location: KeyLocation, now: number): boolean
   /**
    * Drops all entries and tombstones of the given ring tokens, and returns their number. They become invisible at once,
@@ -247,7 +254,10 @@ export interface Store {
 
 /** A store whose entries are replicated on other nodes. */
 export interface ReplicatedStore extends Store {
-  /** The version floors, which replace deletion records that the store had to drop early. */
+  /**
+   * The version floors, which stand in for tombstones and other deletion records that the store had to drop early. An
+   * entry that is older than its ring token's floor, and that the store does not hold, counts as deleted.
+   */
   readonly floors: VersionFloors
   /** Returns the version of a key's entry or tombstone. This does not count as an access for eviction. */
   version(location: KeyLocation, now: number): Version | undefined
@@ -258,10 +268,11 @@ export interface ReplicatedStore extends Store {
   expiredVersion(location: KeyLocation): Version | undefined
   /**
    * Returns the eviction floor of an evicted key: the lowest version that replication may bring back, if the store
-   * still remembers it. After an eviction under memory pressure, only a higher version may return. After a call of
-   * `evict`, the same version may return.
+   * still remembers it. After an eviction under memory pressure, only a version higher than the evicted one may return.
+   * After a call of `evict`, the evicted version itself may return.
    *
-   * An eviction floor applies to one key. It is unrelated to the version floors of ring tokens in version-floors.ts.
+   * An eviction floor applies to one key. It is unrelated to the per-token version floors in version-floors.ts, which
+   * stand in for dropped tombstones.
    */
   evictionFloor(location: KeyLocation): Version | undefined
   /** Returns a key's entry or tombstone for replication. This does not count as an access for eviction. */
@@ -317,16 +328,26 @@ export interface ReplicatedStore extends Store {
   invalidate(invalidation: StoreInvalidation, now: number): boolean
   /** Returns the last invalidation of a tag, if the store still has its record. */
   tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isComing'> | undefined
-  /** Returns whether an entry that is not in the store is covered by an invalidation. */
+  /**
+   * Returns whether an entry that is not stored here counts as deleted, because its cache or one of its tags was
+   * invalidated at or after the entry's version.
+   */
   isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
-  /** The position in the store's log after the last tag invalidation that some member has missed; 0 if there is none. */
+  /**
+   * The position in the store's log of tag invalidations just after the last one that some fleet member may not have
+   * received, or 0 if there is no such invalidation.
+   */
   readonly missedInvalidationsEnd: number
   /**
-   * Returns up to `max` tag invalidations that some member has missed, starting at log position `from`. With
-   * `isWholeLog`, it also returns those that no member missed.
+   * Returns up to `max` tag invalidations that some fleet member may not have received, starting at position `from` in
+   * the log of tag invalidations. With `isWholeLog`, it also returns those that all members received.
    */
   missedInvalidations(from: number, max: number, isWholeLog?: boolean): MissedInvalidations
-  /** Raises the budget for tombstones while a peer does not support version floors, or lowers it again. */
+  /**
+   * Raises the memory budget for tombstones, or restores the default. The higher budget is needed while an older peer
+   * relies on tombstones alone, because it does not support version floors (per-token versions that stand in for
+   * dropped tombstones).
+   */
   keepMoreTombstones(isNeeded: boolean): void
   /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */
   clearedVersion(cache: string): Version

@@ -1,8 +1,9 @@
 /**
  * The tag log holds the tag invalidations of a store in a ring buffer outside the JavaScript heap, with a hash index by
- * cache and tag. Records have consecutive positions, by which peers read the log and the sweep reports its progress.
+ * cache and tag. Records have consecutive positions. Peers read the log by position, and the background scan that frees
+ * invalidated entries tracks its progress by position.
  *
- * A tag has one current record. Invalidating it again appends a new one and leaves the old one as a gap.
+ * A tag has one current record. Invalidating the tag again appends a new record and leaves the old one as a gap.
  */
 import { tagsIn, type Version } from '@ringhold/sdk/protocol'
 import { hash32Bytes } from '@ringhold/sdk/ring'
@@ -19,7 +20,10 @@ export interface TagRecord {
   readonly version: Version
   /** The end of the invalidation's grace period, on the monotonic clock. */
   readonly keptUntil: number
-  /** Whether this is the first phase of a two-phase invalidation, so a higher version will follow. */
+  /**
+   * Whether this is the first of the two phases of a tag invalidation, so that a second invalidation of the same tag
+   * with a higher version will follow.
+   */
   readonly isComing: boolean
   /** Whether some member may not have received this invalidation. */
   readonly isMissed: boolean
@@ -34,7 +38,7 @@ export class TagLog {
   /** The log position of the oldest record, and the position that the next record will get. */
   start = 0
   end = 0
-  /** The position after the last record that some member has missed. */
+  /** The log position just after the last tag invalidation that some fleet member may not have received. */
   missedEnd = 0
   readonly #multiplier: number
   readonly #heads: Uint32Array
@@ -68,7 +72,7 @@ export class TagLog {
     return slot < 0 ? -1 : (this.#versions[slot] as number)
   }
 
-  /** Returns the current record of a tag. */
+  /** Returns the latest invalidation of a tag, or undefined if the log has none. */
   get(cache: number, tag: number): TagRecord | undefined {
     const slot = this.#find(cache, tag)
     return slot < 0 ? undefined : this.#recordIn(slot)
@@ -83,7 +87,10 @@ export class TagLog {
     return this.#flags[slot] === 0 ? undefined : this.#recordIn(slot)
   }
 
-  /** Appends a record, and returns whether it replaces another. The log must not be full. */
+  /**
+   * Appends a tag invalidation, and returns whether it replaces an earlier one for the same tag. The log must not be
+   * full.
+   */
   append({ cache, tag, version, keptUntil, isComing, isMissed }: TagRecord): boolean {
     const replaced = this.#find(cache, tag)
     if (replaced >= 0) this.#unlink(replaced)
@@ -141,7 +148,7 @@ export class TagLog {
     this.#next[link - 1] = following
   }
 
-  /** Multiply-shift hashing (Dietzfelbinger et al., 1997). */
+  /** Returns the hash chain for a cache and tag, using multiply-shift hashing (Dietzfelbinger et al., 1997). */
   #chainOf(cache: number, tag: number): number {
     const hash = Math.imul(tag ^ Math.imul(cache, 0x85ebca6b), this.#multiplier) >>> 0
     return Math.floor((hash / 2 ** 32) * this.capacity)

@@ -23,58 +23,85 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import { tagRecordBytes } from './tag-log.ts'
 
 /**
- * The maximum number of caches with their own version floor. Invalidations in further caches raise the floor of all.
+ * The maximum number of caches for which the store separately tracks the highest tag invalidation that it dropped
+ * early. Further caches share one version, which applies to all caches.
  */
 export const cacheFloorsMax = 1_024
 
 const unlimited = Number.POSITIVE_INFINITY
 
 export class VersionFloors {
-  /** When the last dropped record would have expired, on the monotonic clock. Records of peers count too. */
+  /**
+   * The time at which the grace period of the last dropped deletion record (such as a tombstone) would have ended, on
+   * the monotonic clock. Records that peers report as dropped count too.
+   */
   #expiresAt = Number.NEGATIVE_INFINITY
   #droppedUntil = Number.NEGATIVE_INFINITY
-  /** For each ring token: the highest dropped deletion record, the highest tombstone version, and the ceiling. */
+  /**
+   * Three versions for each ring token: that of the highest deletion record (such as a tombstone) that was dropped
+   * early, that of the highest tombstone seen, and the ceiling, up to which the local copy is known to have missed no
+   * write.
+   */
   readonly #dropped = new Float64Array(tokenCount)
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
-  /** For each ring token, the version up to which invalidations raise no floor. See `startEmpty`. */
+  /**
+   * For each ring token, the version up to which dropped tag invalidations are ignored when deciding whether a key that
+   * this store lacks was deleted. See `startEmpty`.
+   */
   readonly #exemptUpTo = new Float64Array(tokenCount)
-  /** The highest dropped tag invalidation that some member missed, and the highest of all dropped ones. */
+  /**
+   * For each cache, two versions of tag invalidations that were dropped early: the highest that some fleet member may
+   * not have received, and the highest of all.
+   */
   readonly #missedInvalidations = new VersionsByCache()
   readonly #allInvalidations = new VersionsByCache()
   #lastMissedInvalidation: Version = 0
   #lastMergedInvalidation: Version = 0
 
   /**
-   * Whether any deletion record was dropped early and is still within its grace period. If not, there are no floors.
+   * Whether any deletion record (such as a tombstone) was dropped early and would still be within its grace period. If
+   * not, no version floors are needed to stand in for such records.
    */
   get isActive(): boolean {
     return this.#expiresAt !== Number.NEGATIVE_INFINITY
   }
 
-  /** The time at which all version floors end, on the monotonic clock. */
+  /**
+   * The time at which all version floors end, on the monotonic clock. By then, the dropped tombstones and other
+   * deletion records that the floors stand in for would have expired.
+   */
   get expiresAt(): number {
     return this.#expiresAt
   }
 
-  /** The end of the grace period of the newest deletion record that this store itself has dropped. */
+  /**
+   * The latest end of a grace period among the deletion records (such as tombstones) that this store itself has dropped
+   * early. Records dropped by peers do not count.
+   */
   get droppedUntil(): number {
     return this.#droppedUntil
   }
 
-  /** Returns the floor of a token in one cache, or the highest in any cache; 0 if there is none. */
+  /**
+   * Returns a ring token's version floor: an entry with a lower version that this store does not hold counts as
+   * deleted. Without `cache`, it returns the highest floor in any cache. Returns 0 if there is no floor.
+   */
   floor(token: number, cache?: string): Version {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
-  /** Returns the floor that a token would have if its deletion records up to `version` had been dropped too. */
+  /**
+   * Returns the version floor that a ring token would have if its tombstones and other deletion records up to `version`
+   * had been dropped too. Below the floor, entries that this store does not hold count as deleted.
+   */
   floorCovering(token: number, version: Version): Version {
     return Math.min(Math.max(this.dropped(token), version), this.#ceilings[token] as number)
   }
 
   /**
-   * Returns the version below which this store may lack deletion records of a token. Unlike `floor`, this also applies
-   * if the token's copy is incomplete.
+   * Returns the version below which this store may lack a ring token's tombstones and other deletion records, because
+   * they were dropped early. Unlike `floor`, this also applies if the local copy of the token may have missed writes.
    */
   dropped(token: number, cache?: string): Version {
     if (!this.isActive) return 0
@@ -88,12 +115,17 @@ export class VersionFloors {
     return this.#lastDelete[token] as number
   }
 
-  /** Returns whether an entry with tags may be covered by a tag invalidation that has been dropped. */
+  /**
+   * Returns whether a tagged entry with this version may have been deleted by a tag invalidation that the store has
+   * since dropped and can no longer check.
+   */
   mayBeInvalidated(cache: string, version: Version): boolean {
     return this.isActive && version < this.#allInvalidations.get(cache)
   }
 
-  /** Returns whether the copy of a token has been complete at any time. */
+  /**
+   * Returns whether this node's copy of a ring token is known to have held all of the token's entries at some point.
+   */
   wasComplete(token: number): boolean {
     return (this.#ceilings[token] as number) > 0
   }
@@ -102,25 +134,31 @@ export class VersionFloors {
     if (version > (this.#lastDelete[token] as number)) this.#lastDelete[token] = version
   }
 
-  /** Records a tag invalidation that some member has missed. */
+  /** Records the version of a tag invalidation that some fleet member may not have received. */
   noteMissedInvalidation(version: Version): void {
     this.#lastMissedInvalidation = Math.max(this.#lastMissedInvalidation, version + 1)
   }
 
-  /** Records that no member is absent, so that every member has had the chance to learn the invalidations so far. */
+  /**
+   * Records that no fleet member is absent, so every member has had the chance to receive all tag invalidations so far.
+   */
   noteAllPresent(): void {
     this.#lastMergedInvalidation = this.#lastMissedInvalidation
   }
 
-  /** Records that the deletion record of a key was dropped, although it was to be kept until `keptUntil`. */
+  /**
+   * Records that a key's tombstone or expired version was dropped before its grace period ends at `keptUntil`. The ring
+   * token's version floor, below which absent keys count as deleted, stands in for the dropped record.
+   */
   dropRecord(token: number, version: Version, keptUntil: number): void {
     this.adopt(token, version, keptUntil)
     this.#droppedUntil = Math.max(this.#droppedUntil, keptUntil)
   }
 
   /**
-   * Records that a tag invalidation was dropped early. This raises a floor only if some member missed the invalidation,
-   * because all other members have already applied it.
+   * Records that a tag invalidation was dropped before the end of its grace period. The version floor, below which
+   * absent keys count as deleted, rises only if some fleet member missed the invalidation. Otherwise every member has
+   * already applied it.
    */
   dropInvalidation(cache: string, version: Version, record: { isMissed: boolean; keptUntil: number }): void {
     this.#allInvalidations.raise(cache, version + 1)
@@ -129,14 +167,20 @@ export class VersionFloors {
     this.#droppedUntil = Math.max(this.#droppedUntil, record.keptUntil)
   }
 
-  /** Adopts a peer's report that a token's deletion records below a version have been dropped. */
+  /**
+   * Records a peer's report that it has dropped a ring token's tombstones and other deletion records below a version.
+   * This store then treats those records as dropped too.
+   */
   adopt(token: number, version: Version, keptUntil: number): void {
     if (version <= (this.#dropped[token] as number)) return
     this.#dropped[token] = version
     this.#expiresAt = Math.max(this.#expiresAt, keptUntil)
   }
 
-  /** Removes the ceiling of a token: this node executes all of its writes and has all of its entries. */
+  /**
+   * Marks the local copy of a ring token as complete for all versions, because this node executes all of the token's
+   * writes and has all of its entries. The token's version floor then has no upper limit (ceiling).
+   */
   removeCeiling(token: number): void {
     this.#ceilings[token] = unlimited
   }
@@ -150,19 +194,25 @@ export class VersionFloors {
     this.#exemptUpTo[token] = this.#lastMergedInvalidation
   }
 
-  /** Fixes a token's ceiling at the last known deletion: the local copy is complete now, but may miss later writes. */
+  /**
+   * Records that the local copy of a ring token is complete now, but may miss later writes. The token's ceiling, the
+   * version up to which the copy counts as complete, is set to the last known deletion.
+   */
   fixCeiling(token: number): void {
     const deleted = Math.max(this.#dropped[token] as number, this.#lastDelete[token] as number)
     const isExempt = this.#lastMissedInvalidation <= (this.#exemptUpTo[token] as number)
     this.#ceilings[token] = Math.max(1, deleted, isExempt ? 0 : this.#lastMissedInvalidation)
   }
 
-  /** Records that the copy of a token is complete at least up to a version. */
+  /** Records that the local copy of a ring token has missed no write up to at least this version. */
   raiseCeiling(token: number, version: Version): void {
     if (version > (this.#ceilings[token] as number)) this.#ceilings[token] = version
   }
 
-  /** Returns whether a token has no ceiling. */
+  /**
+   * Returns whether the local copy of a ring token counts as complete for all versions, as it does on a coordinator
+   * that has all of the token's entries.
+   */
   isOpen(token: number): boolean {
     return this.#ceilings[token] === unlimited
   }
@@ -173,7 +223,10 @@ export class VersionFloors {
     this.#ceilings[token] = 0
   }
 
-  /** Forgets a token whose entries were dropped. */
+  /**
+   * Forgets what is known about a ring token's deletions and the completeness of its copy, after the store has dropped
+   * the token's entries.
+   */
   reset(token: number): void {
     this.#dropped[token] = 0
     this.#lastDelete[token] = 0
@@ -181,7 +234,10 @@ export class VersionFloors {
     this.#exemptUpTo[token] = 0
   }
 
-  /** Ends all floors once the grace period of every dropped record is over. */
+  /**
+   * Clears all version floors once the dropped tombstones and other deletion records that they stand in for would all
+   * have expired.
+   */
   expire(now: number): void {
     if (!this.isActive || now < this.#expiresAt) return
     this.#expiresAt = Number.NEGATIVE_INFINITY
@@ -197,7 +253,7 @@ class VersionsByCache {
   #ofAllCaches: Version = 0
   #highest: Version = 0
 
-  /** Returns the version of a cache, or the highest of any cache. */
+  /** Returns the highest version recorded for a cache, or the highest for any cache if `cache` is undefined. */
   get(cache: string | undefined): Version {
     if (cache === undefined || this.#highest === 0) return this.#highest
     return Math.max(this.#ofAllCaches, this.#versions.get(cache) ?? 0)
@@ -220,13 +276,22 @@ class VersionsByCache {
 
 /** The fraction of the store's memory that tombstones may take. They count against the memory limit like entries. */
 export const tombstonesShareMax = 1 / 16
-/** The tombstone budget while the fleet includes a node without version floors, which relies on tombstones alone. */
+/**
+ * The fraction of the store's memory that tombstones may take while the fleet includes an older node that relies on
+ * tombstones alone to keep deleted keys from returning.
+ */
 export const legacyTombstonesShareMax = 1 / 2
-/** The budgets for tag invalidations and for expired versions, as fractions of the memory limit and on top of it. */
+/**
+ * The memory budgets for remembering tag invalidations and the versions of expired entries. They are fractions of the
+ * store's memory limit, and are allocated in addition to that limit.
+ */
 export const tagLogShareMax = 1 / 64
 export const expiredVersionsShareMax = 1 / 64
 
-/** The memory that a store spends on each kind of deletion record before version floors replace the oldest ones. */
+/**
+ * The memory budgets for the records that keep deleted data from returning: tombstones, tag invalidations and the
+ * versions of expired entries. Beyond a budget, the oldest records are dropped and summarized by version floors.
+ */
 export interface DeletionBudgets {
   readonly tombstoneBytesMax: number
   readonly tagRecordsMax: number

@@ -31,19 +31,29 @@ const scanStepsPerWrite = 8
 const entriesPerScanStep = 512
 /** The number of entries of dropped tokens that a write may free before it evicts, and the scan steps it may take. */
 const releasesPerWrite = { frees: 16, steps: 4 }
-/** The number of old tombstones that one delete may drop. This many of the smallest make space for the largest. */
+/**
+ * The maximum number of old tombstones that one delete may drop to make space for its own. This many tombstones of the
+ * smallest size free enough space for one of the largest size.
+ */
 const tombstonesDroppedPerDelete = 32
 /**
- * The eviction tuner starts sampling at this fraction of the memory limit, so its sample is ready when memory is full.
+ * The tuner, which picks the eviction settings, starts sampling keys when memory use reaches this fraction of the
+ * limit, so that its sample is ready when memory is full.
  */
 const tunerStartShare = 0.25
 const noBytes = new Uint8Array(0)
 const emptyKey = { bytes: noBytes, from: 0, to: 0 }
 
-/** When to write: in any case, or if the version is higher than what is there. */
+/**
+ * The condition for a write: 'always' writes unconditionally, and 'above' writes only if the new version is higher than
+ * the stored one.
+ */
 type When = 'always' | 'above'
 
-/** How a write obtained its memory. 'reserved' means that it got none, because other caches' shares take too much. */
+/**
+ * How a write obtained its memory: from free space, or by evicting entries. 'reserved' means that the write got no
+ * memory, because too much is reserved for other caches.
+ */
 type MemorySource = 'free' | 'evicted' | 'reserved'
 
 export class StoreWriter {
@@ -73,7 +83,8 @@ export class StoreWriter {
   }
 
   write(location: KeyLocation, entry: Entry): WriteResult {
-    // Above any version: nothing is stale.
+    // An unconditional write skips the version comparison with the stored entry, so 'stale' is left out of the result
+    // type.
     return this.#write(location.token, rangeOf(location), entry, 'always') as WriteResult
   }
 
@@ -113,7 +124,8 @@ export class StoreWriter {
     draft.expiresAt = keptUntil
     const written = this.#put(key, draft, 'above')
     if (written === 'caches' || written === 'full') {
-      // A version floor replaces a tombstone that cannot be stored.
+      // The tombstone cannot be stored, so raise the ring token's version floor instead. Below that version, keys that
+      // the store does not hold count as deleted.
       this.remove(location)
       floors.dropRecord(location.token, version, keptUntil)
       return 'created'
@@ -150,7 +162,8 @@ export class StoreWriter {
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
-    // This node was not short of memory, so the same version may return if the node that evicted it gets it back.
+    // This node evicts only to follow another node, and is not short of memory itself. It therefore accepts the same
+    // version again if the other node gets the entry back.
     evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
     counters.evictions++
     return true
@@ -233,7 +246,10 @@ export class StoreWriter {
     draft.frequency = frequency
   }
 
-  /** Stores the draft, or returns false if that would take memory that other caches have reserved. */
+  /**
+   * Appends the new entry to its log, evicting others if necessary. Returns false if the entry would need memory that
+   * is reserved for other caches.
+   */
   #append(draft: EntryDraft, size: number, { isNew, isRecent }: { isNew: boolean; isRecent: boolean }): boolean {
     const { entryTable } = this.#engine
     const skipsProbation =
@@ -241,7 +257,8 @@ export class StoreWriter {
     const cache = entryTable.names.of(draft.cache)
     const room = this.#freeMemory(size, draft.log === tombstones ? undefined : cache)
     if (room === 'reserved') return false
-    // An entry within its cache's memory share is never evicted, so it skips the probation queue.
+    // Entries are not evicted while their cache stays within its reserved memory, so such an entry skips the probation
+    // queue, where new entries normally start.
     if (isNew) draft.log = this.#logFor(skipsProbation || cache.bytes + size <= cache.reservedBytes, room === 'free')
     entryTable.ensureSegments(size)
     entryTable.put(draft)
@@ -265,7 +282,10 @@ export class StoreWriter {
     return size + entryTable.index.bytes + (entryTable.logs[tombstones]?.bytes ?? 0) <= bytesMax
   }
 
-  /** Returns the log for a new entry (see eviction/settings.ts). While the store is filling up, main fills first. */
+  /**
+   * Returns the eviction queue for a new entry: probation or main (see eviction/settings.ts). While the store is still
+   * filling up, new entries go to the main queue until it has reached its target size.
+   */
   #logFor(skipsProbation: boolean, hadRoom: boolean): number {
     const { entryTable, tuner, ownBytesMax } = this.#engine
     const { probation: share, maySkip } = tuner.settings
@@ -276,7 +296,7 @@ export class StoreWriter {
 
   /**
    * Frees memory until `size` more bytes fit. `writer` is the cache of the new entry, and undefined for a tombstone. If
-   * all entries are within their caches' shares, only those of `writer` are evicted.
+   * every cache is within its reserved memory, only entries of `writer` are evicted.
    */
   #freeMemory(size: number, writer: CacheState | undefined): MemorySource {
     const { entryTable, bytesMax, now, tuner } = this.#engine
@@ -296,7 +316,10 @@ export class StoreWriter {
     return room
   }
 
-  /** Returns about how many bytes a cache could use if everything that it may evict were evicted. */
+  /**
+   * Estimates how many bytes a cache could use if all entries were evicted except those that other caches' memory
+   * reservations protect.
+   */
   #bytesAvailableTo(writer: CacheState): number {
     const { entryTable, bytesMax } = this.#engine
     const { index, logs, reservations } = entryTable
