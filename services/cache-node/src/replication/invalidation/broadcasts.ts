@@ -1,22 +1,31 @@
-/** Sends invalidations to several members, and repeats them until each has confirmed or has been declared dead. */
+/**
+ * Broadcasts cache and tag invalidations to the members, and retries until each member has acknowledged them or has
+ * been declared dead.
+ */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import type { ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
-/** Called once when a broadcast ends. `isComplete` is false if a member died or left before it confirmed. */
+/**
+ * Called once when an invalidation broadcast ends. `isComplete` is false if a member died or left before it
+ * acknowledged the invalidations.
+ */
 export type BroadcastDone = (error: RingholdError | undefined, isComplete: boolean) => void
 
 interface Broadcast {
   readonly invalidations: readonly ReplicatedInvalidation[]
   readonly addressed: Set<string>
-  /** The members that have not confirmed, and when to retry each. The time is Infinity while a request is in flight. */
+  /**
+   * The members that have not acknowledged the invalidations, and when to retry each. The time is Infinity while a
+   * request is in flight.
+   */
   readonly pending: Map<string, number>
   readonly dueAt: number
   readonly done: BroadcastDone
   isComplete: boolean
 }
 
-/** The timeout of a broadcast, which is long enough for an unresponsive member to be declared dead. */
+/** The timeout of an invalidation broadcast, which is long enough for an unresponsive member to be declared dead. */
 export const broadcastMsMax = 10_000
 
 export class Broadcasts {
@@ -32,8 +41,9 @@ export class Broadcasts {
   }
 
   /**
-   * Sends invalidations to all members, including those that join meanwhile. Each must confirm under this node's ring,
-   * because a member with another ring may have handed entries to a node that this one does not know yet.
+   * Sends invalidations to all members, including those that join meanwhile. An acknowledgement counts only if the
+   * member has the same hash ring as this node, because a member with another ring may have handed entries to a node
+   * that this one does not know yet.
    */
   toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
     const { now, peers } = this.#context
@@ -75,7 +85,8 @@ export class Broadcasts {
     const { ring, view } = this.#context
     broadcast.addressed.add(name)
     broadcast.pending.set(name, Number.POSITIVE_INFINITY)
-    // Skip the ring check for a joining member, which has handed over no entries and may not know the whole ring yet.
+    // A joining member need not have the same hash ring as this node, because it has handed no entries to other nodes
+    // and may not know the whole ring yet.
     const checked = view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
     this.#context.sendRequest(name, { type: 'cut', cuts: broadcast.invalidations, ...checked }, (outcome) =>
       this.#answered(broadcast, name, outcome),

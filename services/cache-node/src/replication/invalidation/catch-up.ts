@@ -1,24 +1,28 @@
 /**
- * Fetches the tag invalidations that were made while this node was away. Each peer keeps them in a log, which this node
- * reads incrementally: before it coordinates tokens that the peer released, and whenever either node has rejoined.
+ * Fetches the tag invalidations that were made while this node was unreachable. Each peer keeps them in a log, which
+ * this node reads incrementally: before it takes over ring tokens from the peer, and whenever either node has rejoined.
  *
- * Normally only the invalidations that some member missed are read. But a process that this node has never seen did not
- * know that this node was missing, as when one side of a partition has restarted. If this node has entries, it
- * therefore also reads that process's whole log once. The log of a node that has just joined is short.
+ * Normally this node reads only the invalidations that the peer marked as missed by some member. But a peer process
+ * that this node has never seen did not know that this node was missing, as when one side of a network partition has
+ * restarted. If this node has entries, it therefore also reads that process's whole log once. The log of a node that
+ * has just joined is short.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerReply, PeerRequest, ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
-/** The number of invalidations in one page of the log, about 120 KB. */
+/** The number of tag invalidations that a peer reads from this node's log in one request, about 120 KB. */
 const invalidationsPerPage = 4_096
 
 interface LogReader {
-  /** The id of the peer process whose log is being read. */
+  /** The id of the peer process whose tag invalidation log is being read. */
   readonly instance: string | undefined
-  /** The log position at which the next page begins. */
+  /** The position in the peer's tag invalidation log at which the next page begins. */
   position: number
-  /** The incarnations of the peer and of this node when the log was last read to its end. */
+  /**
+   * The SWIM incarnation numbers of the peer and of this node when the peer's invalidation log was last read to its
+   * end.
+   */
   readUnder: string
   isInFlight: boolean
   retryAt: number
@@ -33,7 +37,7 @@ export class CatchUp {
   #isDue = false
   /** The process id of each member in the previous membership view. */
   #instances = new Map<string, string>()
-  /** The read progress for each newly seen peer whose whole log must be read, by member name. */
+  /** The read progress for each newly seen peer whose whole tag invalidation log must be read, by member name. */
   readonly #wholeLogs = new Map<string, Pick<LogReader, 'position' | 'retryAt'>>()
 
   constructor(context: ReplicationContext, apply: (invalidations: readonly ReplicatedInvalidation[]) => void) {
@@ -42,8 +46,8 @@ export class CatchUp {
   }
 
   /**
-   * Calls `done`, possibly synchronously, once a peer's log has been read up to `end`. It is never called if the peer
-   * dies or leaves.
+   * Calls `done`, possibly synchronously, once a peer's tag invalidation log has been read up to position `end`. `done`
+   * is never called if the peer dies or leaves.
    */
   until(peer: string, end: number, done: () => void): void {
     const reader = this.#readerOf(peer)
@@ -104,7 +108,8 @@ export class CatchUp {
         reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
         if (reply?.type === 'refused') this.#wholeLogs.delete(peer)
         if (reply?.type !== 'cuts') return
-        // Every other node that needs these invalidations reads them itself, so they do not count as missed.
+        // Mark the invalidations as delivered, so that this node does not pass them on as missed. Every other node that
+        // needs them reads them from the peer's log itself.
         this.#apply(reply.cuts.map((invalidation) => ({ ...invalidation, isDelivered: true })))
         reader.position = reply.position
         if (reply.cuts.length < invalidationsPerPage) this.#wholeLogs.delete(peer)
@@ -140,7 +145,8 @@ export class CatchUp {
     const { now, settings } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined
     if (reply?.type !== 'cuts') {
-      // A node of version 0.1.0 has no invalidation log, and sends its invalidations with every reply to a claim.
+      // A peer of version 0.1.0 refuses the request because it has no invalidation log. It sends its invalidations
+      // whenever it replies to an ownership claim for ring tokens.
       if (reply?.type === 'refused') reader.readUnder = under
       reader.retryAt = now + settings.claimRetryMs
       this.#isDue = true
@@ -158,8 +164,8 @@ export class CatchUp {
 }
 
 /**
- * Returns up to `max` tag invalidations from the local log, in the form sent to peers. Without `isWholeLog`, only those
- * that some member missed are included.
+ * Returns up to `max` tag invalidations from the local log, in the form sent to peers. Without `isWholeLog`, the result
+ * has only the invalidations that some member did not receive when they were broadcast.
  */
 export function missedInvalidations(
   { store, now }: ReplicationContext,

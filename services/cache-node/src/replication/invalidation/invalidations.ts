@@ -2,15 +2,16 @@
  * Invalidates a whole cache, or all entries with a tag, on every node. An invalidation says that these entries count as
  * deleted up to a version. Stores check it on every lookup and free the memory later.
  *
- *     phase 1   every node deletes what it holds now, and replies with its clock
+ *     phase 1   every node deletes the matching entries that it holds now, and replies with its clock
  *     phase 2   every node gets the final version, which is above all of those clocks
  *
  * Writes that were acknowledged before the call began are gone from every node when it returns, and never reappear.
  * Later writes are kept, because a node that has the invalidation issues higher versions.
  *
- * If every member confirmed, the invalidation can be dropped once each store has swept its entries. Otherwise it is
- * marked as missed. A node that was away then fetches it before it coordinates anything (catch-up.ts), and a version
- * floor replaces it if it has to be dropped before its grace period ends.
+ * If every member acknowledged the invalidation, it can be dropped once each store has swept its entries. Otherwise it
+ * is marked as missed, and a node that was unreachable fetches it before coordinating any ring token (catch-up.ts). If
+ * a missed invalidation has to be dropped before its grace period ends, a version floor replaces it: a version below
+ * which entries that the store does not hold count as deleted.
  */
 import { type CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
@@ -24,7 +25,10 @@ export interface InvalidationRequest {
   readonly cache: string
   /** The hashes of the tags to invalidate (see `tagHash`). If omitted, the whole cache is cleared. */
   readonly tags?: readonly number[]
-  /** The caller's connection. A request that has not begun when it closes is not executed. */
+  /**
+   * The caller's connection. If the connection closes while the invalidation request is still queued, the request is
+   * not executed.
+   */
   readonly caller?: CommandView['caller']
 }
 
@@ -35,7 +39,7 @@ interface QueuedRequest extends InvalidationRequest {
   readonly done: InvalidationCallback
 }
 
-/** A remembered invalidation of a whole cache. */
+/** The record of an invalidation that cleared a whole cache, which this node keeps to pass on to its peers. */
 interface Clear {
   readonly version: Version
   readonly keptUntil: number
@@ -43,14 +47,17 @@ interface Clear {
 }
 
 /**
- * The maximum number of two-phase invalidation rounds in flight. Further requests wait and are batched into one round.
+ * The maximum number of two-phase invalidation broadcasts (rounds) in flight. Further invalidation requests wait and
+ * are batched into one round.
  */
 export const invalidationRoundsMax = 8
-/** An invalidation round accepts no further requests once it has this many invalidations. */
+/**
+ * Queued invalidation requests are batched into one two-phase broadcast until the batch has this many invalidations.
+ */
 const invalidationsPerRound = 4_096
 /**
- * Limits on the invalidations in the reply to a claim: the number of tags that a node of version 0.1.0 can hold, and
- * the largest count that the frame can encode.
+ * Limits on the invalidations that this node sends to a peer that takes over ring tokens: the number of tag
+ * invalidations that a node of version 0.1.0 can hold, and the largest count that the reply frame can encode.
  */
 const legacyTagInvalidations = 32_768
 const invalidationsPerReply = 65_535
@@ -94,7 +101,10 @@ export class Invalidator {
     return (request.ring ?? checksum) === checksum ? { type: 'noted' } : { type: 'other-ring', ring: checksum }
   }
 
-  /** Returns the invalidation fields of the reply to a claim. */
+  /**
+   * Returns the invalidations, and the end position of the invalidation log, to include in the reply to a peer that
+   * claims ownership of ring tokens.
+   */
   forClaim({
     fetchesMissedCuts,
   }: PeerRequest & { type: 'claim' }): Pick<PeerReply & { type: 'released' }, 'cuts' | 'missedCutsEnd'> {
@@ -113,8 +123,8 @@ export class Invalidator {
   }
 
   /**
-   * Applies the invalidations in a peer's reply to a claim, reads any that this node missed, and then calls `done`,
-   * possibly synchronously.
+   * Applies the invalidations that a peer sent when it released ring tokens to this node, reads any missed ones from
+   * the peer's log, and then calls `done`, possibly synchronously.
    */
   fromClaim(
     peer: string,
@@ -158,7 +168,7 @@ export class Invalidator {
     }
   }
 
-  /** Fails the requests that have waited for too long, or whose callers have disconnected. */
+  /** Fails the queued invalidation requests that have waited for too long, or whose callers have disconnected. */
   #dropAbandoned(): void {
     const isAbandoned = ({ dueAt, caller }: QueuedRequest) => dueAt <= this.#context.now || caller?.destroyed === true
     const abandoned = this.#queue.filter(isAbandoned)
@@ -198,9 +208,10 @@ export class Invalidator {
   }
 
   /**
-   * Applies invalidations that were made without this node. After a partition, the side that made them is responsible
-   * for delivering them. They must not raise version floors on this side, which does not have the other side's writes
-   * yet.
+   * Applies invalidations that were made while this node was unreachable. Just after a network partition they are
+   * marked as delivered, because the side that made them is responsible for delivering them. Otherwise they could raise
+   * this side's version floors (below which absent entries count as deleted) before the other side's writes have
+   * arrived.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
     this.#apply(
@@ -214,8 +225,8 @@ export class Invalidator {
     for (const invalidation of invalidations) {
       const { cache, tag, ttlMs, isComing = false } = invalidation
       if (ttlMs <= 0 || (isComing && this.#isFinished(invalidation))) continue
-      // Cover everything up to the local clock. Otherwise an entry that is touched between the two phases would get a
-      // version above the final one.
+      // In the first phase, invalidate all versions up to the local clock. Otherwise an entry that is touched between
+      // the two phases would get a version above the invalidation's final version.
       const version = isComing ? Math.max(invalidation.version, clock.last) : invalidation.version
       if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
       this.#context.observeVersion(version)
@@ -230,7 +241,8 @@ export class Invalidator {
       if (store.clearedVersion(cache) === version && tag === undefined) {
         this.#clears.set(cache, { version, keptUntil, receivedAt: now })
       }
-      // A value that is being loaded may have been read from its source before the invalidation.
+      // Invalidate the leases of cache fills in progress, because a client may have read its value from the backing
+      // data source before the invalidation.
       leases.invalidated(cache, tag)
       changedCaches.add(cache)
       if (!isComing) effects.push({ type: 'cut', cache, isOfTag: tag !== undefined })
@@ -238,7 +250,10 @@ export class Invalidator {
     for (const cache of changedCaches) watches.cleared(cache)
   }
 
-  /** Returns whether the first phase of an invalidation arrives after its second one, as a delayed duplicate does. */
+  /**
+   * Returns whether the first-phase message of a two-phase invalidation has arrived after the second phase was applied,
+   * as happens with a delayed duplicate.
+   */
   #isFinished({ cache, tag, version }: ReplicatedInvalidation): boolean {
     const { store } = this.#context
     const known =

@@ -37,45 +37,52 @@ import type { Readiness } from './decide.ts'
 import type { Ownership } from './ownership.ts'
 
 /**
- * The longest backoff after a peer reports a different ring. It is short because views converge within milliseconds and
- * commands are waiting for the claim.
+ * The longest backoff before an ownership claim is resent to a peer that reported a different hash ring. It is short
+ * because membership views converge within milliseconds and client commands are waiting for the claimed tokens.
  */
 const otherRingBackoffMsMax = 80
 /**
- * A reply to a claim is accepted for this many request timeouts, because a node that has just started replies slowly.
+ * A reply to an ownership claim for ring tokens is accepted for this many request timeouts, because a node that has
+ * just started replies slowly.
  */
 const claimTimeoutFactor = 5
-/** A claim that takes longer than this is logged, with the peers that have not replied. */
+/** An ownership claim for ring tokens that takes longer than this is logged, with the peers that have not replied. */
 const slowClaimMs = 500
 
 /**
- * Tokens that another node still serves are claimed this many batches at a time. After `nextBatchAfterMs` the next
- * batch starts even if the earlier ones have not finished.
+ * The number of batches of ring tokens that this node takes over at a time from nodes that still serve them. After
+ * `nextBatchAfterMs` the next batch starts even if the earlier ones have not finished.
  */
 const concurrentBatches = 2
 const nextBatchAfterMs = 500
 
-/** The peers that must reply to a claim: all of them, or only the owners of each token. */
+/**
+ * The peers that must reply before this node may take ownership of ring tokens: all peers, or only the owners (the
+ * replica set) of each token.
+ */
 export type RequiredReplies = 'all-peers' | 'owners'
 
-/** The progress of one claim with one peer. */
+/** The state of the request that asks one peer to release a batch of ring tokens to this node. */
 interface PeerProgress {
   hasReplied: boolean
-  /** When to resend the claim. Replies to the earlier requests are still accepted. */
+  /** When to resend the ownership claim to the peer. Replies to the earlier requests are still accepted. */
   retryAt: number
   backoffMs: number
-  /** The number of requests sent to the peer for this claim. */
+  /** The number of times that this ownership claim has been sent to the peer. */
   requests: number
-  /** The result of the peer's last request, for the log. It is 'nothing' before the first result. */
+  /** The result of the last request to the peer, for the log. It is 'nothing' before the first result. */
   lastResult: string
   digests: readonly TokenDigest[]
-  /** The peer's incarnation when the claim was first sent. Its replies are discarded if the incarnation changes. */
+  /**
+   * The peer's SWIM incarnation number when the ownership claim was first sent. The peer's replies are discarded if
+   * that number changes.
+   */
   incarnation: number | undefined
 }
 
-/** A batch of tokens that are claimed together. */
+/** An ownership claim: this node's attempt to become the coordinator of a batch of ring tokens. */
 interface Claim {
-  /** The tokens of the batch that this node does not hold yet. */
+  /** The ring tokens of the batch that this node has not acquired yet. */
   readonly tokens: TokenSet
   readonly requiredReplies: RequiredReplies
   readonly progressByPeer: Map<string, PeerProgress>
@@ -97,15 +104,15 @@ export class Claims {
   readonly #invalidator: ClaimsOptions['invalidator']
   readonly #readiness: ClaimsOptions['readiness']
   readonly #open = new Set<Claim>()
-  /** The tokens for which no claim has been sent yet. */
+  /** The ring tokens that this node is to take over, but has not yet asked its peers to release. */
   readonly #queued = new TokenSet()
   #startedAt = 0
-  /** Whether the warning about the current slow claims has been logged. */
+  /** Whether the warning about the ownership claims that are currently slow has been logged. */
   #isSlowLogged = false
   #failbackAt = 0
   /**
-   * The ring and the ownership change count at the last scan that found nothing to fail back. The scan is skipped until
-   * either changes.
+   * The ring and the number of token state changes when a scan last found no token to hand back to its regular
+   * coordinator. The scan is skipped until either value changes.
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
@@ -118,8 +125,8 @@ export class Claims {
   }
 
   /**
-   * Discards the open claims, then claims every token that the current ring assigns to this node and that it does not
-   * hold.
+   * Discards the unfinished ownership claims, then claims every token that the current ring assigns to this node and
+   * that this node has not acquired yet.
    */
   restart(): void {
     this.#open.clear()
@@ -143,19 +150,24 @@ export class Claims {
   }
 
   /**
-   * Returns the node that serves a token while its claim is queued, or undefined if the claim has been sent or no node
-   * serves it.
+   * Returns the node that still serves a ring token while this node's request to take it over is queued. Returns
+   * undefined if the request has been sent or no node serves the token.
    */
   holderOf(token: number): string | undefined {
     return this.#queued.has(token) ? this.#previousCoordinator(token) : undefined
   }
 
-  /** Sends the claim for a queued token immediately, in a batch with the queued tokens that follow it. */
+  /**
+   * Sends the queued ownership claim for a ring token immediately, in a batch with the queued tokens that follow it.
+   */
   sendQueuedNow(token: number): void {
     if (this.#queued.has(token)) this.#beginQueued(token)
   }
 
-  /** Updates the open claims after a membership change that left the ring unchanged. */
+  /**
+   * Updates which peers must reply to the unfinished ownership claims, after a membership change that left the ring
+   * unchanged.
+   */
   peersChanged(): void {
     const peers = new Set(this.#context.peers)
     for (const claim of this.#open) {
@@ -167,7 +179,10 @@ export class Claims {
     }
   }
 
-  /** Gives up the given tokens that this node coordinates, and claims again those that the ring assigns to it. */
+  /**
+   * Stops coordinating the given ring tokens, and sends new ownership claims for those that the ring assigns to this
+   * node.
+   */
   claimAgain(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const mine = new TokenSet()
     for (const token of tokens) {
@@ -178,7 +193,7 @@ export class Claims {
     this.#claim(mine, requiredReplies)
   }
 
-  /** Stops claiming the given tokens, because another node has claimed them. */
+  /** Stops trying to acquire the given ring tokens, because another node has claimed ownership of them. */
   #abort(tokens: TokenSet): void {
     if (this.#ownership.count('claiming') === 0) return
     for (const token of tokens) this.#queued.delete(token)
@@ -204,9 +219,10 @@ export class Claims {
   }
 
   /**
-   * Claims tokens again because peer `by` has been coordinating them too, even if this node held them all along and was
-   * only unreachable. Tokens acquired a moment ago are skipped: the peer's message may predate its release, and another
-   * claim would delay commands again. The peer repeats its message if it still applies.
+   * Repeats the ownership claim for ring tokens that peer `by` reports it has been coordinating too, even if this node
+   * held them all along and was only unreachable. Tokens acquired a moment ago are skipped, because the peer may have
+   * sent its report before it released them, and another claim would delay commands again. The peer repeats its report
+   * as long as it still coordinates the tokens.
    */
   handleReclaim(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#context
@@ -221,8 +237,9 @@ export class Claims {
   }
 
   /**
-   * Asks the ring's coordinator to claim the tokens that this node coordinates in its place, and repeats that until it
-   * does. This also resolves two fleets that started separately and then merged, in which both sides held every token.
+   * Fails back the ring tokens that this node coordinates in place of another node, by asking each token's regular
+   * coordinator to take ownership until it has done so. This also resolves the merge of two fleets (clusters) that
+   * started separately, in which both sides held every token.
    */
   #failBack(): void {
     const { now, settings } = this.#context
@@ -245,7 +262,10 @@ export class Claims {
       this.#context.sendRequest(coordinator, { type: 'reclaim', tokens }, () => {})
   }
 
-  /** Releases the tokens that a peer claims, and replies once the writes in flight on them have completed. */
+  /**
+   * Handles a peer's request to take over ring tokens. Stops coordinating the tokens, and replies once their writes in
+   * flight have completed.
+   */
   handleClaim(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
     if (claim.ring !== this.#context.ring.checksum) {
       this.#context.effects.push({ type: 'suspect-ring', member: from })
@@ -256,7 +276,8 @@ export class Claims {
     const held = this.#exclusivelyHeld(claim.tokens)
     this.#sync.released(claim.tokens)
     this.#ownership.release(claim.tokens, () => {
-      // Deletes that were in flight have been applied since the tokens were released.
+      // Deletes that were in flight at the release have now been applied. Record that the local copy is complete up to
+      // the last of those deletes.
       for (const token of held) if (!this.#ownership.holds(token)) this.#context.store.floors.fixCeiling(token)
       const outcomes = this.#context.dedup.exportFor(claim.tokens)
       reply({
@@ -269,7 +290,10 @@ export class Claims {
     })
   }
 
-  /** Returns the given tokens that only this node coordinates and that it has fully synced. */
+  /**
+   * Returns those of the given ring tokens that only this node coordinates and whose entries it has finished pulling
+   * from its peers.
+   */
   #exclusivelyHeld(tokens: TokenSet): TokenSet {
     const held = new TokenSet()
     if (this.#readiness(this.#context.now) === 'fenced') return held
@@ -326,7 +350,7 @@ export class Claims {
   #claim(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const all = [...tokens]
     for (const token of all) this.#ownership.set(token, 'claiming')
-    // A node without peers has no replies to wait for, so it claims all tokens in one batch.
+    // A node without peers has no replies to wait for, so it takes ownership of all ring tokens in one batch.
     const batchSize = this.#context.peers.length === 0 ? tokenCount : this.#context.settings.claimTokensMax
     for (let at = 0; at < all.length; at += batchSize) {
       this.#begin(TokenSet.of(all.slice(at, at + batchSize)), requiredReplies)
@@ -346,7 +370,8 @@ export class Claims {
     claim.progressByPeer.set(name, progress)
     const request = ++progress.requests
     progress.retryAt = now + settings.requestTimeoutMs
-    // The request gets a copy, because the claim's token set shrinks while the request is in flight.
+    // The request gets a copy of the token set, because acquired tokens are removed from the original while the request
+    // is in flight.
     const tokens = new TokenSet(claim.tokens.bits.slice())
     const isOpen = () => claim.progressByPeer.get(name) === progress && !progress.hasReplied
     const onReleased = (reply: PeerReply & { type: 'released' }) => {
@@ -360,11 +385,13 @@ export class Claims {
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
         this.#context.dedup.importEntries(reply.outcomes ?? [])
-        // The peer's invalidations must apply here before any of the tokens is coordinated.
+        // The cache and tag invalidations that the peer knows must be applied here before this node coordinates any of
+        // the claimed tokens.
         this.#invalidator.fromClaim(name, reply, () => onReleased(reply))
       } else if (this.#open.has(claim) && request === progress.requests) this.#scheduleRetry(progress, name, result)
     }
-    // The timeout is long because only a peer's first reply says which tokens it held, even if the claim was resent.
+    // The timeout is long so that the peer's first reply is not lost. The peer releases the tokens on the first
+    // request, so its replies to retries no longer say which tokens it held.
     this.#context.sendRequest(
       name,
       { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
@@ -392,7 +419,8 @@ export class Claims {
     const held = intersection(claim.tokens, reply.held)
     if (held.size > 0) {
       this.#acquire(claim, held, name)
-      // Peers that replied earlier also have the holder's writes. They are fallback sources if it dies during the sync.
+      // Peers that replied earlier also have the previous coordinator's writes. This node pulls the entries from those
+      // peers if the previous coordinator dies during the transfer.
       for (const [other, { digests }] of claim.progressByPeer)
         if (other !== name) this.#sync.addFallbackSource(other, digests)
     }
@@ -431,7 +459,10 @@ export class Claims {
     this.#context.log('debug', 'tokens claimed', { tokens: tokens.size, left: claim.tokens.size })
   }
 
-  /** Notifies the other owners that this node holds the tokens, which allows them to fail over from it. */
+  /**
+   * Notifies the replicas of the given ring tokens that this node now coordinates them. Only then may a replica take
+   * over if this node becomes unreachable.
+   */
   #announce(tokens: TokenSet): void {
     const { ring, self } = this.#context
     const tokensOf = new Map<string, TokenSet>()

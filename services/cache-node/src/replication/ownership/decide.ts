@@ -22,7 +22,8 @@ import type { TokenState } from './ownership.ts'
 export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover'
 
 /**
- * Whether the node may serve commands. It may not while it is joining the fleet, or while it is fenced after a pause.
+ * Whether the node may serve commands. It may not while it is joining the fleet, or while it is fenced, which means
+ * that it was paused or disconnected and has not reached a peer since.
  */
 export type Readiness = 'yes' | 'joining' | 'fenced'
 

@@ -1,12 +1,14 @@
 /**
- * Tracks the tokens for which this replica may fail over, that is, act as the coordinator while the real one is
+ * Tracks the ring tokens for which this replica may fail over, that is, act as the coordinator while the real one is
  * unreachable.
  *
- * A replica may do so only after the coordinator has announced that it holds the token. The previous holder has then
- * released it, and this replica has been sent all writes since. Without the announcement another node may still hold
- * the token: the coordinator may not have claimed it yet, or may have died before this node became a replica.
+ * A replica may do so only after the coordinator has announced that it has acquired the token. The previous coordinator
+ * has then released the token, and this replica has been sent all writes since. Without the announcement another node
+ * may still be serving the token: the coordinator may not have taken ownership yet, or may have died before this node
+ * became a replica.
  *
- * The 'reclaim' and 'compare' requests serve as announcements, because both name only tokens that their sender holds.
+ * The peer requests 'reclaim' and 'compare' serve as announcements, because both name only tokens that their sender
+ * currently coordinates.
  */
 import type { Ring } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -14,7 +16,9 @@ import { TokenSet } from '../token-set.ts'
 
 export class Failover {
   readonly #context: ReplicationContext
-  /** The tokens that this node replicates and that their coordinator has announced it holds. */
+  /**
+   * The ring tokens that this node replicates and whose coordinator has announced that it has taken ownership of them.
+   */
   readonly #announced = new TokenSet()
   readonly #lastContactAt = new Map<string, number>()
   #ring: Ring | undefined
@@ -28,7 +32,10 @@ export class Failover {
     this.#lastContactAt.set(member, this.#context.now)
   }
 
-  /** Records a member's announcement that it holds the given tokens. */
+  /**
+   * Records a member's announcement that it coordinates the given ring tokens, which allows this replica to take them
+   * over if that member becomes unreachable.
+   */
   announced(tokens: Iterable<number>, member: string): void {
     const { ring, self } = this.#context
     const { table, ownersPerToken } = ring
@@ -41,7 +48,10 @@ export class Failover {
     }
   }
 
-  /** Forgets the announcements for tokens that have a new coordinator or that this node no longer owns. */
+  /**
+   * Withdraws this node's permission to fail over for ring tokens that have a new coordinator or that this node no
+   * longer replicates.
+   */
   ringChanged(): void {
     const { ring, self, view } = this.#context
     for (const name of this.#lastContactAt.keys()) if (!view.has(name)) this.#lastContactAt.delete(name)

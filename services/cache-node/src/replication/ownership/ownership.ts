@@ -1,12 +1,12 @@
 /**
- * Tracks this node's relation to each ring token: its replica rank in the ring, and whether it actually coordinates the
- * token.
+ * Tracks this node's relation to each ring token: its position in the token's replica set, and whether it actually
+ * coordinates the token.
  *
- *      none ──► claiming ──► held          through a claim (claims.ts)
+ *      none ──► claiming ──► held          by asking the peers to release the token (claims.ts)
  *        └──► provisional                  through failover from an unreachable coordinator (commands/routing.ts)
- *      held, provisional ──► none          through a release
+ *      held, provisional ──► none          by releasing the token
  *
- * A release stops new commands at once, but completes only after the last write in flight on its tokens. The next
+ * Releasing a token stops new commands at once, but completes only after the token's last write in flight. The next
  * coordinator therefore sees all writes.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -14,8 +14,8 @@ import type { ReplicationContext } from '../context.ts'
 import { TokenSet } from '../token-set.ts'
 
 /**
- * This node's state for a token. It is 'held' once the node's claim has succeeded, and 'provisional' while the node has
- * failed over from an unreachable coordinator.
+ * This node's ownership state for a ring token. It is 'claiming' while the node waits for its peers to release the
+ * token, 'held' once they have, and 'provisional' while the node has taken over from an unreachable coordinator.
  */
 export type TokenState = 'none' | 'claiming' | 'held' | 'provisional'
 
@@ -34,31 +34,36 @@ export class Ownership {
   readonly #context: ReplicationContext
   readonly #states = new Uint8Array(tokenCount)
   /**
-   * The tokens that are held or provisional. Every command checks this, so it is a bitmap that fits in the CPU cache.
+   * The ring tokens that this node currently coordinates, including those taken over by failover. Every command checks
+   * this set, so it is a bitmap that fits in the CPU cache.
    */
   readonly #holding = new TokenSet()
   readonly #writes = new Uint32Array(tokenCount)
   readonly #counts = [tokenCount, 0, 0, 0]
   readonly #heldSince = new Float64Array(tokenCount)
   readonly #releases = new Set<Release>()
-  /** The ring from which the replica ranks were computed. */
+  /** The ring from which this node's position in each token's replica set was computed. */
   #ring: Ring | undefined
   readonly #ranks = new Int16Array(tokenCount).fill(noOwner)
   #coordinated: readonly number[] = []
   /**
-   * Incremented when the node was paused or its store was emptied. Writes from an earlier epoch are not acknowledged.
+   * A counter that is incremented when the node was paused or its store was emptied. Writes that began before the last
+   * increment are not acknowledged.
    */
   epoch = 0
-  /** The tokens whose state has changed. The replication engine clears the set after processing it. */
+  /** The ring tokens whose ownership state has changed. The replication engine clears the set after processing it. */
   readonly changed = new TokenSet()
-  /** The total number of token state changes. */
+  /** The total number of times that the ownership state of a ring token has changed on this node. */
   changes = 0
 
   constructor(context: ReplicationContext) {
     this.#context = context
   }
 
-  /** Returns whether this node currently coordinates the token, after a claim or provisionally. */
+  /**
+   * Returns whether this node currently coordinates the ring token, either as its regular coordinator or after a
+   * failover.
+   */
   holds(token: number): boolean {
     return this.#holding.has(token)
   }
@@ -67,7 +72,7 @@ export class Ownership {
     return states[this.#states[token] as number] as TokenState
   }
 
-  /** Returns the time at which the token entered the state 'held'. */
+  /** Returns the time at which this node last acquired the ring token, that is, when its state became 'held'. */
   heldSince(token: number): number {
     return this.#heldSince[token] as number
   }
@@ -80,7 +85,10 @@ export class Ownership {
     return this.count('claiming') > 0
   }
 
-  /** Returns whether the ring makes this node the token's coordinator, even if it has not claimed the token yet. */
+  /**
+   * Returns whether the ring makes this node the token's coordinator, even if the node has not taken ownership of the
+   * token yet.
+   */
   isMine(token: number): boolean {
     return this.rank(token) === 0
   }
@@ -135,8 +143,9 @@ export class Ownership {
   }
 
   /**
-   * Updates the ceiling of the token's version floor. A held token keeps its ceiling until it is synced (see
-   * rebalance/sync.ts).
+   * Updates a ring token's ceiling, the version up to which the local copy is known to be complete, when the token's
+   * ownership state changes. A newly acquired token keeps its ceiling until its entries have been pulled from the peers
+   * (see rebalance/sync.ts).
    */
   #setCeiling(token: number, state: TokenState): void {
     const { floors } = this.#context.store
@@ -174,7 +183,10 @@ export class Ownership {
     }
   }
 
-  /** Gives up the tokens, and calls `done` once they have no writes in flight, which may be synchronously. */
+  /**
+   * Stops coordinating the ring tokens, and calls `done` once they have no writes in flight. The call may be
+   * synchronous.
+   */
   release(tokens: TokenSet, done: () => void): void {
     const busy = new TokenSet()
     for (const token of tokens) {
