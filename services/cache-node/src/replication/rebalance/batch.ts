@@ -1,14 +1,15 @@
 /**
- * Pulls a batch of tokens from one peer, one request at a time.
+ * Pulls the entries of a batch of ring tokens from one peer (the source), one request at a time.
  *
  *      by pages   pull ─► records ─► pull … ─► done
  *      by keys    list ─► key versions ─► fetch the missing keys ─► records ─► list … ─► done
  *
- * The last page carries the source's version floors. This node then also fetches its own keys that the source did not
- * list, and receives a tombstone for each one that has been deleted.
+ * The last page carries the source's version floors, which stand in for the tombstones that it has dropped. This node
+ * then also requests the local keys that the source did not list, and receives a tombstone for each one that has been
+ * deleted.
  *
- * A failed request is retried with backoff, so at most one page is repeated. If the source has a new incarnation, the
- * pull restarts, because the source may have lost its entries and its cursors.
+ * A failed request is retried with backoff, so at most one page is repeated. If the source has a new SWIM incarnation
+ * number, the pull restarts, because the source may have lost its entries and its cursors.
  */
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
@@ -30,11 +31,11 @@ import type { Pull, TokenPull } from './pull-queue.ts'
 
 /** The first backoff after a failed request. It doubles up to the request timeout. */
 const backoffMsMin = 50
-/** A source that keeps failing is given up after this many request timeouts. */
+/** This node stops pulling entries from a peer whose requests have kept failing for this many request timeouts. */
 const timeoutsBeforeGivingUp = 10
 /**
- * The smallest page size. Pages double in size while the source replies quickly. A slow reply means that it is busy, so
- * the next page is halved and is delayed by as long as the reply took.
+ * The smallest size of a page of entries pulled from a peer. Pages double in size while the peer replies quickly. A
+ * slow reply means that the peer is busy, so the next page is halved and is delayed by as long as the reply took.
  */
 const pageBytesMin = 16_384
 /** The size of a page of keys relative to a page of full records. */
@@ -44,11 +45,14 @@ export interface BatchHost {
   readonly context: ReplicationContext
   readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: CopyApplier
-  /** Shared by all batches, so that it limits their total rate. */
+  /** The rate limiter that all pull batches share, so that it limits the total bytes per second pulled from peers. */
   readonly throttle: Throttle
-  /** The size of the last page that was requested. The next batch begins with it. */
+  /**
+   * The most recent page size, in bytes, for pulling entries from peers. The next batch of tokens starts with this
+   * size.
+   */
   pageBytes: number | undefined
-  /** Returns whether a key version that the source listed should be fetched. */
+  /** Returns whether to fetch the record for a key and version that the peer listed. */
   readonly shouldFetch: (location: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
   readonly accepts: (location: KeyLocation, copy: ReplicatedRecord, pull: Pull) => boolean
@@ -61,16 +65,19 @@ export class PullBatch implements Pull {
   readonly by: TokenPull['by']
   /** The estimated number of entries that remain to be pulled. */
   entriesLeft = 0
-  /** When the pull started. It delivers everything that the source held at that time. */
+  /** When the pull started. The pull delivers all entries that the peer held for these ring tokens at that time. */
   startedAt: number
   #tokens: TokenSet
   #cursor: number | undefined
-  /** The keys from the current list page that remain to be fetched. */
+  /** The keys from the peer's latest page of listed keys whose records remain to be fetched. */
   #references: KeyVersion[] = []
-  /** The keys that the source has listed, and the floors that came with the last page. */
+  /**
+   * The keys that the peer has listed, and (`#floors`) the version floors from its last page, which stand in for the
+   * tombstones that the peer has dropped.
+   */
   readonly #listed = new Set<string>()
   #floors: readonly TokenFloor[] = []
-  /** The clock when the pull began. Local entries above it were written since. */
+  /** The hybrid logical clock when the pull began. Local entries with a higher version were written during the pull. */
   readonly #startClock: number
   #isLast = false
   #isInFlight = false
@@ -83,7 +90,10 @@ export class PullBatch implements Pull {
   #bytesMax: number
   readonly #host: BatchHost
 
-  /** Takes at least one token request. All must have the same source, purpose and method. */
+  /**
+   * Creates a batch from one or more requests to pull a ring token. All requests must have the same source peer,
+   * purpose and transfer method.
+   */
   constructor(tokenPulls: readonly TokenPull[], host: BatchHost) {
     const { source, purpose, by } = tokenPulls[0] as TokenPull
     this.source = source
@@ -121,7 +131,7 @@ export class PullBatch implements Pull {
     if (kept.size === 0) this.#end('lost')
   }
 
-  /** Ends the batch without notifying its host. Late replies are ignored. */
+  /** Ends the batch without notifying the pull scheduler. Late replies from the peer are ignored. */
   abandon(): void {
     this.#hasEnded = true
   }
@@ -187,7 +197,9 @@ export class PullBatch implements Pull {
     this.#host.pageBytes = this.#bytesMax
   }
 
-  /** Processes the source's reply. Returns false if the reply does not match the request. */
+  /**
+   * Processes the peer's reply to a list, pull or fetch request. Returns false if the reply does not match the request.
+   */
   #accept(reply: PeerReply, references: number): boolean {
     if (reply.type === 'keyVersions' && references === 0 && this.by === 'keys') {
       this.#references = reply.keyVersions.filter((keyVersion) => {
@@ -220,11 +232,15 @@ export class PullBatch implements Pull {
     this.#isLast = cursor === undefined
   }
 
-  /** Adds the local entries that the source may have deleted to the keys that are fetched. */
+  /**
+   * Adds the local keys that the peer did not list to the keys to fetch, so that the peer can return a tombstone for
+   * each one that it has deleted.
+   */
   #addUnlisted(): void {
     const { context, ownership } = this.#host
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
-    // A coordinator may also have missed a write that has since expired or been evicted at the source.
+    // As the coordinator, this node may also have missed an overwrite whose value has since expired or been evicted on
+    // the peer, so the unlisted keys of the tokens that it coordinates are checked too.
     if (this.purpose === 'sync' || context.absences.isMerging) {
       for (const token of this.#tokens) if (ownership.holds(token)) checked.add(token)
     }
@@ -265,13 +281,13 @@ function countWithin(keyVersions: readonly KeyVersion[], bytesMax: number): numb
   return count
 }
 
-/** The bucket's capacity, in seconds of traffic. */
+/** The burst capacity of the rate limiter's token bucket, in seconds of traffic. */
 const burstSeconds = 0.1
 const secondMs = 1_000
 
 /**
- * A token bucket that limits bytes per second. Sizes are known only afterwards, so an overdraft delays the next
- * request.
+ * A token-bucket rate limiter for the bytes per second pulled from peers. The size of a reply is known only once it has
+ * arrived, so the balance can go negative, which delays the next request.
  */
 export class Throttle {
   readonly #bytesPerSecond: number

@@ -1,8 +1,9 @@
 /**
- * Tracks the tokens whose digests differ between this node and each peer.
+ * Tracks the ring tokens whose digests differ between this node and each peer, for anti-entropy repair.
  *
- * Digests differ briefly during writes, so a token is pulled only after it has differed twice. A difference that
- * remains after all keys were listed (a full replica, or an entry that is being evicted) is ignored until it changes.
+ * Digests differ briefly during writes, so a token is pulled only after it has differed in two comparisons. A
+ * difference that remains after all of the peer's keys were listed (because a replica is out of memory, or an entry is
+ * being evicted) is called known, and is ignored until it changes.
  *
  *      equal ─► new ─► again: pull ─► listed ─► known, while the difference stays exactly the same
  *        ^────────────── equal ───────────────────┘                                 otherwise again
@@ -12,21 +13,23 @@ import type { TokenDigest } from '../wire/messages.ts'
 
 export type DifferenceStatus = 'equal' | 'new' | 'again' | 'known'
 
-/** The local digest of a token minus the peer's digest. */
+/** The mismatch between two nodes' digests of a ring token: the local entry count and hash, minus the peer's. */
 interface Difference {
   readonly entries: number
   readonly low: number
   readonly high: number
   noticedAt: number
-  /** The difference is ignored until this time. */
+  /**
+   * Anti-entropy repair ignores this digest mismatch until this time, because a pull has already failed to resolve it.
+   */
   knownUntil: number
   /** Whether the peer has been told to evict some of the token's keys since they were last listed. */
   isEvictionPending: boolean
 }
 
 /**
- * A known difference is checked again after this many comparison intervals, because the replica may have free memory by
- * then.
+ * A digest mismatch that a pull could not resolve is checked again after this many anti-entropy intervals, because the
+ * replica may have free memory for the missing entries by then.
  */
 const comparisonsPerRecheck = 64
 
@@ -48,7 +51,9 @@ export class Differences {
     const known = this.#byPeer.get(peer)
     const before = known?.get(token)
     const isEqual = entries === 0 && low === 0 && high === 0
-    // A peer without entries has nothing that its floor could keep from arriving here.
+    // Adopt the peer's version floor, which stands in for its dropped tombstones, only if this node has all of the
+    // peer's entries. Otherwise the floor could reject entries that have yet to be pulled. A peer without entries poses
+    // no such risk.
     if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) floors.adopt(theirs.floor)
     else floors.follow(theirs)
     if (isEqual) {
@@ -64,8 +69,9 @@ export class Differences {
   }
 
   /**
-   * Records that a pull of the token from the peer has completed. Differences noticed after the pull started remain
-   * open, because its key list may predate them.
+   * Records that a pull of a ring token from the peer has completed, so that any remaining digest mismatch is ignored
+   * for a while. A mismatch noticed after the pull started is not ignored, because the peer's key list may be older
+   * than the mismatch.
    */
   listed(peer: string, { token, startedAt }: { readonly token: number; readonly startedAt: number }): void {
     const { now, settings } = this.#context
@@ -75,7 +81,7 @@ export class Differences {
     difference.isEvictionPending = false
   }
 
-  /** Records that the peer was told to evict a key of the token that this node no longer has. */
+  /** Records that the peer was told to evict one of the ring token's keys, because this node no longer has that key. */
   evictionRequested(peer: string, token: number): void {
     const difference = this.#byPeer.get(peer)?.get(token)
     if (difference !== undefined) difference.isEvictionPending = true
@@ -92,14 +98,14 @@ export class Differences {
     this.#byPeer.delete(peer)
   }
 
-  /** Forgets the differences of all peers except the given ones. */
+  /** Forgets the recorded digest mismatches with all peers except the given ones. */
   retain(peers: readonly string[]): void {
     for (const peer of this.#byPeer.keys()) if (!peers.includes(peer)) this.#byPeer.delete(peer)
   }
 
   /**
-   * Reopens all known differences after local entries were dropped, because an identical difference may now mean that
-   * pulled entries are missing again.
+   * Makes anti-entropy repair act again on all digest mismatches that it was ignoring. Called after local entries were
+   * dropped, because an identical mismatch may now mean that entries pulled earlier are missing again.
    */
   reopenAll(): void {
     for (const differences of this.#byPeer.values()) {
@@ -108,8 +114,9 @@ export class Differences {
   }
 
   /**
-   * Reopens the differences of a token that has received records. If one of those records is deleted later, the old
-   * difference reappears, and this time it is the peer that must catch up.
+   * Makes anti-entropy repair act again on the ignored digest mismatches of a ring token that has received records. If
+   * one of those records is deleted later, the old mismatch reappears, and this time the peer is the node that must
+   * catch up.
    */
   reopenToken(token: number): void {
     for (const differences of this.#byPeer.values()) {

@@ -1,10 +1,10 @@
 /**
- * Propagates evictions from a token's coordinator to its replicas. Anti-entropy repair detects lost notices and resends
- * them, so an evicted entry is never copied back to the coordinator.
+ * Propagates evictions from a ring token's coordinator to its replicas. Anti-entropy repair detects lost eviction
+ * notices and resends them, so an evicted entry is never copied back to the coordinator.
  *
- * Leaving nodes are notified of evictions and also of overwrites. They keep their entries until all owners have them,
- * and a stale entry could otherwise come back once its newer value has expired or been evicted and the coordinator has
- * changed.
+ * Nodes that are leaving the fleet are notified of evictions and also of overwrites. A leaving node keeps its entries
+ * until all new owners have them, so a stale entry could otherwise come back once its newer value has expired or been
+ * evicted and the coordinator has changed.
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -15,7 +15,8 @@ import { changeOf, keyReferenceBytes } from '../record.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 
 /**
- * The limits on queued notices and on requests in flight for one peer. Further notices are left to anti-entropy repair.
+ * The limits on queued eviction notices and on eviction requests in flight for one peer. Notices that do not fit in the
+ * queue are dropped, and anti-entropy repair makes up for them.
  */
 const queuedNoticesMax = 16_384
 const inFlightMax = 4
@@ -23,7 +24,7 @@ const inFlightMax = 4
 interface Outbox {
   keyVersions: KeyVersion[]
   inFlight: number
-  /** When to resend notices after a failed request. */
+  /** When to resend eviction notices to the peer after a failed request. */
   retryAt: number
 }
 
@@ -60,16 +61,17 @@ export class EvictionNotices {
   }
 
   /**
-   * Notifies leaving nodes of a write that this node coordinated and replicated. The key's bytes are valid only during
-   * the call.
+   * Tells the nodes that are leaving the fleet to evict older versions of a key that this node has just written and
+   * replicated. The key's bytes are valid only during the call.
    */
   notifyOverwrite(location: KeyLocation, version: Version): void {
-    // The notice covers only older versions, because a leaving replica may hold the new one too.
+    // The eviction notice covers only older versions, because a replica that is leaving the fleet may hold the new
+    // version too.
     for (const name of this.#leavingNodes())
       this.queueNotice(name, { cache: location.cache, key: location.key, version: version - 1 })
   }
 
-  /** Whether this node has ever evicted an entry on its own as a replica. */
+  /** Whether this node has ever evicted an entry that it held as a replica without being told to by the coordinator. */
   get hasEvictedAsReplica(): boolean {
     return this.#highestAsReplica > 0
   }
@@ -90,7 +92,7 @@ export class EvictionNotices {
     )
   }
 
-  /** Whether the last tick found no evictions and no notices are pending. */
+  /** Whether the last tick found no evicted entries and no eviction notices to peers are pending. */
   get isQuiet(): boolean {
     return this.#isQuiet && this.#outboxes.size === 0
   }
@@ -112,7 +114,8 @@ export class EvictionNotices {
     const { store, self, ring, clock, watches } = this.#context
     const { evicted, unlisted } = store.takeEvicted()
     this.#isQuiet &&= evicted.length === 0 && unlisted === 0
-    // The store did not list all evicted entries, so the current clock is the only bound on their versions.
+    // The store evicted more entries than it could report individually, so the current hybrid logical clock is the only
+    // upper bound on their versions.
     if (unlisted > 0) {
       this.#highest = clock.last
       watches.lost()
@@ -121,7 +124,8 @@ export class EvictionNotices {
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
       else if (this.#ownership.holds(location.token)) {
-        // Near caches drop the entry too, because a later clear of a prefix would not find its key.
+        // Tell the clients' near caches to drop the evicted entry too, because a later delete by key prefix would no
+        // longer find the key on this node.
         watches.changed(location)
         for (const owner of [...ring.owners(location.token), ...this.#leavingNodes()]) {
           if (owner !== self && !this.#context.isAway(owner)) this.queueNotice(owner, { ...location, version })

@@ -38,9 +38,9 @@ export class PullFilter {
   }
 
   /**
-   * Returns whether to fetch a key version that a peer listed. Repair skips versions no newer than one evicted here,
-   * and a coordinator tells the peer to evict them too. Newer versions are fetched, because they may have been written
-   * across a network partition. A sync ignores evictions.
+   * Returns whether to fetch a key version that a peer listed. Anti-entropy repair skips versions no newer than one
+   * evicted here, and a coordinator tells the peer to evict them too. Newer versions are fetched, because they may have
+   * been written across a network partition. The initial sync of a newly acquired ring token ignores evictions.
    */
   shouldFetch(location: KeyLocation, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
     if (keyVersion.version <= this.#context.store.clearedVersion(location.cache)) return false
@@ -51,7 +51,8 @@ export class PullFilter {
       return localVersion < keyVersion.version
     }
     const isTombstone = keyVersion.isTombstone === true
-    // A tombstone that was dropped here is not fetched again.
+    // Do not fetch a tombstone at or below the local version floor, which already stands in for the tombstones that
+    // this node has dropped.
     if (isTombstone && keyVersion.version <= this.#context.store.floors.floor(location.token, location.cache))
       return false
     if (!isTombstone && this.#isDeleted(source, location, keyVersion)) return false
@@ -64,13 +65,14 @@ export class PullFilter {
   }
 
   /**
-   * Returns whether a pulled record may be applied. The check is repeated on arrival because the key may have been
-   * written and removed in the meantime. Repair rejects records that expire soon, since they may already have expired
-   * here.
+   * Returns whether a record pulled from a peer may be applied. The record is checked again on arrival because its key
+   * may have been written and removed since it was requested. Anti-entropy repair rejects records that expire soon,
+   * since they may already have expired here.
    */
   accepts(location: KeyLocation, record: ReplicatedRecord, { source, purpose }: Pull): boolean {
     if (record.type === 'entry' && this.#isDeleted(source, location, record)) return false
-    // The source has missed an invalidation. The store takes the entry only to remove its older versions.
+    // The peer that sent this entry has missed an invalidation, so it is told to evict the entry. The local store
+    // processes the entry only to remove older versions of the key.
     if (
       record.type === 'entry' &&
       this.#ownership.holds(location.token) &&
@@ -98,18 +100,22 @@ export class PullFilter {
     return store.version(location, now) !== undefined || !this.#evictions.wasEvictedAtOrAbove(location, record.version)
   }
 
-  /** Returns whether a record that arrived during a sync may be applied. */
+  /**
+   * Returns whether a peer's record may be applied while this node is still pulling the entries of a newly acquired
+   * ring token.
+   */
   acceptsFetched(location: KeyLocation, record: ReplicatedRecord): boolean {
     if (record.type === 'entry' && this.#context.floors.isBelowFloor(location, record.version)) return false
     if (this.#fetched.has(location) || this.#isOverwritten(location, record)) return false
     if (record.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(location)) return true
-    // The filter can be wrong, so it never keeps a newer copy from replacing what the store holds.
+    // The Bloom filter of already fetched keys has false positives, so a match rejects the record only if the key is
+    // absent here. A newer record can always replace a stored one.
     return this.#context.store.version(location, this.#context.now) !== undefined
   }
 
   /**
-   * Tells a peer to drop an entry that this coordinator has deleted. This is needed when a version floor keeps
-   * tombstones out of the pulled pages.
+   * Tells a peer to drop an entry that this coordinator has deleted. This is needed when the pages that the peer pulls
+   * omit tombstones and carry only a version floor, which stands in for them.
    */
   #requestEvictionIfDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): void {
     const { floors, store, now } = this.#context
@@ -117,7 +123,10 @@ export class PullFilter {
     if (store.missReason(location, now) === 'deleted') this.#requestEviction(source, location, keyVersion)
   }
 
-  /** Returns whether the version floor covers a peer's entry. A coordinator then has the peer drop it. */
+  /**
+   * Returns whether a peer's entry counts as deleted: it is absent here and older than the version floor, which stands
+   * in for dropped tombstones. If so, a coordinator also tells the peer to drop the entry.
+   */
   #isDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): boolean {
     if (!this.#context.floors.isBelowFloor(location, keyVersion.version)) return false
     if (this.#ownership.holds(location.token)) this.#requestEviction(source, location, keyVersion)
@@ -140,29 +149,34 @@ export class PullFilter {
   }
 
   /**
-   * Returns how repair should pull a token: in whole pages if this replica has none of its entries and has never
-   * evicted on its own, otherwise by listing keys first.
+   * Returns how anti-entropy repair should pull a ring token. It transfers all records ('pages') if this replica has no
+   * entries for the token and has never evicted an entry on its own. Otherwise it lists the peer's keys first ('keys').
    */
   pullMethod(token: number): TokenPull['by'] {
     const { store } = this.#context
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
-    // Pages would repeat the tombstones that are here, unless a version floor leaves them out.
+    // Local tombstones count as entries here, because a pull of all records would transfer them again. They do not
+    // count if the token has a version floor, which replaces the tombstones in such a pull.
     const { entries } = this.#context.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }
 }
 
 /**
- * The keys of syncing tokens that were fetched from all their sources. The local state of such a key is authoritative
- * even when the key is absent: an older copy that arrives later must not replace a value that was written here in the
- * meantime and has since expired or been evicted.
+ * Tracks the keys that were fetched on demand from all relevant peers while this node is still pulling the entries of a
+ * newly acquired ring token. The local state of such a key is authoritative even when the key is absent: an older copy
+ * that arrives later must not replace a value that was written here in the meantime and has since expired or been
+ * evicted.
  *
  * Keys are stored exactly up to `fetchedBytesMax`. Further keys go into a Bloom filter for each token and are fetched
- * again for every command. A false positive of the filter causes a miss, but never returns an old value.
+ * again for every command. A false positive of the filter causes a cache miss, but never returns an old value.
  */
 /** The heap memory that a key takes in a Set, in addition to its characters. */
 const overheadBytes = 64
-/** A sync takes time in proportion to the store's memory, so the filters of all tokens together get a share of it. */
+/**
+ * The total size of the Bloom filters of fetched keys, as a fraction of the store's memory. A larger store takes longer
+ * to rebalance, so more keys are fetched on demand in the meantime.
+ */
 const filterShare = 1 / 128
 const filterBytesMin = 256
 const bitsPerKey = 4
@@ -175,7 +189,7 @@ interface TokenKeys {
 
 export interface FetchedKeysOptions {
   readonly fetchedBytesMax: number
-  /** The memory of the store. */
+  /** The memory limit of the store, in bytes. */
   readonly storeBytes: number
 }
 
@@ -190,12 +204,15 @@ export class FetchedKeys {
     this.#filterBytes = Math.max(filterBytesMin, Math.ceil((storeBytes * filterShare) / tokenCount))
   }
 
-  /** Returns whether the key is known to have been fetched. */
+  /** Returns whether the key is known for certain to have been fetched on demand from the peers. */
   has(location: KeyLocation): boolean {
     return this.#byToken.get(location.token)?.exact.has(keyReferenceText(location)) ?? false
   }
 
-  /** Returns whether the key may be one of those that were fetched while the exact table was full. */
+  /**
+   * Returns whether the Bloom filter matches the key, which means that the key may have been fetched from the peers
+   * while the exact set of fetched keys was full.
+   */
   mayHaveOverflowed(location: KeyLocation): boolean {
     const filter = this.#byToken.get(location.token)?.filter
     if (filter === undefined) return false
@@ -222,7 +239,10 @@ export class FetchedKeys {
     for (const bit of bitsOf(location, filter)) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7))
   }
 
-  /** Forgets the keys of a token that has finished syncing, or whose sources have changed. */
+  /**
+   * Forgets the fetched keys of a ring token whose entries have all been pulled, or that must now be pulled from
+   * different peers.
+   */
   forget(token: number): void {
     this.#bytes -= this.#byToken.get(token)?.bytes ?? 0
     this.#byToken.delete(token)

@@ -1,5 +1,6 @@
 /**
- * The tokens that are waiting to be pulled from one peer, in order of priority:
+ * The ring tokens whose entries are waiting to be pulled from one peer. The initial sync of a newly acquired token
+ * comes before anti-entropy repair, and a transfer of all records comes before one that lists keys first:
  *
  *      sync, whole pages   ►   sync, by keys   ►   repair, whole pages   ►   repair, by keys
  *
@@ -9,16 +10,19 @@
 import type { TokenSet } from '../token-set.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
-/** The source and the purpose of a pull. */
+/** Describes a transfer of entries to this node: the peer that they are pulled from, and the reason. */
 export interface Pull {
   readonly source: string
-  /** 'sync' fills a token that this node has just claimed. 'repair' restores a missing or outdated copy. */
+  /**
+   * 'sync' fills a ring token that this node has just taken ownership of. 'repair' is anti-entropy repair, which
+   * restores a missing or outdated copy.
+   */
   readonly purpose: 'sync' | 'repair'
 }
 
-/** A request to pull one token from a peer. */
+/** A request to pull the entries of one ring token from a peer. */
 export interface TokenPull extends Pull {
-  /** The source's last known digest of the token. */
+  /** The last digest of the ring token that the peer to pull from has reported. */
   readonly digest: TokenDigest
   /**
    * 'pages' transfers all records, for a token that is empty here. 'keys' lists keys first and transfers only the
@@ -27,14 +31,17 @@ export interface TokenPull extends Pull {
   readonly by: 'pages' | 'keys'
 }
 
-/** The most entries and tokens in one batch. Small batches let tokens finish syncing one after another. */
+/**
+ * The maximum numbers of entries and of ring tokens that are pulled from a peer in one batch. With small batches,
+ * tokens become complete one after another instead of all at the end.
+ */
 const entriesMax = 4_096
 const tokensMax = 1_024
 
 const kinds = ['sync pages', 'sync keys', 'repair pages', 'repair keys'] as const
 
 export class PullQueue {
-  /** The number of entries that the source holds for all queued tokens. */
+  /** The number of entries that the peer holds for all ring tokens in this queue. */
   entries = 0
   readonly #byPriority = kinds.map(() => new Map<number, TokenPull>())
 
@@ -42,7 +49,10 @@ export class PullQueue {
     return this.#byPriority.reduce((sum, { size }) => sum + size, 0)
   }
 
-  /** Queues a token. An existing request for it is replaced unless that one has a higher priority. */
+  /**
+   * Queues a request to pull a ring token. It replaces a queued request for the same token, unless that one has a
+   * higher priority.
+   */
   add(tokenPull: TokenPull): void {
     const { token } = tokenPull.digest
     const rank = priorityOf(tokenPull)
@@ -56,7 +66,7 @@ export class PullQueue {
     this.entries += tokenPull.digest.entries
   }
 
-  /** Removes and returns one batch of requests of the same priority, skipping the tokens in `busy`. */
+  /** Removes and returns one batch of pull requests of the same priority, skipping the ring tokens in `busy`. */
   take(busy: TokenSet): TokenPull[] {
     for (const tokenPulls of this.#byPriority) {
       const taken: TokenPull[] = []

@@ -1,6 +1,7 @@
 /**
- * Schedules the bulk transfer of entries, which is always pulled by the node that lacks them. Transfers run in
- * throttled batches, a few per source, and each token is pulled from one source at a time.
+ * Schedules the bulk transfer of entries for rebalancing and anti-entropy repair. The node that lacks the entries
+ * always pulls them from a peer (the source). Transfers run in throttled batches, a few per source, and each ring token
+ * is pulled from one source at a time.
  *
  *      sync, repair ─ enqueue ► the source's queue ─► batch ─► batch …     ─► pulled(source, token)
  *                                                             source dies ─► lost(source, token)
@@ -12,14 +13,23 @@ import { TokenSet } from '../token-set.ts'
 import { type BatchHost, PullBatch, Throttle } from './batch.ts'
 import { type Pull, PullQueue, type TokenPull } from './pull-queue.ts'
 
-/** How long pulls are deferred while claims are open. Claims take priority because commands are blocked on them. */
+/**
+ * The longest time that bulk transfers of entries are deferred while this node is claiming ownership of ring tokens.
+ * The claims take priority because client commands are blocked on them.
+ */
 const deferForClaimsMsMax = 1_000
-/** The most batches in flight from all sources. It bounds the pages that can arrive ahead of client commands. */
+/**
+ * The maximum number of batches being pulled from all peers together. It bounds how many pages of entries can arrive
+ * ahead of a client command.
+ */
 const batchesMax = 4
 
-/** Is notified once when the pull of a token completes or fails, unless the pull was cancelled. */
+/**
+ * A listener that is notified once when the pull of a ring token's entries from a peer completes or fails, unless the
+ * pull was cancelled.
+ */
 export interface PullListener {
-  /** Called when all entries that the source held for the token at the start of the pull have arrived. */
+  /** Called when all entries that the peer held for the ring token at the start of the pull have arrived. */
   pulled(pull: Pull & { readonly startedAt: number }, token: number): void
   lost(pull: Pull, token: number): void
 }
@@ -37,9 +47,9 @@ export class Pulls {
   readonly #listeners: PullListener[] = []
   readonly #queues = new Map<string, PullQueue>()
   readonly #batches = new Set<PullBatch>()
-  /** The tokens that belong to a running batch. */
+  /** The ring tokens whose entries are being pulled by a running batch. */
   readonly #busy = new TokenSet()
-  /** When pulls were first deferred for the open claims. */
+  /** When this node began to defer bulk transfers in favor of its unfinished ownership claims for ring tokens. */
   #claimsSince: number | undefined
 
   constructor({ context, ownership, applier, shouldFetch, accepts }: PullsOptions) {
@@ -70,7 +80,10 @@ export class Pulls {
     this.#listeners.push(listener)
   }
 
-  /** Queues a token for the next `pump`, unless a running batch already covers it. */
+  /**
+   * Queues a request to pull a ring token, which the next call of `pump` can start. Does nothing if a running batch
+   * already covers the request.
+   */
   enqueue(tokenPull: TokenPull): void {
     for (const { source, tokens, purpose } of this.#batches) {
       const covers = purpose === 'sync' || tokenPull.purpose === 'repair'

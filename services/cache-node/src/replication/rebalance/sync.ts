@@ -1,13 +1,14 @@
 /**
- * Syncs newly claimed tokens by pulling the entries that peers hold and this node lacks.
+ * Syncs the ring tokens that this node has just claimed (taken ownership of), by pulling the entries that peers hold
+ * and this node lacks. The peers that hold entries of a token are its sources.
  *
  *      claimed ─► sources of each token ─► pulls ─► synced
  *                      └─ until then, a command first fetches its key from each source; the highest version wins
  *
  * A command on a synced token, or on a fetched key, sees everything that any source held at the time of the claim.
- * Writes during the sync win, because the claim merged the peers' clocks. A source that dies is replaced by a peer with
- * the same digest, or else by all other peers, including those that the claim did not wait for. The token counts as
- * synced once they have been pulled.
+ * Writes during the sync win, because the claim advanced this node's clock past the peers' clocks. A source that dies
+ * is replaced by a peer with the same digest, or else by all other peers, including those whose reply the claim did not
+ * wait for. The token counts as synced once those peers have been pulled from.
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
@@ -21,26 +22,30 @@ import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
 
-/** A placeholder for a peer that has not reported its digest. It equals no real digest. */
+/** A placeholder digest for a peer that has not reported its digest of a ring token. It equals no real digest. */
 const unknown = { entries: 0, low: -1, high: -1 }
 
 interface SyncState {
-  /** The sources that remain to be pulled, starting with the current one. */
+  /** The groups of peers from which the ring token's entries remain to be pulled, starting with the current group. */
   readonly sources: SyncSource[]
   /**
-   * Fallback sources that are pulled only if a source is lost, because they may be outdated or still hold evicted
-   * entries.
+   * Groups of peers that are pulled from only if a preferred peer is lost, because their entries may be outdated or
+   * already evicted elsewhere.
    */
   readonly fallbacks: SyncSource[]
   /**
-   * Whether the token had no local entries when it was claimed, so that the first source can be pulled in whole pages.
+   * Whether the ring token had no local entries when this node acquired it. If so, all records can be pulled from the
+   * first peer without listing its keys first.
    */
   wasEmpty: boolean
-  /** The clock at the claim. Higher versions are of writes that this node executed during the sync. */
+  /**
+   * The hybrid logical clock when this node acquired the ring token. Higher versions belong to writes that this node
+   * executed while it was pulling the token's entries.
+   */
   readonly claimedAt: Version
 }
 
-/** A key that a command is waiting for. */
+/** A key that must be fetched from peers before a waiting command can run. */
 interface PendingKeyFetch {
   readonly location: KeyLocation
   readonly done: (isFetched: boolean) => void
@@ -67,13 +72,16 @@ export class TokenSync implements PullListener {
   readonly #fetched: FetchedKeys
   readonly #fetches: Fetches
   readonly #syncing = new Map<number, SyncState>()
-  /** The tokens that are syncing, as a bitmap because every command checks it. */
+  /**
+   * The newly acquired ring tokens whose entries are still being pulled from peers. It is a bitmap because every
+   * command checks it.
+   */
   readonly #unsynced = new TokenSet()
-  /** The incarnation of each member at the last view change. */
+  /** The SWIM incarnation number of each member at the last membership change. */
   readonly #incarnations = new Map<string, number>()
   /** Keys whose fetch failed and is retried on the next tick. */
   #fetchRetries: PendingKeyFetch[] = []
-  /** Called after the sync of newly claimed tokens has started. */
+  /** Called after this node has started to pull the entries of ring tokens that it has just acquired. */
   onClaimed: (tokens: TokenSet) => void = () => {}
 
   constructor({ context, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
@@ -82,7 +90,8 @@ export class TokenSync implements PullListener {
     this.#pulls = pulls
     this.#applier = applier
     this.#fetched = fetched
-    // A record that arrives after its token is synced is either present already, or was overwritten and then evicted.
+    // Ignore a fetched record that arrives after all entries of its ring token have been pulled. The record is either
+    // present already, or was overwritten by a value that has since been evicted.
     this.#fetches = new Fetches(
       context,
       applier,
@@ -107,19 +116,23 @@ export class TokenSync implements PullListener {
     return this.#applier.bytesPerSecond
   }
 
-  /** Returns whether the token is fully synced. Every command calls this. */
+  /**
+   * Returns false while this node is still pulling the entries of a newly acquired ring token, and true otherwise.
+   * Every command calls this.
+   */
   isSynced(token: number): boolean {
     return this.#unsynced.size === 0 || !this.#unsynced.has(token)
   }
 
   /**
-   * Starts syncing tokens that this node now coordinates. `digests` maps each peer to its digests of them, and `holder`
-   * is their previous, fully synced coordinator, if any. Claiming a token again adds to its sources.
+   * Starts pulling the entries of ring tokens that this node has just acquired. `digests` maps each peer to its digests
+   * of those tokens, and `holder` is the previous coordinator if it had all of their entries. If a token is acquired
+   * again during its sync, the new peers are added to those that remain to be pulled from.
    */
   claimed(tokens: TokenSet, digests: ReadonlyMap<string, readonly TokenDigest[]>, holder?: string): void {
     const claimed = [...tokens]
-    // Running pulls of these tokens are cancelled, because they started before the sources reported their current
-    // digests.
+    // Running pulls of these ring tokens are cancelled, because the pulls started before the peers reported their
+    // current digests.
     if (claimed.some((token) => this.#syncing.has(token))) {
       this.#pulls.cancelExcept((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
@@ -137,7 +150,8 @@ export class TokenSync implements PullListener {
         sources.map(({ digest }) => digest),
       )
       if (holder === undefined && mine.entries === 0) this.#putOwnersLast(token, sources)
-      // The holder may know that the entries here are obsolete, although it has none itself.
+      // Pull from the previous coordinator even though it has no entries for the token, because it may know that the
+      // local entries are obsolete.
       else if (holder !== undefined && mine.entries > 0 && !held.has(token)) {
         sources.unshift({ digest: { token, entries: 0, low: 0, high: 0 }, peers: [holder] })
       }
@@ -155,8 +169,9 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * A former owner may hold values that were overwritten later. The owners know that even if the new values have expired
-   * or been evicted, so they are pulled afterwards, which checks the entries that have arrived by then against them.
+   * Orders the peers to pull a ring token from so that its current owners come last. A former owner may hold values
+   * that were overwritten later, which the current owners know even if the new values have expired or been evicted.
+   * Pulling from the current owners last removes such stale values.
    */
   #putOwnersLast(token: number, sources: SyncSource[]): void {
     if (sources.length === 0) return
@@ -170,7 +185,10 @@ export class TokenSync implements PullListener {
     }
   }
 
-  /** Records another peer's digests of syncing tokens, so that it can replace a source that is lost. */
+  /**
+   * Records another peer's digests of the ring tokens that are being pulled, so that this peer can take the place of
+   * one that fails during the transfer.
+   */
   addFallbackSource(peer: string, digests: readonly TokenDigest[]): void {
     for (const digest of digests) {
       const syncing = this.#syncing.get(digest.token)
@@ -186,9 +204,9 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Fetches the highest version of a key from all sources, then calls `done`, possibly synchronously. It passes false
-   * if a source and its equivalents did not reply within the request timeout, in which case the local entry may be
-   * stale.
+   * Fetches the highest version of a key from all peers that its ring token is still being pulled from, then calls
+   * `done`, possibly synchronously. `done` receives false if such a peer and all peers with the same digest did not
+   * reply within the request timeout, in which case the local entry may be stale.
    */
   fetchKey(location: KeyLocation, done: (isFetched: boolean) => void): void {
     const { requestTimeoutMs, replicaTimeoutMs } = this.#context.settings
@@ -203,7 +221,10 @@ export class TokenSync implements PullListener {
     this.#pulls.clear()
   }
 
-  /** Cancels the pulls of tokens that this node no longer owns, and replaces sources that have a new incarnation. */
+  /**
+   * Cancels the pulls of ring tokens that this node no longer owns, and finds replacements for the peers being pulled
+   * from that may have restarted (they have a new SWIM incarnation number).
+   */
   ringChanged(): void {
     this.#replaceSources(this.#peersWithNewIncarnation())
     for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
@@ -222,8 +243,8 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Replaces the given peers with sources that have the same digest. If there are none, all other peers are added as
-   * sources.
+   * Replaces the given peers, in every unfinished token sync, with peers that reported the same digest of the token. If
+   * there is no such peer, the token is also pulled from all other peers.
    */
   #replaceSources(replaced: ReadonlySet<string>): void {
     if (replaced.size === 0) return
@@ -240,11 +261,12 @@ export class TokenSync implements PullListener {
     this.#pulls.pump()
   }
 
-  /** Adds all remaining peers as sources of a token after one of its sources was lost. */
+  /** Schedules pulls of a ring token from all remaining peers, after a peer that held its entries was lost. */
   #addFallbacks(token: number, syncing: SyncState): void {
     syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.fallbacks.splice(0))
-    // These peers may have missed deletes whose tombstones this node has dropped. The floor now has to keep their copies
-    // out, although that also hides older entries that have not been pulled yet.
+    // These peers may have missed deletes whose tombstones this node has dropped. Let the version floor (below which
+    // absent entries count as deleted) rise to cover those deletes, although that also rejects older live entries that
+    // have not been pulled yet.
     const { floors } = this.#context.store
     floors.raiseCeiling(token, floors.dropped(token))
   }
@@ -277,7 +299,10 @@ export class TokenSync implements PullListener {
     this.#pull(token)
   }
 
-  /** Requests the token from its next source, or marks it as synced if none remains. */
+  /**
+   * Pulls a ring token's entries from the next peer that holds some, or marks the token as synced if no such peer
+   * remains.
+   */
   #pull(token: number): void {
     const syncing = this.#syncing.get(token) as SyncState
     for (let source = syncing.sources[0]; source !== undefined; source = syncing.sources[0]) {
@@ -296,7 +321,10 @@ export class TokenSync implements PullListener {
     if (this.#ownership.holds(token)) this.#context.store.floors.removeCeiling(token)
   }
 
-  /** Returns the sources to fetch a key from. If one of the token's sources is lost, that is all peers. */
+  /**
+   * Returns the groups of peers to fetch a single key from while its ring token is syncing. If a whole group that holds
+   * the token's entries is unavailable, the result includes all peers.
+   */
   #sourcesOf(token: number, syncing: SyncState): readonly SyncSource[] {
     const { sources, fallbacks } = syncing
     const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#context.isAway(peer))
@@ -304,8 +332,8 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Returns the peers that have not reported a digest of the token, because the claim completed before they knew its
-   * ring.
+   * Returns the peers that have not reported a digest of the ring token, because this node acquired the token before
+   * they had learned of the new ring.
    */
   #unreportedPeers(token: number, { sources, fallbacks }: SyncState): SyncSource[] {
     const named = new Set([...sources, ...fallbacks].flatMap(({ peers }) => peers))
@@ -314,8 +342,10 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Ends a sync that has not finished. If a delete executed during it has lost its tombstone, only the list of fetched
-   * keys still kept the sources' copies out, so the floor has to take over, although that hides entries not yet pulled.
+   * Stops pulling a ring token's entries before all have arrived. If the tombstone of a delete executed in the meantime
+   * has been dropped, only the set of fetched keys, which is now discarded, kept the peers' old copies from returning.
+   * The version floor (below which absent entries count as deleted) is then raised to cover the delete, although that
+   * also rejects live entries that have not been pulled yet.
    */
   #abandon(token: number): void {
     const { floors } = this.#context.store
@@ -349,10 +379,12 @@ export class TokenSync implements PullListener {
       this.#fetches.fetch(peer, {
         reference,
         done: (answered) => {
-          // A reply does not count if the peer has stopped being a source in the meantime, for example after a restart.
+          // A reply does not count if this node has stopped pulling the ring token from that peer in the meantime, for
+          // example because the peer restarted.
           isFetched &&= answered && syncing?.sources.some(({ peers }) => peers.includes(peer)) === true
           if (--open > 0) return
-          // The key must be fetched again if the token was claimed again and has new sources.
+          // The key must be fetched again if this node has reacquired the ring token in the meantime, because other
+          // peers may now hold its entries.
           const isUnchanged = this.#syncing.get(location.token) === syncing
           if (isFetched && isUnchanged) this.#fetched.add(location)
           if (isFetched && (isUnchanged || this.isSynced(location.token))) done(true)
@@ -369,7 +401,9 @@ const requestBytesMax = 65_536
 
 interface Fetch {
   readonly reference: KeyReference
-  /** Called with whether the source replied. If it did, its record of the key has been processed. */
+  /**
+   * Called with whether the peer replied to the fetch. If so, the peer's record of the key has already been processed.
+   */
   readonly done: (answered: boolean) => void
 }
 
@@ -379,8 +413,8 @@ interface FetchQueue {
 }
 
 /**
- * Fetches single keys that commands are waiting for. Each source has one request in flight, and keys needed in the
- * meantime are batched into the next one.
+ * Fetches from peers the single keys that commands are waiting for. One request per peer is in flight at a time, and
+ * keys needed in the meantime are batched into the next request.
  */
 export class Fetches {
   readonly #context: ReplicationContext
@@ -430,7 +464,7 @@ export class Fetches {
     queue.isInFlight = false
     const reply = result.type === 'reply' && result.reply.type === 'copies' ? result.reply : undefined
     if (reply !== undefined) this.#applier.apply(reply.copies, this.#accepts)
-    // If the reply was full, its cursor says how many of the keys it covers.
+    // If the reply reached its size limit, its cursor is the number of requested keys that the peer processed.
     const processed = reply === undefined ? batch.length : Math.max(1, reply.cursor ?? batch.length)
     queue.waiting.unshift(...batch.slice(processed))
     this.#sendNext(source, queue)
@@ -439,16 +473,18 @@ export class Fetches {
 }
 
 /**
- * A group of peers with equal digests for a token. One of them is pulled from, and the others are fallbacks. Groups
- * with different digests are pulled one after another.
+ * A group of peers that reported equal digests for a ring token. This node pulls the token's entries from one peer of
+ * the group, and the others are fallbacks. Groups with different digests are pulled from one after another.
  */
 export interface SyncSource {
   readonly digest: TokenDigest
-  /** The peers of the group, starting with the one to pull from. */
+  /** The peers that hold identical entries for the ring token, starting with the one to pull from. */
   readonly peers: string[]
 }
 
-/** Groups the peers of each token by digest, with the largest entry count first. */
+/**
+ * Groups the peers by the digest that they reported for each ring token. The group with the most entries comes first.
+ */
 export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>): Map<number, SyncSource[]> {
   const byToken = new Map<number, SyncSource[]>()
   for (const [peer, held] of digests) {
@@ -462,13 +498,16 @@ export function sourcesOf(digests: ReadonlyMap<string, readonly TokenDigest[]>):
   }
   for (const [token, sources] of byToken) {
     sources.sort((a, b) => b.digest.entries - a.digest.entries)
-    // Rotating by token spreads the work across peers that hold the same entries.
+    // Rotating the list of peers by the token number spreads the pulls across peers that hold the same entries.
     for (const { peers } of sources) peers.push(...peers.splice(0, token % peers.length))
   }
   return byToken
 }
 
-/** Returns whether two digests describe the same entries and the same version floor. */
+/**
+ * Returns whether two digests describe the same entries and have the same version floor, which stands in for dropped
+ * tombstones.
+ */
 export function isEqual(a: Omit<TokenDigest, 'token'>, b: Omit<TokenDigest, 'token'>): boolean {
   return a.floor?.version === b.floor?.version && a.entries === b.entries && a.low === b.low && a.high === b.high
 }
