@@ -56,7 +56,8 @@ function divergenceOfCopies(world: World): string | undefined {
 
 function divergenceOfKey({ running, now }: World, history: History): string | undefined {
   const { key, holders, excusedUpTo } = history
-  // Once a node has dropped deletion records of a token, the token's owners need not hold the same tombstones.
+  // Once a node has dropped tombstones of a ring token early to save memory, the token's owners need not hold the same
+  // tombstones.
   const hasFloor = running.some(({ store }) => store.floors.dropped(key.token) > 0)
   const lasting = [...holders].filter(
     ([, { type, expiresAt }]) => expiresAt > now + expiryToleranceMs && (type === 'entry' || !hasFloor),
@@ -89,8 +90,8 @@ export function findLostWrite({ oracle, running, now }: World): string | undefin
     const { acknowledged: promise, holders, key } = history
     if (promise === undefined || history.isGone(promise.version, now + expiryToleranceMs)) continue
     const owners = running[0]?.ring.owners(key.token) ?? []
-    // While evictions leave the owners with different entries, stray copies may remain on other nodes. Ignore them,
-    // because no read reaches them.
+    // While evictions leave a key's owners with different entries, nodes that no longer own the key may still keep
+    // copies of it. Ignore those copies, because no read reaches them.
     const isRead = ([{ name }]: [SimNode, HeldCopy]) => owners.includes(name) || !isKnownToDiffer(history, now)
     const tops = [...holders].filter(isRead).flatMap(([, held]) => (held.expiresAt > now ? [held] : []))
     const top = Math.max(0, ...tops.map(({ version }) => version))
@@ -104,7 +105,7 @@ export function findLostWrite({ oracle, running, now }: World): string | undefin
   return undefined
 }
 
-/** Returns the number of tokens that each member coordinates. The result is cached per ring. */
+/** Returns the number of ring tokens that each member coordinates. The result is cached per ring. */
 function tokensOf(ring: Ring): Map<string, number> {
   let counts = countsOf.get(ring)
   if (counts === undefined) {

@@ -1,19 +1,23 @@
 /**
- * Checks after every event that no token of the workload has two coordinators. Two are tolerated if the nodes recently
- * had a reason to consider each other dead: a faulty link, a pause, or a false failure detection.
+ * Checks after every event that no ring token of the workload has two coordinators. Two are tolerated if the nodes
+ * recently had a reason to consider each other dead: a faulty link, a pause, or a false failure detection.
  *
- * One of those two nodes may hand the token to a third node that saw no fault. The third node and the remaining one
- * then both coordinate the token until the remaining one also receives a claim, so this is tolerated too.
+ * One of those two nodes may hand the token to a third node that saw no fault. The third node and the remaining
+ * coordinator then both coordinate the token until the remaining one is also asked to give it up, so this is tolerated
+ * too.
  */
 import type { SimNode } from './sim-node.ts'
 
-/** How long after a fault has ended two nodes may still coordinate the same token. */
+/** How long after a fault has ended two nodes may still coordinate the same ring token. */
 const overlapGraceMs = 15_000
 
 export interface CoordinationEvents {
   readonly now: () => number
   readonly breach: (text: string) => void
-  /** Called when the strict invariants must be suspended until the fleet converges again. */
+  /**
+   * Called when the invariants that assume a healthy network, such as linearizability, must be suspended until the
+   * fleet converges again.
+   */
   readonly unsettled: (why: string) => void
   readonly isBroken: (a: SimNode, b: SimNode) => boolean
 }
@@ -22,13 +26,13 @@ export class Coordination {
   readonly #tokens: readonly number[]
   readonly #coordinators: Set<SimNode>[]
   /**
-   * For each token, the nodes that shared its coordination because of a fault, and until when any other node may
-   * coordinate it alongside them.
+   * For each ring token, the nodes that became its coordinators at the same time because of a fault. Each maps to the
+   * time until which a further coordinator beside that node is not reported as a violation.
    */
   readonly #excusedUntil: Map<SimNode, number>[]
   readonly #events: CoordinationEvents
   readonly #faultAt = new Map<string, number>()
-  /** How many times a replica has coordinated a token provisionally after a failover. */
+  /** How many times a replica has temporarily taken over a ring token from an unreachable coordinator. */
   provisional = 0
 
   constructor(tokens: Iterable<number>, events: CoordinationEvents) {
@@ -84,8 +88,8 @@ export class Coordination {
   }
 
   /**
-   * Records a failover. A node that has only just become a replica may still lack entries when it takes over, so the
-   * strict invariants are suspended in that case.
+   * Records a failover. A node that has only just become a replica may still lack entries when it takes over, so in
+   * that case the checks that assume no data loss, such as linearizability, are suspended.
    */
   #failedOver(node: SimNode): void {
     const { now, unsettled } = this.#events
@@ -96,7 +100,8 @@ export class Coordination {
   #both(a: SimNode, b: SimNode, index: number): void {
     const { now, breach, isBroken } = this.#events
     const pair = a.name < b.name ? `${a.name} ${b.name}` : `${b.name} ${a.name}`
-    // Until the two nodes agree again, each may take back a token that it has just handed to the other.
+    // While the two nodes cannot reach each other or wrongly consider each other dead, each may take back a ring token
+    // that it has just handed to the other.
     if (isBroken(a, b)) this.#faultAt.set(pair, now())
     const troubleAt = this.#faultAt.get(pair) ?? Number.NEGATIVE_INFINITY
     const excusedUntil = this.#excusedUntil[index] as Map<SimNode, number>

@@ -34,7 +34,10 @@ export interface AcknowledgedWrite {
    * The number of copies reported in the acknowledgement. It is lowered if the fleet later has fewer members than that.
    */
   copies: number
-  /** The number of nodes holding this write that have crashed since it last had all its acknowledged copies. */
+  /**
+   * The number of nodes that have crashed while holding this write. It is reset when the write is again held by as many
+   * nodes as its acknowledgement reported.
+   */
   crashes: number
 }
 
@@ -47,26 +50,30 @@ export class History {
   acknowledged: AcknowledgedWrite | undefined
   /** The highest version that any operation has returned to a client. Later operations must not return a lower one. */
   shown = 0
-  /** How many times `shown` was reset, for example because all copies of that version were lost. */
+  /**
+   * How many times the highest version returned to clients (`shown`) was reset, for example because all copies of that
+   * version were lost.
+   */
   hidings = 0
   /**
-   * Versions up to this one may legitimately be missing, because they were evicted or as many nodes crashed as they had
-   * copies.
+   * Versions of the key up to this one may legitimately be missing, because they were evicted, or because all nodes
+   * that held them crashed.
    */
   excusedUpTo = 0
 
   /** The highest version of the key that a node held when its process ended. */
   crashedUpTo = 0
   /**
-   * The highest version that any node has evicted. An evicted version is not sent to that node again, so the owners may
-   * differ on it permanently.
+   * The highest version of the key that any node has evicted. Repair does not send an evicted version back to the node
+   * that evicted it, so the key's owners may differ permanently.
    */
   evictedUpTo = 0
   /** Whether any node has evicted the key because it was short of memory. */
   wasEvicted = false
 
   /**
-   * The versions of synthetic tombstones, which a node generated for a key that it does not hold. No delete wrote them.
+   * The versions of tombstones that no client's delete wrote. A node generates such a tombstone to make a peer remove a
+   * key that the node itself no longer holds.
    */
   readonly syntheticTombstones = new Set<number>()
 

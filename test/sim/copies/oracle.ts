@@ -7,7 +7,8 @@
  *   - A write acknowledged with N copies was held by N processes, and its token had no other coordinator at that time.
  *   - An acknowledged write stays on some node until it is overwritten, expires or is evicted, or until as many of its
  *     holders have crashed as it had copies, with no repair in between.
- *   - A version floor hides an acknowledged entry only after a link failure or a crash.
+ *   - A version floor, which stands in for dropped tombstones, removes an acknowledged entry only after a link failure
+ *     or a crash.
  *   - A write does not start after its deadline, unless nodes with skewed clocks forwarded it over faulty links.
  *   - A write that its client sent only once does not overwrite a write acknowledged after its first execution.
  *   - While no link has failed, a write executes once, however often it is retried.
@@ -49,7 +50,10 @@ export interface ClientRequest {
   readonly command: ByteCommand
   readonly operation: number
   readonly at: number
-  /** The key's `History.shown` and `History.hidings` at the time the request started. */
+  /**
+   * The highest version of the key that any client had seen when this request started, and how many times that value
+   * had been reset by then.
+   */
   readonly shown: number
   readonly hidings: number
 }
@@ -59,11 +63,15 @@ export interface OracleOptions {
   /** The replication factor: the number of owners per token. */
   readonly copies: number
   readonly note: (text: string) => void
-  /** Returns the highest version floor that any running node has for a token. */
+  /**
+   * Returns the highest version floor that any running node has for a ring token. The floor stands in for dropped
+   * tombstones: an older entry that the node does not hold counts as deleted.
+   */
   readonly highestFloor: (token: number) => number
   /**
-   * Like `highestFloor`, but not capped by the tokens' ceilings. A floor that a coordinator adopts during a sync takes
-   * effect only when the sync ends.
+   * Returns the highest version up to which any running node has dropped tombstones of a ring token. Unlike
+   * `highestFloor`, it includes nodes that do not enforce that version yet, because they are still receiving the
+   * token's entries.
    */
   readonly highestDropped: (token: number) => number
   /** Returns another node that also coordinates the token, if there is one. */
@@ -78,8 +86,8 @@ export class Oracle {
   readonly breaches: string[] = []
   readonly histories: readonly History[]
   /**
-   * True if no link has failed since the fleet last converged. The strictest invariants are checked only while this is
-   * true.
+   * True if no network link has failed since the fleet last converged. Linearizability and exactly-once execution are
+   * checked only while this is true.
    */
   isStrict = true
   /** The time at which the fleet last converged after link failures. */
@@ -176,7 +184,10 @@ export class Oracle {
     write.version = version
   }
 
-  /** Called when a node sends a synthetic tombstone for a key that it does not hold. */
+  /**
+   * Called when a node sends a peer a tombstone that no delete wrote, to make the peer remove a key that the sender
+   * does not hold.
+   */
   sentSyntheticTombstone(name: string, version: number): void {
     this.#byName.get(name)?.syntheticTombstones.add(version)
   }
@@ -213,8 +224,9 @@ export class Oracle {
   }
 
   /**
-   * Checks that a synthetic tombstone removes only an entry that was deleted, overwritten or evicted, or that a version
-   * floor may hide.
+   * Checks a tombstone that a node generated for a key that it does not hold. Such a tombstone may remove only an entry
+   * that was deleted, overwritten or evicted, or, after a partition or crash, an entry that is older than tombstones
+   * that were dropped to save memory.
    */
   #replacedBySyntheticTombstone(node: SimNode, history: History, version: number): void {
     const { acknowledged: promise, key } = history
@@ -295,7 +307,8 @@ export class Oracle {
     if (cause === 'told' && history.wasEvicted) history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
     if (node.isDroppingAll) return this.#lost(node, history, held.version)
     if (cause === 'evicted' || held.version <= history.excusedUpTo || history.holdersOf(held.version, now) > 0) return
-    // The other nodes holding this version may have crashed while their confirmation that they hold it was in flight.
+    // This node may have dropped its copy because other nodes reported that they hold the version, and those nodes may
+    // have crashed while their reports were in flight.
     if (history.hasCrashed(held.version)) return this.#excuse(history, held.version)
     if (!history.isGone(held.version, now + expiryToleranceMs)) {
       this.breach(`${node.name} let the last copy of ${name} at ${held.version} go (${cause})`)
@@ -303,8 +316,9 @@ export class Oracle {
   }
 
   /**
-   * Returns true if a version floor covers the tombstone, so that it may be dropped early. This is the store's own
-   * floor, or the owners' floor when a stray copy is dropped.
+   * Returns true if the tombstone may be dropped early, because a version floor (the version below which missing
+   * entries count as deleted) replaces it. Normally the node's own floor must cover the tombstone. If the node is
+   * dropping a key that it no longer owns, the owners' floor counts instead.
    */
   #isUnderFloor({ store }: SimNode, { key }: History, cause: Cause, version: number): boolean {
     if (cause === 'dropped') return this.#highestDropped(key.token) >= version

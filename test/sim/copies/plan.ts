@@ -42,8 +42,8 @@ export type Fault = { readonly at: number } & (
 )
 
 /**
- * Very small limits for each node: the store's memory, its budgets for deletion records, and the replication engine's
- * limits.
+ * Very small limits for each simulated node: the store's memory, its budgets for tombstones and other records of
+ * deletions, and the replication engine's limits.
  */
 export interface TinyLimits {
   /** The memory limit of each store in bytes. The store divides it into segments of 4 KiB. */
@@ -90,17 +90,20 @@ export interface Plan {
 export const nodesMax = 9
 
 /**
- * Seeds from this one upward generate crowded plans, which have two or three times as many faults. More faults then
- * overlap, in combinations that ordinary plans rarely produce.
+ * Random seeds from this one upward generate "crowded" simulation plans, which have two or three times as many faults.
+ * More faults then overlap, in combinations that ordinary plans rarely produce.
  */
 export const crowdedFrom = 1_000_000
 
-/** Seeds from this one upward generate plans with tiny limits. Every tenth of these plans is also crowded. */
+/**
+ * Random seeds from this one upward generate simulation plans with very small memory and queue limits. Every tenth of
+ * these plans also has two or three times as many faults.
+ */
 export const tinyFrom = 20_000_000
 
 /**
- * When the long partition ends. By then both sides have declared each other dead and have stopped sending death
- * notices.
+ * The time at which the long network partition ends. By then the two sides have declared each other dead, and have
+ * stopped notifying the supposedly dead nodes of that.
  */
 const partitionedUntilMs = 16_000
 
@@ -132,8 +135,8 @@ export function breaksLinks({ type }: Fault): boolean {
 }
 
 /**
- * Generates the plan for a seed. Every third seed draws no random faults that break links, so that the strict
- * invariants apply.
+ * Generates the simulation plan for a random seed. Every third seed draws no random faults that break network links, so
+ * that the invariants that need a healthy network, such as linearizability, are checked.
  */
 export function planOf(seed: number): Plan {
   const random = streamOf(seed, 'plan')

@@ -29,7 +29,7 @@ const lastingMsMax = 20_000
 const stepMs = 200
 /**
  * The most messages per second that an idle node may cause. This allows for gossip with three peers about twice a
- * second, plus anti-entropy comparisons.
+ * second, plus the digest comparisons of anti-entropy repair.
  */
 const messagesPerSecondMax = 80
 

@@ -80,8 +80,8 @@ export class SimNode implements Server {
   #isZombie = false
   #frozenAt = 0
   /**
-   * When the node last resumed from a pause long enough to fence it. After a shorter pause, replies to earlier requests
-   * still count as contact with a peer.
+   * When the node last resumed from a pause so long that it must stop serving until a peer replies. Only replies to
+   * requests sent after this time count as such contact. Shorter pauses do not change this time.
    */
   #wokeAt = 0
   #requests = 0
@@ -447,8 +447,8 @@ export class SimNode implements Server {
     const world = this.#world
     const target = world.at(this.member(to)?.urls.peer ?? '')
     const sent = copyOfRequest(request)
-    // Skip records with an idempotency key. They are writes in flight, which are not in the store yet but are not
-    // synthetic tombstones.
+    // Skip records with an idempotency key. They are client writes in flight, so although this node's store does not
+    // hold them yet, they are not tombstones that the node generated for missing keys.
     if (request.type === 'apply')
       this.#noteSyntheticTombstones(request.copies.filter(({ identity }) => identity === undefined))
     world.asked(this, to, request)
@@ -469,8 +469,8 @@ export class SimNode implements Server {
   }
 
   /**
-   * Reports synthetic tombstones to the oracle. These are outgoing tombstones for keys that this node's store does not
-   * hold.
+   * Tells the invariant checker about outgoing tombstones for keys that this node's store does not hold. The node
+   * generated these tombstones itself; no client's delete wrote them.
    */
   #noteSyntheticTombstones(copies: readonly ReplicatedRecord[]): void {
     for (const { type, cache, key, version } of copies) {

@@ -14,9 +14,10 @@ export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partia
   return {
     compareIntervalMs: 2_000,
     tombstoneGraceMs,
-    // Small pages force a sync to take many steps and to reach its size limits.
+    // Small pages force the transfer of entries between nodes to take many steps and to reach its size limits.
     pageBytesMax: seed % 2 === 0 ? 400 : 262_144,
-    // Only some seeds use small claims, because they cause many more messages and make a run several times slower.
+    // Only some seeds limit an ownership claim to a few ring tokens, because that causes many more messages and makes a
+    // run several times slower.
     claimTokensMax: seed % (limits === undefined ? 4 : 16) === 0 ? 256 : 4_096,
     hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
     waitingMax: seed % 7 === 0 ? 20 : 4_096,

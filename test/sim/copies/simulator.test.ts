@@ -11,8 +11,8 @@ const timeout = 900_000
 t.setTimeout(timeout)
 
 const { SIM_SEED } = process.env
-// Seed 12 replays old gossip, and seed 26 has a partition that one node bridges. No regression plan covers these two
-// faults.
+// Seed 12 replays old gossip messages, and seed 26 has a network partition in which one node can still reach both
+// sides. No saved regression plan covers these two faults.
 const seeds = SIM_SEED === undefined ? [...seedsFrom(1, 3), 12, 26, tinyFrom + 2] : [Number(SIM_SEED)]
 
 test('generated plans violate no invariant, and two runs of a plan produce the same events', { timeout }, (t) =>

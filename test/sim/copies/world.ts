@@ -29,15 +29,18 @@ import { Traffic } from './traffic.ts'
 const wallMs = 1_790_000_000_000
 const linesMax = Number(process.env.SIM_LINES ?? 120)
 const gossipKept = 100
-/** The number of node events between two checks of the limit on waiting commands. */
+/**
+ * The number of events that the simulated nodes process between two checks that a node does not queue more commands
+ * than its limit.
+ */
 const eventsPerStatusCheck = 2_000
 const waitingMax = 4_096
 
 /**
- * Returns true if a gossiped member record wrongly reports a running node as suspect or gone. The record may describe
- * the running process itself. It may also describe an earlier process of the same name, in two cases: the peers had
- * forgotten that process, so the new one did not take a higher incarnation; or the earlier process was declared gone
- * only after the new one had joined.
+ * Returns true if a gossiped member record wrongly reports a running node as suspect, dead or departed. The record may
+ * describe the running process itself. It may also describe an earlier process of the same name, in two cases: the
+ * peers had forgotten the earlier process, so the new one did not take a higher incarnation number; or the earlier
+ * process was declared gone only after the new one had joined.
  */
 function isAccused({ instance, membership: { self } }: SimNode, said: Member, isNews: boolean): boolean {
   const isDoubted = said.status === 'suspect' || said.status === 'dead'
@@ -74,7 +77,8 @@ export class World {
   readonly #gossip = new Map<string, PeerMessage[]>()
   readonly #wrong = new Map<SimNode, Set<string>>()
   /**
-   * For each node process, the members that it considered present at its last view change, whether correctly or not.
+   * For each node process, the members that it did not consider dead or departed when its membership view last changed,
+   * whether correctly or not.
    */
   readonly #present = new Map<SimNode, ReadonlySet<string>>()
   #hash = 0x811c9dc5
@@ -276,14 +280,18 @@ export class World {
   }
 
   /**
-   * Records that this node and its peers may legitimately consider each other dead, and relaxes the strict invariants.
+   * Records that this node and its peers may legitimately consider each other dead, and suspends the invariants that
+   * need a healthy network, such as linearizability.
    */
   markUnreliable(node: SimNode): void {
     for (const name of this.everStarted) if (name !== node.name) this.coordination.noteFault(node.name, name)
     this.#notStrict(`${node.name} is paused`)
   }
 
-  /** Called when a fault begins or ends. Relaxes the strict invariants if a link is faulty or a node is paused. */
+  /**
+   * Called when a fault begins or ends. If a link is faulty or a node is paused, suspends the invariants that need a
+   * healthy network, such as linearizability.
+   */
   faultsChanged(): void {
     const { network } = this
     const isCut = [...network.cuts.keys()].some((pair) => !pair.includes('client'))
@@ -324,8 +332,8 @@ export class World {
   }
 
   /**
-   * Returns true if the first node wrongly considers the second one gone, or any member of the second one's ring. In
-   * that case the first node did not contact that member before taking over tokens.
+   * Returns true if the first node wrongly suspects, or considers gone, the second node or any member of the second
+   * node's ring. The first node may then have taken over ring tokens without asking that member to release them.
    */
   #isPartitioned(node: SimNode, { name, ring }: SimNode): boolean {
     const wrong = this.#wrong.get(node)

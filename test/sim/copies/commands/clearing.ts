@@ -14,7 +14,7 @@ const cache = 'tagged'
 const contentType = 'text/plain'
 const names = Array.from({ length: 12 }, (_, at) => `tagged-${at}`)
 const tags = ['list', 'shop', 'home']
-/** The number of main-workload operations per operation of this workload. */
+/** This workload runs one operation, on average, for every this many operations of the main get/set/delete workload. */
 const operationsPerOne = 3
 
 /** A tagged write. Its `endedAt` is a position in the order of events, not a clock time. */

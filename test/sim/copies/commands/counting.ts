@@ -10,7 +10,7 @@ import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
 const names = ['count-1', 'count-2', 'count-3', 'count-4']
-/** The number of main-workload operations per increment. */
+/** A counter is incremented once, on average, for every this many operations of the main get/set/delete workload. */
 const operationsPerIncrement = 5
 /** The kinds of fault that never lose an acknowledged write. */
 const gentle: ReadonlySet<Fault['type']> = new Set(['leave', 'join', 'reset', 'old-ring', 'replay-gossip'])

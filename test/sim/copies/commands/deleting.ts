@@ -1,9 +1,10 @@
 /**
- * In plans with tiny limits, clients write keys once and later delete some of them, directly or by a tag. Nothing
- * rewrites these keys, so a stale copy stays visible to the end of the run, long after its deletion record was dropped.
+ * The deletion workload, which runs in simulations with very small memory limits. Clients write keys once and later
+ * delete some of them, directly or by a tag. Nothing rewrites these keys, so a stale copy stays visible to the end of
+ * the run, long after the tombstone or tag invalidation was dropped.
  *
- * - A key whose deletion was acknowledged is not read while no link is broken, nor after the fleet has healed.
- * - A key that was not deleted is still there at the end, unless links were broken or too many processes crashed.
+ *  - A key whose deletion was acknowledged is not read while no link is broken, nor after the fleet has healed.
+ *  - A key that was not deleted is still there at the end, unless links were broken or too many processes crashed.
  */
 import { type ByteCommand, encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { tagHash } from '#node/store/tag-log.js'
@@ -14,14 +15,18 @@ import type { SimNode } from '../sim-node.ts'
 import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
-/** This workload's keys share ring tokens, and therefore version floors, with the keys of the main workload. */
+/**
+ * This workload's keys are on the same ring tokens as the main workload's keys. Both therefore share the per-token
+ * version floors, which stand in for dropped tombstones.
+ */
 const firstKey = 200
 const keyCount = 400
 /** The mean interval between two operations of this workload. */
 const gapMs = 25
 
 /**
- * An acknowledged operation: how many copies it reported, and how many node processes had been lost before it started.
+ * An acknowledged write or delete: the number of copies in its acknowledgement, and how many nodes had ended without
+ * handing over their data before it started.
  */
 interface Promised {
   readonly copies: number
@@ -75,7 +80,10 @@ export class Deleting {
     if (!isHandedOver) this.#losses++
   }
 
-  /** A node that was away for more than half of the grace period drops all its data, as if it had crashed. */
+  /**
+   * Counts a node that rejoined without its data as a crash. A node drops all its data if it was away for more than
+   * half of the tombstone grace period.
+   */
   rejoinedEmpty(): void {
     this.#losses++
   }
@@ -171,7 +179,8 @@ export class Deleting {
    */
   #isOwed({ copies, lossesBefore }: Promised): boolean {
     const { running, plan } = this.#world
-    // A node drops its entries before it exits. They have one copy less from then on if no other node can replace it.
+    // A leaving node drops its entries before it exits. If the remaining nodes are fewer than the replication factor,
+    // those entries already have one copy less, so count the node as lost.
     const leaving = running.filter(({ isLeaving, ring }) => isLeaving && ring.members.length < plan.copies).length
     return this.#losses + leaving - lossesBefore < Math.min(copies, this.#world.plan.copies)
   }

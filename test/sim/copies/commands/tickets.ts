@@ -19,7 +19,7 @@ import type { World } from '../world.ts'
 const cache = 'tickets'
 const gapMs = 150
 const keysOfPage = 5
-/** A TTL longer than any simulation run, so that tickets never expire. */
+/** A TTL longer than any simulation run, so that this workload's keys never expire. */
 const ttlMs = 3_600_000
 
 /** The state of one complete, paginated scan of the keys. */
@@ -129,7 +129,10 @@ export class Tickets {
     if (!isRight) oracle.breach(`${what}: ${wrong}`)
   }
 
-  /** Sends one of a ticket's commands. If it fails, the ticket's remaining steps are skipped. */
+  /**
+   * Sends one command in the sequence for a key (lease, fill, touch, take). If the command fails, the remaining steps
+   * for that key are skipped.
+   */
   #call(command: ByteCommand, next: (ending: Ending) => void): void {
     if (!this.#isOn) return
     oneOf(this.#random, this.#world.clients).call(Buffer.from(command.key).toString(), command, (ending) => {
