@@ -1,6 +1,7 @@
 /**
  * Queues one connection's input chunks for the frame reader, and frees each chunk once it has been consumed. A borrowed
- * chunk is parsed in place, and only a remainder that cannot be processed yet is copied.
+ * chunk, whose memory the caller will reuse, is parsed in place, and only a remainder that cannot be processed yet is
+ * copied.
  */
 import type { FrameReader } from '@ringhold/sdk/protocol'
 import { freeRead } from '../runtime/tuning/free.ts'
@@ -12,9 +13,11 @@ export class FrameBuffer {
   commands = 0
   readonly #reader: FrameReader
   readonly #chunks: Uint8Array[] = []
-  /** The value of `commands` when the current chunk was started. */
+  /** The number of commands that had been read when the reader started on the current input chunk. */
   #commandsBefore = 0
-  /** The borrowed chunk, if any. It is always the most recent one. */
+  /**
+   * The input chunk whose memory still belongs to the caller, if any. It is always the most recently received chunk.
+   */
   #borrowed: Uint8Array | undefined
 
   constructor(reader: FrameReader) {
@@ -27,13 +30,19 @@ export class FrameBuffer {
     this.#add(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))
   }
 
-  /** Adds a borrowed chunk, which must stay valid until `keep()` is called. It must not be a Buffer. */
+  /**
+   * Adds an input chunk without taking ownership of it. Its bytes must stay valid until `keep()` is called. It must be
+   * a plain Uint8Array, not a Buffer.
+   */
   receiveBorrowed(chunk: Uint8Array): void {
     this.#borrowed = chunk
     this.#add(chunk)
   }
 
-  /** Copies the unread remainder of the borrowed chunk, so that its owner can reuse it. */
+  /**
+   * Copies the unread remainder of the chunk that was passed to `receiveBorrowed`, so that the caller can reuse the
+   * chunk's memory.
+   */
   keep(): void {
     const borrowed = this.#borrowed
     this.#borrowed = undefined

@@ -12,7 +12,7 @@ import type { Watch } from '../replication/commands/watches.ts'
 import { type HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
 
 const nowhere = new Uint8Array(0)
-/** A value larger than this waits for a buffer from the pool. */
+/** A reply with a value larger than this many bytes needs a buffer from the shared pool, and waits if none is free. */
 const smallBytesMax = 16_384
 
 export class HitFrame implements HitSink {

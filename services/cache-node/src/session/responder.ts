@@ -36,7 +36,10 @@ export interface ResponderOptions {
   readonly onAnswer: () => void
   /** Returns whether the client is keeping up with its output. */
   readonly hasRoom: () => boolean
-  /** Whether commands may wait for a lease. False if replies are sent together, because one would delay all others. */
+  /**
+   * Whether a command may block while another client holds a key's lease (the lock for loading a missing value). It is
+   * false if all replies are sent in one HTTP response, because one blocked command would delay all others.
+   */
   readonly mayWait: boolean
 }
 
@@ -47,7 +50,10 @@ export interface ResponderOptions {
 let lastAnonymousId = 0
 
 export class Responder {
-  /** The number of unanswered commands. `inFlight` excludes lease requests, which cost nothing while they wait. */
+  /**
+   * `waiting` is the number of unanswered commands. `inFlight` is the same without requests for a lease (the lock for
+   * loading a missing value), which cost nothing while they wait.
+   */
   waiting = 0
   inFlight = 0
   #handler: SessionHandler
@@ -124,8 +130,8 @@ export class Responder {
   }
 
   /**
-   * Confirms to a client that it has been sent all invalidations so far. A node that is not serving cannot know that,
-   * and does not reply.
+   * Answers a client's ping by confirming that the node has sent it all key invalidations so far. A node that is not
+   * currently serving requests cannot know that, and does not reply.
    */
   confirm(id: number): void {
     if (this.#handler.isServing()) this.#hit.watch?.confirm(id)
@@ -205,7 +211,10 @@ export function codedError(error: unknown, { onFault }: SessionHandler): Ringhol
   return new RingholdError('RINGHOLD_INTERNAL')
 }
 
-/** Clocks drift by less than one part in this many, so the estimated offset may grow at that rate. */
+/**
+ * The client's and the node's clocks are assumed to drift apart by less than one part in this many, so the estimated
+ * offset between them may grow at that rate.
+ */
 const driftOf = 1_000
 
 /**

@@ -50,14 +50,20 @@ export const waitingMax = 256
  * executed while the client is this far behind.
  */
 export const outputBytes = 262_144
-/** The lower high-water mark that applies while unsent replies use too much memory in the whole process. */
+/**
+ * The reduced high-water mark for a session's output, in bytes. It applies while the unsent replies of all sessions
+ * together use too much memory.
+ */
 const outputBytesTight = 65_536
-/** The session checks its time slice after this many commands or bytes of commands, whichever comes first. */
+/**
+ * A session checks whether it has used up its time in the current event-loop iteration after this many commands or
+ * bytes of commands, whichever comes first.
+ */
 const commandsBetweenChecks = 32
 const bytesBetweenChecks = 65_536
 /**
- * During a large read, replies are flushed after this many time checks, so that the client can process them while the
- * remaining commands execute.
+ * While a session works through a large chunk of input, it flushes its replies after this many checks of its time
+ * budget, so that the client can process them while the remaining commands execute.
  */
 export const checksBetweenFlushes = 4
 
@@ -224,8 +230,8 @@ export class Session {
   }
 
   /**
-   * Returns whether an early flush pays off: enough input remains, and the replies would not just queue behind earlier
-   * output.
+   * Returns whether to flush replies before all received commands have been executed. That pays off if enough input
+   * remains, and the replies would not just queue behind earlier output.
    */
   #shouldFlushEarly(bytesSinceCheck: number): boolean {
     return this.#reader.unread >= bytesSinceCheck && !this.#options.port.isFull(0)
@@ -241,7 +247,10 @@ export class Session {
     return keysAhead.frames
   }
 
-  /** A cheap backpressure check. It is valid only if `#mayGoOn()` returned true and nothing has been sent since. */
+  /**
+   * Returns whether the session may execute another command without applying backpressure. This cheap check is valid
+   * only if the full check, `#mayGoOn()`, returned true and nothing has been sent since.
+   */
   #hasCapacity(): boolean {
     return this.#writer.length < outputBytesTight && this.#responder.inFlight < waitingMax && !this.#isClosed
   }

@@ -1,6 +1,7 @@
 /**
- * Tracks the open streams of one listener. Once per second it closes those that have gone silent (idle clients send
- * pings), have not completed the handshake, or do not read their replies.
+ * Tracks one listener's open streams, which are client connections upgraded to the binary protocol. Once per second it
+ * closes those that have gone silent (idle clients send pings), have not completed the handshake, or do not read their
+ * replies.
  */
 import type { Duplex } from 'node:stream'
 import { LoopCounter } from '../net/time-slice.ts'

@@ -123,9 +123,9 @@ function plainHead({ method, url, httpVersion, rawHeaders }: IncomingMessage): B
 }
 
 /**
- * Declines an upgrade on Node 26 or later, where the request already owns its body: serves the request as it is, and
- * then calls `next`. If the body is still arriving, `socket` is a wrapper that Node.js never detaches, so the
- * connection closes after the reply.
+ * Declines a protocol upgrade on Node.js 26 or later, where the HTTP parser has already attached the body to the
+ * request. It serves the request as plain HTTP, and then calls `next`. If the body is still arriving, `socket` is a
+ * wrapper that Node.js never detaches, so the connection closes after the reply.
  */
 function answerWithBody(
   server: Server,

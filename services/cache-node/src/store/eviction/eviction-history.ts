@@ -13,13 +13,17 @@ const ways = 8
 const ageBits = 10
 const ageMask = 2 ** ageBits - 1
 const agesPerHistory = 16
-/** An eviction counts as recent until this fraction of the entries has been evicted, as in S3-FIFO's ghost queue. */
+/**
+ * A key counts as recently evicted until this fraction of the store's entries has been evicted after it, as in
+ * S3-FIFO's ghost queue.
+ */
 const historyShare = 0.9
 const per32Bits = 2 ** -32
 
 /**
- * The reason why an entry left the store. 'retired' means evicted from the main queue. Unlike an entry that was
- * 'evicted' from probation, a retired entry does not skip probation when it returns.
+ * The reason why an entry left the store. 'retired' means evicted from S3-FIFO's main queue, and 'evicted' covers all
+ * other evictions, such as those from the probation queue, where new entries start. Only an 'evicted' key may go
+ * straight to the main queue when it is written again.
  */
 export type RemovalReason = 'retired' | 'deleted' | 'evicted' | 'expired'
 
@@ -65,7 +69,8 @@ export class EvictionHistory {
   }
 
   /**
-   * Removes the record of a key that is being written again. Returns whether it was recently evicted from probation.
+   * Removes the history record of a key that is being written again. Returns whether the key was recently evicted from
+   * the probation queue, where new entries start (a ghost-queue hit in S3-FIFO).
    */
   readmit(hash: number): boolean {
     const slot = this.#find(hash)

@@ -20,18 +20,28 @@ import { main, probation, replicas } from '../memory/entry.ts'
 import type { Log } from '../memory/log.ts'
 import { type EvictionSettings, passesMax, readsToSurvive } from './settings.ts'
 
-/** The maximum number of bytes that one eviction may reinsert. It bounds the latency of a write. */
+/**
+ * The maximum number of bytes that one eviction may copy while it reinserts surviving entries into a queue. It bounds
+ * the latency of a write.
+ */
 const passedBytesMax = 16 * 1024 * 1024
-/** The number of protected entries that one eviction may move to main, so that they do not fill the probation queue. */
+/**
+ * The maximum number of entries protected by a memory reservation that one eviction moves to the main queue. They
+ * cannot be evicted, and would otherwise fill the probation queue, where new entries start.
+ */
 const reservedMax = 16
-/** The maximum number of entries that one eviction may move to the replica log after a change of roles. */
+/**
+ * The maximum number of entries that one eviction may move to the log for replica entries, after this node has stopped
+ * being their coordinator.
+ */
 const replicasMax = 1_024
 
 export class Eviction {
   readonly #engine: StoreEngine
   #settings: EvictionSettings | undefined
   /**
-   * Whether probation is still larger than newly chosen settings allow. Its excess then moves to main even if unread.
+   * Whether the probation queue, where new entries start, is still larger than newly chosen eviction settings allow.
+   * Its excess entries then move to the main queue even if they were never read.
    */
   #isShifting = false
 
@@ -39,7 +49,10 @@ export class Eviction {
     this.#engine = engine
   }
 
-  /** Evicts one entry, or returns false if all entries are protected. The memory share of `exempt` is ignored. */
+  /**
+   * Evicts one entry, or returns false if all entries are protected by their caches' memory reservations. The
+   * reservation of the cache `exempt` is ignored.
+   */
   evictOne(settings: EvictionSettings, now: number, exempt?: CacheState): boolean {
     const { entryTable, roles } = this.#engine
     const { fields, logs, reservations } = entryTable
@@ -81,7 +94,10 @@ export class Eviction {
     }
   }
 
-  /** Moves some protected entries from the tail of probation to main, and returns their bytes. */
+  /**
+   * Moves some of the oldest entries of the probation queue to the main queue if their cache's memory reservation
+   * protects them from eviction. Returns the bytes moved.
+   */
   #promoteProtected(): number {
     const { entryTable } = this.#engine
     const { fields, logs, reservations } = entryTable
@@ -96,7 +112,10 @@ export class Eviction {
     return bytes
   }
 
-  /** Evicts the oldest replica that is not protected, and returns false if there is none. */
+  /**
+   * Evicts the oldest entry that this node holds as a replica and that no memory reservation protects. Returns false if
+   * there is none.
+   */
   #evictReplica(): boolean {
     const { logs, reservations } = this.#engine.entryTable
     const log = logs[replicas] as Log
@@ -106,7 +125,8 @@ export class Eviction {
   }
 
   /**
-   * Returns an unprotected entry to evict, from `preferred` if possible. One of the two logs must have such an entry.
+   * Returns the address of an entry that no memory reservation protects from eviction, from the log `preferred` if
+   * possible. One of the two logs must have such an entry.
    */
   #victimIn(preferred: Log, other: Log): number {
     const address = this.#oldestEvictable(preferred) || this.#oldestEvictable(other)

@@ -7,14 +7,21 @@
 import type { CacheNames, CacheState } from '../cache-names.ts'
 import type { CacheFilter } from '../memory/log-cursor.ts'
 
-/** The group bit shared by all caches that have no memory share. */
+/**
+ * The bit that stands for all caches without reserved memory, in the bit mask that records which caches have entries in
+ * a segment.
+ */
 const unreservedGroup = 1
 /**
- * The number of groups for caches that have a memory share. Two caches in one group only make eviction scans slower.
+ * The number of bits for caches with reserved memory, in the bit mask that records which caches have entries in a
+ * segment. If two caches share a bit, eviction scans are only slower.
  */
 const reservedGroups = 30
 
-/** Returns the bit that stands for a cache in `Segments.groups`. */
+/**
+ * Returns the bit that stands for a cache in `Segments.groups`, the bit masks that record which caches have entries in
+ * each segment.
+ */
 export function groupOf({ id, reservedBytes }: CacheState): number {
   return reservedBytes === 0 ? unreservedGroup : 2 << (id % reservedGroups)
 }
@@ -25,13 +32,21 @@ export function isWithinShare({ bytes, reservedBytes }: CacheState): boolean {
 }
 
 export class Reservations implements CacheFilter {
-  /** A bit mask of the cache groups whose entries may be evicted. */
+  /** A bit mask of the caches whose entries may be evicted. Several caches may share a bit (see `groupOf`). */
   groups = unreservedGroup
-  /** The number of protected entries in probation and main. */
+  /**
+   * The number of entries that this node coordinates and that their cache's memory reservation protects from eviction.
+   */
   ownEntries = 0
-  /** The estimated bytes of the protected entries in probation and main. */
+  /**
+   * The estimated bytes of the entries that this node coordinates and that their cache's memory reservation protects
+   * from eviction.
+   */
   ownBytes = 0
-  /** The number of protected entries in the replica log. */
+  /**
+   * The number of entries that this node holds as a replica and that their cache's memory reservation protects from
+   * eviction.
+   */
   replicaEntries = 0
   readonly #names: CacheNames
   readonly #caches: readonly string[]
@@ -43,7 +58,10 @@ export class Reservations implements CacheFilter {
     this.#caches = [...reservedByCache].filter(([, bytes]) => bytes > 0).map(([name]) => name)
   }
 
-  /** Recomputes the totals of protected entries. The entries of `exempt` are not protected until the next call. */
+  /**
+   * Recomputes the number and size of the entries that memory reservations protect from eviction. The reservation of
+   * the cache `exempt` is ignored until the next call.
+   */
   update(exempt: CacheState | undefined): void {
     this.#exempt = exempt
     this.groups = unreservedGroup
@@ -71,7 +89,10 @@ export class Reservations implements CacheFilter {
     return groupOf(this.#names.of(cache))
   }
 
-  /** Returns about how many bytes a write to `writer` cannot free: other caches' shares in use, with their index. */
+  /**
+   * Estimates how many bytes a write to the cache `writer` cannot free by eviction: the reserved memory that other
+   * caches are using, plus the index memory for those entries.
+   */
   bytesKeptFrom(writer: CacheState, indexBytesPerEntry: number): number {
     let bytes = 0
     for (const name of this.#caches) {

@@ -17,8 +17,9 @@ export interface EvictionSettings {
   /** The fraction of memory that the probation queue may take before entries are evicted from it. */
   readonly probation: number
   /**
-   * Whether an entry may skip probation, either because it was recently evicted from there, or because it fits without
-   * an eviction, as happens briefly after a large entry is removed.
+   * Whether a new entry may go straight to the main queue instead of starting in the probation queue. This applies if
+   * its key was recently evicted from probation, or if it fits without an eviction, as happens briefly after a large
+   * entry is removed.
    */
   readonly maySkip: boolean
 }
@@ -40,7 +41,10 @@ export function readsToSurvive(bytes: number, meanBytes: number): number {
   return bytes <= 4 * meanBytes ? 2 : 3
 }
 
-/** Returns whether a recently evicted entry is small enough to skip probation without displacing many others. */
+/**
+ * Returns whether a recently evicted entry that is written again is small enough to go straight to the main eviction
+ * queue without displacing many other entries.
+ */
 export function maySkipProbation(bytes: number, meanBytes: number): boolean {
   return bytes <= 2 * meanBytes
 }
@@ -52,7 +56,7 @@ export function maySkipProbation(bytes: number, meanBytes: number): boolean {
 export const fullUntilShare = 0.75
 
 /**
- * The maximum number of entries that one eviction may reinsert. The next entry is evicted even if it was read, which
- * bounds the work of a write.
+ * The maximum number of recently read entries that one eviction may spare by reinserting them into a queue. The next
+ * entry is evicted even if it was read, which bounds the work of a write.
  */
 export const passesMax = 64

@@ -20,12 +20,21 @@ import {
 } from './settings.ts'
 
 const sampledEntriesMax = 1_024
-/** Hits are simulated once the sample fills this fraction of its capacity. Before that, all settings perform alike. */
+/**
+ * The tuner simulates cache hits only once the sampled keys fill this fraction of a simulated cache. Before that, all
+ * eviction settings perform alike.
+ */
 const watchedShare = 0.5
-/** The number of sampled reads between two decisions, as a fraction of the sampled entries, and its minimum. */
+/**
+ * The number of sampled reads after which the tuner compares the eviction settings again. It is a fraction of the
+ * number of sampled entries, with a fixed minimum.
+ */
 const windowShare = 0.25
 const windowMin = 200
-/** The factor by which hit counts decay at each decision, so that roughly the last ten windows count. */
+/**
+ * The factor by which the simulated hit counts decay each time the tuner compares the eviction settings, so that
+ * roughly the last ten periods count.
+ */
 const decay = 0.9
 /** The gain in hit ratio that another setting must show before the tuner switches, because switching has a cost. */
 const lead = 0.005

@@ -18,16 +18,22 @@ import { restBytes, type Segments } from './segments.ts'
 /** The fixed cost of finding one entry and updating references to it, expressed as bytes copied in the same time. */
 const entryCostBytes = 512
 
-/** Moves an entry behind the entries of the segment `after` in its log, and updates all references to its address. */
+/**
+ * Moves an entry within its log to the position just after the last entry of the segment `after`, and updates all
+ * references to the entry's address.
+ */
 export type Mover = (address: number, log: Log, after: number) => void
 
 interface CompactionRun {
   readonly log: Log
   readonly last: number
   source: number
-  /** The offset in the source segment at which compaction continues. */
+  /** The offset at which compaction continues in the segment that it is emptying. */
   offset: number
-  /** Whether a target segment has been inserted before the source segment and is being filled. */
+  /**
+   * Whether compaction has inserted a new segment before the one that it is emptying, and is moving live entries into
+   * the new segment.
+   */
   isFilling: boolean
 }
 
@@ -101,7 +107,8 @@ export class Compaction {
       for (let last = first; last !== log.head; last = next[last] as number) {
         alive += live[last] as number
         holes += capacity - (live[last] as number) - restBytes
-        // An entry that continues in the next segment is moved whole, so the holes must also fit its overhang.
+        // An entry that continues in the next segment is moved whole, so the free space must also fit the part of the
+        // entry that lies in that next segment.
         const following = next[last] as number
         const overhang = spill[following] === 0 ? 0 : (start[following] as number)
         if (overhang === capacity && following !== log.head) continue
@@ -118,7 +125,10 @@ export class Compaction {
     return cheapest
   }
 
-  /** Moves up to about `bytes` of live entries out of the source segment, and returns the cost in bytes. */
+  /**
+   * Moves up to about `bytes` of live entries out of the segment that compaction is emptying, and returns the cost of
+   * the work in bytes.
+   */
   #advance(run: CompactionRun, bytes: number): number {
     if (!run.isFilling && !this.#begin(run)) return entryCostBytes
     const { used, previous, next } = this.#segments
@@ -142,8 +152,9 @@ export class Compaction {
   }
 
   /**
-   * Inserts an empty target segment before the source, and moves into it the part of the previous entry that spilled
-   * into the source. Returns false if the source is skipped or the run is abandoned.
+   * Starts to compact a segment (the source) by inserting an empty segment before it. If the source begins with the
+   * rest of an entry from the previous segment, those bytes move to the new segment. Returns false if the source is
+   * skipped or compaction of this range is abandoned.
    */
   #begin(run: CompactionRun): boolean {
     const segments = this.#segments

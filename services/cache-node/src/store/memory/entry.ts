@@ -18,7 +18,10 @@ import type { ByteRange } from '@ringhold/sdk/ring'
 import type { DroppedTokens } from '../dropped-tokens.ts'
 import type { Segments } from './segments.ts'
 
-/** The ids of the four logs that hold entries. */
+/**
+ * The ids of the four append-only logs that hold entries: the two S3-FIFO eviction queues (probation and main), the
+ * tombstones, and the entries held as a replica.
+ */
 export const probation = 0
 export const main = 1
 export const tombstones = 2
@@ -244,7 +247,8 @@ export class EntryFields {
 
   #isCurrent(second: number): boolean {
     const { count, generations } = this.#droppedTokens
-    // Usually no dropped entries are waiting to be freed, so the token's generation need not be loaded.
+    // Usually no entries of dropped ring tokens are waiting to be freed. Every entry is then valid, so its generation
+    // number need not be compared with its token's.
     return count === 0 || second >>> generationShift === generations[(second >>> tokenShift) & tokenMask]
   }
 

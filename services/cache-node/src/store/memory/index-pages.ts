@@ -11,7 +11,10 @@ import type { Segments } from './segments.ts'
  */
 const lineOffset = 48
 
-/** Tells the owner of a page that the page has moved to another address. */
+/**
+ * Notifies the hash index that one of its pages has moved to another address. `owner` is the number with which the page
+ * was allocated.
+ */
 export type PageMoved = (owner: number, page: number) => void
 
 export class IndexPages {
@@ -23,7 +26,10 @@ export class IndexPages {
   readonly #onMove: PageMoved
   /** The segments that hold pages, in the order in which they were taken. */
   readonly #taken: number[] = []
-  /** The owners of the pages, by segment. */
+  /**
+   * For each segment, the owner number of each index page in it. The number tells the hash index which of its
+   * references to update when the page moves.
+   */
   readonly #owners = new Map<number, Uint32Array>()
 
   constructor(segments: Segments, pageBytes: number, onMove: PageMoved) {

@@ -1,15 +1,17 @@
 /**
- * LogCursor finds the oldest entry of a log that may be evicted when protected entries lie at the tail. It skips them
- * where they are, and remembers its position between calls:
+ * LogCursor finds the oldest evictable entry of a log when the entries at the tail are protected by their cache's
+ * memory reservation. It skips protected entries without moving them, and remembers its position between calls:
  *
- *      tail ─► [ppppppp] ─► [ppppppp] ─► [p  p  p] ─► [ p eeee] ─► [eepeee ] ◄─ head      p: protected
- *                                                         ^ cursor                        e: may be evicted
+ *       tail ─► [ppppppp] ─► [ppppppp] ─► [p  p  p] ─► [ p eeee] ─► [eepeee ] ◄─ head      p: protected
+ *                                                          ^ cursor                        e: may be evicted
  *
- * Every segment records the groups of caches that may have entries in it, so a segment of protected entries is skipped
- * without being read. The cursor corrects that record for each segment that it reads to the end.
+ * Every segment has a bit mask of the caches that may have entries in it, with one bit per group of caches. A segment
+ * of protected entries is therefore skipped without being read. The cursor corrects the mask of each segment that it
+ * reads to the end.
  *
- * Entries behind the cursor can become evictable: their cache outgrows its share, or compaction moves them there. The
- * cursor therefore starts again at the tail whenever it has returned as many bytes as the log holds.
+ * Entries that the cursor has passed can become evictable when their cache outgrows its reservation, and compaction can
+ * move evictable entries behind the cursor. The cursor therefore starts again at the tail whenever it has returned as
+ * many bytes as the log holds.
  */
 import type { EntryFields } from './entry.ts'
 import type { Log, Memory } from './log.ts'
@@ -17,7 +19,10 @@ import type { Segments } from './segments.ts'
 
 /** Selects entries by the id of their cache. */
 export interface CacheFilter {
-  /** The groups of all caches that `accepts` is true for, as a bit mask. */
+  /**
+   * A bit mask that covers all caches for which `accepts` is true. Each cache maps to one bit, which several caches may
+   * share (see `groupOf`).
+   */
   readonly groups: number
   accepts(cache: number): boolean
   groupOf(cache: number): number
@@ -30,7 +35,10 @@ export class LogCursor {
   /** The segment that the cursor is in, or 0 if it is at the log's tail. */
   #segment = 0
   #offset = 0
-  /** A bit mask of the cache groups of the entries that were skipped in the current segment. */
+  /**
+   * A bit mask of the caches whose entries the cursor has skipped in the current segment. Several caches may share a
+   * bit.
+   */
   #skippedGroups = 0
   #returnedBytes = 0
 

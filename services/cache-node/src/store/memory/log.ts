@@ -82,8 +82,8 @@ export class Log {
   }
 
   /**
-   * Moves a live entry of `source`, which may be this log, behind the entries of the segment `after`, and returns its
-   * new address. The old header stays readable and is marked as freed.
+   * Moves a live entry from the log `source`, which may be this log, to the position just after the last entry of the
+   * segment `after`. Returns the new address. The old header stays readable and is marked as freed.
    *
    * A segment that holds only the middle of the value is freed as soon as it is copied. A move therefore needs at most
    * three additional segments, however large the entry is.
@@ -127,7 +127,10 @@ export class Log {
     return target
   }
 
-  /** Inserts a new segment after `segment` and returns it. After the head, or in an empty log, it becomes the head. */
+  /**
+   * Inserts a new segment after `segment` and returns the new one. If `segment` was the log's head, or the log was
+   * empty, the new segment becomes the head.
+   */
   insertAfter(segment: number): number {
     const { next, previous } = this.#segments
     const fresh = this.#segments.allocate()
@@ -207,7 +210,10 @@ export class Log {
     this.#freeAll()
   }
 
-  /** Returns the segment if `front` more bytes fit into it, and otherwise a new segment behind it. */
+  /**
+   * Returns the given segment if an entry's header and key (`front` bytes) still fit into it. Otherwise inserts a new
+   * segment after it and returns the new one.
+   */
   #withRoom(segment: number, front: number): number {
     const { used, bytes: capacity } = this.#segments
     return segment !== 0 && capacity - (used[segment] as number) >= front ? segment : this.insertAfter(segment)

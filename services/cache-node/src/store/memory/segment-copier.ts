@@ -51,7 +51,10 @@ export class SegmentCopier {
     })
   }
 
-  /** Copies whole units from one address to another. Neither range may cross the end of its segment. */
+  /**
+   * Copies `length` bytes from one address to another. The length must be a multiple of the address unit (4 bytes or
+   * more), and neither range may cross the end of its segment.
+   */
   move(from: number, to: number, length: number): void {
     const source = this.#segments.wordsOf(from)
     const target = this.#segments.wordsOf(to)

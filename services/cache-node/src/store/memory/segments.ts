@@ -56,9 +56,16 @@ export class Segments {
   readonly start: Uint32Array
   /** For each segment, the number of bytes that belong to live entries. */
   readonly live: Uint32Array
-  /** For each segment, the address of the live entry that spills into its start, or 0 if there is none. */
+  /**
+   * For each segment, the address of the live entry that begins in an earlier segment and continues at the start of
+   * this one, or 0 if there is none.
+   */
   readonly spill: Uint32Array
-  /** For each segment, a bit mask of the cache groups that may have an entry starting in it (see log-cursor.ts). */
+  /**
+   * For each segment, a bit mask of the caches that may have an entry starting in it. Several caches may share a bit.
+   * Eviction uses the mask to skip segments that hold only entries protected by a memory reservation (see
+   * log-cursor.ts).
+   */
   readonly groups: Uint32Array
 
   /** The number of times that a segment has been freed. */
@@ -112,13 +119,14 @@ export class Segments {
   }
 
   /**
-   * The number of segments that can still be allocated within the limit. It is negative while the reserve is in use.
+   * The number of memory segments that can still be allocated within the limit. It is negative while the store uses the
+   * small reserve of segments above the limit.
    */
   get room(): number {
     return this.#limit - this.#taken
   }
 
-  /** Allocates a segment, from the reserve if necessary. */
+  /** Allocates a memory segment. If the segment limit has been reached, it uses the small reserve above the limit. */
   allocate(): number {
     const segment = this.#free.pop() ?? this.#touchFresh()
     this.#taken++

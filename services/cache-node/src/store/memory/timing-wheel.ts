@@ -28,7 +28,10 @@ export class TimingWheel {
   readonly #far = new Uint32Array(bucketCount)
   /** The second whose bucket is processed next. All entries that expired before it have been freed. */
   #second: number
-  /** The next far bucket to move to the near ring, counted from time 0. Earlier deadlines are in the near ring. */
+  /**
+   * The number, counted from time 0, of the next 68-minute bucket whose entries move from the coarse (far) timing wheel
+   * to the per-second (near) wheel. Entries with earlier deadlines are already in the near wheel.
+   */
   #round: number
 
   constructor(fields: EntryFields, now: number) {
@@ -66,7 +69,7 @@ export class TimingWheel {
   expire(now: number, budget: ExpiryBudget, free: (address: number) => void): void {
     this.#spread(now, budget)
     const current = secondOf(now)
-    // After a long pause, every bucket of the ring is overdue, so one full revolution is enough.
+    // After a long pause, every bucket of the per-second timing wheel is overdue, so one full revolution is enough.
     if (current - this.#second > bucketCount) this.#second = current - bucketCount
     for (;;) {
       if (!this.#empty(this.#second % bucketCount, now, budget, free) || this.#second >= current) return
