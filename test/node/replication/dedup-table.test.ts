@@ -159,7 +159,11 @@ test('a recorded write is either found or covered by a floor, even after a short
   holds(t, 'no retry is mistaken for a new write', isNeverNew, 100)
 })
 
-/** An extra deduplication entry, so that a shortened handover always has something other than floors to drop. */
+/**
+ * An extra write outcome for the deduplication table. It ensures that a list of outcomes that is halved for handover to
+ * another node always has a real outcome to drop, not only the per-client markers for outcomes that were already
+ * forgotten.
+ */
 const spare: DedupEntry = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
 
 test('sequence floors are sent only to peers that support them', async (t) => {

@@ -143,8 +143,8 @@ test('a syncing node makes its source drop a value that was superseded by a now 
   peers.put('b', key, { version: 10 })
   peers.run(100)
   t.equal(peers.version('a', key), undefined)
-  // Compare digests before the sync. The sync must handle the difference, because repair will regard it as already
-  // examined.
+  // Make node a compare digests with node b before a pulls the ring token's entries. That pull must then remove b's old
+  // value, because anti-entropy repair does not examine the same digest mismatch twice.
   const { token } = peers.place(key)
   const digests = [{ token, ...peers.node('b').store.digest(token) }]
   t.match(peers.node('a').parts.peerRequests.serve({ type: 'compare', digests }, 'b'), { differing: [{ token }] })

@@ -1,4 +1,4 @@
-/** Tests when a leaving node has completed its handover and may exit. */
+/** Tests when a leaving node has handed its ring tokens and entries over to other nodes and may exit. */
 import type { Status, View } from '@ringhold/sdk/membership'
 import { test } from 'tap'
 import { isHandedOver } from '#node/replication/status.js'

@@ -7,7 +7,7 @@ import { tagHash } from '#node/store/tag-log.js'
 import { SmallNet } from './small-net.ts'
 
 const keys = Array.from({ length: 60 }, (_, at) => `key-${at}`)
-/** Enough time for the two round trips of an invalidation. */
+/** Enough virtual time for the two round trips between nodes that a cache clear or tag invalidation takes. */
 const invalidationMs = 7
 
 function fleetWithKeys(names: readonly string[]): SmallNet {

@@ -58,8 +58,8 @@ test('a claim needs only the reply of the current holder of the token', async (t
   const net = new SmallNet(['a', 'b', 'c'])
   net.setView({ a: 'alive', b: 'alive' }, ['a', 'b'])
   net.run(100)
-  // Node b is down, but no peer has noticed yet. Node c can still claim the tokens that node a held, because only a has
-  // to reply.
+  // Node b is down, but no peer has noticed yet. Node c can still take over the ring tokens that node a coordinated,
+  // because only node a has to agree to release them.
   net.node('b').isDown = true
   net.setView({ a: 'alive', b: 'alive', c: 'alive' }, ['a', 'c'])
   net.run(100)
@@ -104,7 +104,8 @@ test('a node completes the writes in flight for a token before releasing it', as
   const net = new SmallNet(['a', 'b'], { copies: 2 })
   net.setView(net.all)
   net.run(100)
-  // Delay the replicas' acknowledgements, so that the new node's claim arrives while writes are in flight.
+  // Delay the replicas' acknowledgements, so that the new node's request to take over ring tokens arrives while writes
+  // to them are in flight.
   net.fate = ({ request, isReply }) => (request.type === 'apply' && isReply ? 100 : 1)
   net.add('c')
   const a = net.node('a')
@@ -214,7 +215,8 @@ test('a failback request sent before a token was released does not trigger a sec
   const c = net.add('c')
   const sentBefore = net.sent.length
   const recalledAt: number[] = []
-  // Delay the failback requests so that they arrive after the replies to the claim.
+  // Delay the messages in which the old coordinators remind node c to take over its ring tokens, so that they arrive
+  // after node c has already done so.
   net.fate = ({ to, request, isReply }) => {
     if (request.type === 'claim') return 260
     if (isReply || to !== 'c' || request.type !== 'reclaim') return 1

@@ -129,8 +129,8 @@ export class Peers {
   }
 
   /**
-   * Assigns each token to its coordinator in the current ring, as a completed claim would, and passes it the other
-   * nodes' digests.
+   * Assigns each ring token to its coordinator in the current ring, as a completed ownership transfer would. Each new
+   * coordinator receives the other nodes' digests of its tokens, so that it can pull the entries that it lacks.
    */
   claim(): void {
     for (const node of this.nodes.values()) {
@@ -150,7 +150,10 @@ export class Peers {
     this.#flush()
   }
 
-  /** Notifies a node that its claim for these tokens has completed with replies from all reachable nodes. */
+  /**
+   * Tells a node that it has taken over these ring tokens, and passes it the digests that all reachable nodes have for
+   * them, so that it starts pulling their entries.
+   */
   claimed(name: string, tokens: TokenSet): void {
     const digests = new Map<string, TokenDigest[]>()
     for (const other of this.nodes.values()) {

@@ -248,7 +248,7 @@ test('a tombstone held only by a replica reaches the coordinator, even after the
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
   peers.run(12_000)
   peers.putTombstone('b', key, 2)
-  // Call the replica's compare handler directly, so that the coordinator never sees these replies.
+  // Call the replica's handler for digest comparisons directly, so that the coordinator never sees the replies.
   const compare = () => {
     const digests = [{ token, ...peers.node('a').store.digest(token) }]
     return peers.node('b').parts.peerRequests.serve({ type: 'compare', digests }, 'a')
@@ -291,7 +291,7 @@ test('property: two nodes converge on the highest version of each key, and send 
     'both nodes hold the same versions',
     fc.property(pairs, fc.integer({ min: 1, max: 30 }), fc.boolean(), (contents, spread, isSynced) => {
       const peers = new Peers({ names: ['a', 'b'], settings: { pageBytesMax: 600 } })
-      // Use only a few tokens, so that some of them hold many keys.
+      // Use only a few ring tokens, so that some of them hold many keys.
       const names = contents.map((_, index) => crowded[index % spread]?.[index] as string)
       const expected = contents.map(([a, b], index) => {
         const key = names[index] as string

@@ -1,4 +1,4 @@
-/** Tests the replies to retried writes, and how writes with a missing copy are reported. */
+/** Tests the replies to retried writes, and how a node reports writes that did not reach every replica. */
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'

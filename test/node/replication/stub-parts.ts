@@ -1,6 +1,6 @@
 /**
- * Stubs out rebalancing and repair for tests that cover only claims and writes. Claimed tokens count as synced
- * immediately.
+ * Stubs out rebalancing and anti-entropy repair for tests that cover only ring token ownership and writes. A node that
+ * takes over a token is treated as having all of its entries immediately.
  */
 import { dataParts, type PartsFactory } from '#node/replication/engine.js'
 

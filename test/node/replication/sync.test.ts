@@ -1,4 +1,7 @@
-/** Tests the sync, in which a node that has claimed a token pulls the token's entries from other nodes. */
+/**
+ * Tests rebalancing ("sync"), in which a node that has become the coordinator of a ring token pulls the token's entries
+ * from other nodes.
+ */
 import { test } from 'tap'
 import { TokenSet } from '#node/replication/token-set.js'
 import { Peers } from './peers.ts'
@@ -34,7 +37,8 @@ test('during a sync, a key is fetched on demand from every source whose digest d
   peers.put('a', key, { version: 5 })
   peers.put('b', key, { version: 9 })
   peers.node('c').parts.sync.isSynced(peers.place(key).token)
-  // Add enough other keys to exhaust the throttle, so that the background sync does not deliver the key.
+  // Add enough other keys to exhaust the rebalancing rate limit, so that the background transfer does not deliver the
+  // test key.
   for (const name of keys) peers.put('a', `other-${name}`, { version: 1 })
   peers.claim()
   peers.run(3)
@@ -150,7 +154,8 @@ test('if the previous holder dies during a sync, the entries are pulled from a r
   const peers = new Peers({ names: ['a', 'b'], settings: { pullBytesPerSecond: 10_000, pageBytesMax: 4_000 } })
   for (const [index, key] of keys.entries()) {
     peers.put('a', key, { version: 3, value: 'x'.repeat(200) })
-    // Make the replicas differ slightly, as writes in flight during the claim would.
+    // Make the two old owners differ slightly, as they would if writes were in flight while the new node took over
+    // their ring tokens.
     peers.put('b', key, { version: index % 10 === 0 ? 2 : 3, value: 'x'.repeat(200) })
   }
   const { parts, holder, core } = peers.start('c')

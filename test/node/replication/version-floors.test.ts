@@ -1,4 +1,7 @@
-/** Tests version floors, using fleets whose budgets hold only a few deletion records. */
+/**
+ * Tests version floors, which keep deleted entries from reappearing after a node has dropped their tombstones. The test
+ * nodes have memory for only a few tombstones and tag invalidations.
+ */
 import { encodeTag, packTags } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { dataParts } from '#node/replication/engine.js'
@@ -24,8 +27,9 @@ function fleet(): SmallNet {
 }
 
 /**
- * Deletes and invalidates the test keys through node a. Further deletes and invalidations then overflow the budgets, so
- * that all those deletion records are dropped.
+ * Deletes some test keys and invalidates the tags of others, through node a. It then sends enough further deletes and
+ * invalidations to exceed the nodes' limits, so that the tombstones and tag invalidations for the test keys are
+ * dropped.
  */
 function overflow(net: SmallNet): void {
   const node = net.node('a')
