@@ -1,26 +1,35 @@
-/** A coordinator's anti-entropy state for one replica: which tokens to compare with it, and when. */
+/**
+ * A coordinator's anti-entropy state for one replica: which ring tokens' digests to compare with that replica, and
+ * when.
+ */
 import { tokenCount } from '@ringhold/sdk/ring'
 import { TokenSet } from '../token-set.ts'
 
 /**
- * One in this many periodic comparisons covers all tokens. The others skip tokens that were equal and have not changed
- * locally.
+ * One in this many periodic digest comparisons with a replica covers all ring tokens. The others skip tokens whose
+ * digests matched last time and have not changed locally.
  */
 const comparisonsPerFull = 6
 
 export class Comparison {
-  /** When the next comparison is due, and (`periodicAt`) the next periodic one. */
+  /** When the next digest comparison with the replica is due, and (`periodicAt`) when the next periodic one is due. */
   dueAt: number
   periodicAt: number
   backoffMs = 0
   isInFlight = false
-  /** The revocation count at which the replica had confirmed all tokens, or undefined if it had not. */
+  /**
+   * The value of `Confirmations.revocations` when the replica was last found in sync for all ring tokens, or undefined
+   * if it was not in sync. While that counter is unchanged, the tokens need not be checked one by one.
+   */
   confirmedAt: number | undefined
-  /** Tokens whose digests differed once, possibly because of a write in flight. */
+  /**
+   * The ring tokens to compare with the replica again, for example because their digests differed while a write was in
+   * flight.
+   */
   readonly toRecheck = new TokenSet()
-  /** Tokens for which the replica has missed a write since the comparison started. */
+  /** The ring tokens for which the replica has missed a write since the current digest comparison started. */
   readonly missed = new TokenSet()
-  /** The tokens whose digests were equal, and (`#agreedOn`) the low 32 bits of those digests. */
+  /** The ring tokens whose digests matched the replica's, and (`#agreedOn`) the low 32 bits of those digests. */
   readonly #agreed = new TokenSet()
   readonly #agreedOn = new Uint32Array(tokenCount)
   #comparisons = 0
@@ -32,13 +41,16 @@ export class Comparison {
     this.periodicAt = now
   }
 
-  /** Starts a periodic comparison, and occasionally forgets which tokens were equal. */
+  /**
+   * Starts a periodic digest comparison with the replica. Occasionally forgets which ring tokens matched, so that all
+   * of them are compared again.
+   */
   beginPeriodic(nextAt: number): void {
     this.periodicAt = nextAt
     if (this.#comparisons++ % comparisonsPerFull === 0) this.#agreed.clear()
   }
 
-  /** Records that both nodes have the same digest of a token, given as its low 32 bits. */
+  /** Records that the coordinator and the replica have the same digest of a ring token, given as its low 32 bits. */
   agree(token: number, low: number): void {
     this.#agreed.add(token)
     this.#agreedOn[token] = low
@@ -48,7 +60,9 @@ export class Comparison {
     return this.#agreed.has(token) && this.#agreedOn[token] === low
   }
 
-  /** Records that the replica was sent the first or the last page of these tokens. */
+  /**
+   * Records that the replica, which is pulling the entries of these ring tokens, was sent the first or the last page.
+   */
   serve(tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     if (!page.isFirst && !page.isLast) return
     for (const token of tokens) {
@@ -57,13 +71,18 @@ export class Comparison {
     }
   }
 
-  /** Records that the pages sent to the replica no longer cover all entries of the token. */
+  /**
+   * Records that the pages of entries that the replica has pulled so far no longer cover all entries of the ring token.
+   */
   markServedPagesOutdated(token: number): void {
     this.#begun.delete(token)
     this.#served.delete(token)
   }
 
-  /** Returns whether the replica has pulled the whole token and missed no write since, and resets that flag. */
+  /**
+   * Returns whether the replica has pulled all entries of the ring token and has missed no write since, and resets that
+   * flag.
+   */
   takeServed(token: number): boolean {
     return this.#served.delete(token)
   }
@@ -74,7 +93,7 @@ export class Comparison {
     this.markServedPagesOutdated(token)
   }
 
-  /** Moves the next comparison forward and resets the backoff. */
+  /** Schedules the next digest comparison with the replica for no later than `at`, and resets the retry backoff. */
   scheduleBy(at: number): void {
     this.dueAt = Math.min(this.dueAt, at)
     this.backoffMs = 0

@@ -1,10 +1,14 @@
 /**
- * Tracks which replicas have confirmed that they hold the same entries as this coordinator, with one bit per token and
- * replica rank. Confirmations survive a ring change.
+ * Tracks which replicas are confirmed to be in sync, that is, to hold the same entries as this coordinator. There is
+ * one bit for each ring token and each position (rank) in the token's replica set. A replica stays confirmed across a
+ * ring change.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 
-/** The number of replica ranks that are tracked. Replicas of a higher rank always count as confirmed. */
+/**
+ * The number of positions in a ring token's replica set for which the coordinator tracks whether the replica is in
+ * sync. Replicas at later positions always count as in sync.
+ */
 const ranksMax = 32
 
 export class Confirmations {
@@ -13,14 +17,20 @@ export class Confirmations {
   /** The last member looked up and its index in the ring, cached because callers check many tokens in a row. */
   #name = ''
   #index = -1
-  /** The total number of times that confirmations were revoked. */
+  /**
+   * A counter that increases whenever a replica may have lost its in-sync status for a ring token. Callers use it to
+   * detect that a cached result is outdated.
+   */
   revocations = 0
 
   constructor(ring: Ring) {
     this.#ring = ring
   }
 
-  /** Switches to a new ring and moves each confirmation to its replica's new rank. */
+  /**
+   * Switches to a new ring, and moves each replica's in-sync flag to the replica's new position in the token's replica
+   * set.
+   */
   setRing(ring: Ring): void {
     const before = this.#ring
     if (before === ring) return
@@ -53,18 +63,21 @@ export class Confirmations {
     this.#bits[token] = (this.#bits[token] as number) & ~(1 << rank)
   }
 
-  /** Revokes a replica's confirmations of all tokens. */
+  /** Marks a replica as no longer known to be in sync for any ring token. */
   revokeAll(owner: string): void {
     for (let token = 0; token < tokenCount; token++) if (this.#bits[token] !== 0) this.revoke(token, owner)
   }
 
-  /** Revokes all replicas' confirmations of a token. */
+  /** Marks all replicas of a ring token as no longer known to be in sync with this coordinator. */
   clear(token: number): void {
     this.revocations++
     this.#bits[token] = 0
   }
 
-  /** Returns whether the member is a replica of the token and has not confirmed it. */
+  /**
+   * Returns whether the member is a replica of the ring token and is not yet known to hold the same entries as this
+   * coordinator.
+   */
   isUnconfirmed(token: number, member: string): boolean {
     const rank = this.#rankOf(token, member)
     return rank > 0 && ((this.#bits[token] as number) & (1 << rank)) === 0
@@ -74,14 +87,20 @@ export class Confirmations {
     return this.#rankOf(token, member) > 0
   }
 
-  /** Returns the number of replicas that have not confirmed the token. */
+  /**
+   * Returns the number of the ring token's replicas that are not yet known to hold the same entries as this
+   * coordinator.
+   */
   unconfirmedReplicas(token: number): number {
     let unconfirmedReplicas = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
     for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) unconfirmedReplicas--
     return Math.max(0, unconfirmedReplicas)
   }
 
-  /** Returns a member's rank among the token's owners, or −1 if it is not a tracked owner. */
+  /**
+   * Returns a member's position in the ring token's replica set (0 for the coordinator), or −1 if the member is not
+   * among the first `ranksMax` owners.
+   */
   #rankOf(token: number, name: string): number {
     return this.#rankAt(token, this.#indexOf(name))
   }

@@ -14,20 +14,31 @@ import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicatedStore } from '../../store/store.ts'
 import type { BucketSum, TokenDigest } from '../wire/messages.ts'
 
-/** The maximum number of digest buckets for one coordinator and replica. */
+/**
+ * The maximum number of buckets into which anti-entropy repair groups the ring tokens that a coordinator shares with
+ * one replica.
+ */
 const bucketsMax = 1_024
-/** A bucket is compared by its digest sum only if at least this many of its tokens have changed. */
+/**
+ * Anti-entropy repair compares a bucket of ring tokens by the sum of their digests only if at least this many of the
+ * tokens have changed.
+ */
 const changedMin = 2
 
-/** A coordinator and one of its replicas, whose shared tokens are compared. */
+/**
+ * A coordinator and one of its replicas. Anti-entropy repair compares the digests of the ring tokens that both hold.
+ */
 export interface ReplicaPair {
   readonly coordinator: string
   readonly owner: string
 }
 
-/** Selects the tokens to compare, and says which of them may be compared as part of a bucket. */
+/**
+ * Selects the ring tokens whose digests are compared with a replica, and says which of them may be covered by a
+ * bucket's digest sum instead of being compared individually.
+ */
 export interface BucketSelection {
-  /** The tokens that have changed since the last comparison, in ascending order. */
+  /** The ring tokens that have changed since the last digest comparison with the replica, in ascending order. */
   readonly changed: readonly number[]
   readonly isEligible: (token: number) => boolean
 }
@@ -50,7 +61,10 @@ export class DigestBuckets {
     return new DigestBuckets(width, groupByBucket(tokensOfPair(ring, pair), width))
   }
 
-  /** Returns the buckets that have enough changed tokens and contain only tokens that may be compared by a sum. */
+  /**
+   * Returns the buckets of ring tokens that are worth comparing with the replica by one digest sum each: those in which
+   * enough tokens have changed and every token passes `isEligible`.
+   */
   static of(ring: Ring, pair: ReplicaPair, { changed, isEligible }: BucketSelection): DigestBuckets {
     if (changed.length < changedMin) return new DigestBuckets(tokenCount, new Map())
     const tokens = tokensOfPair(ring, pair)
@@ -68,7 +82,7 @@ export class DigestBuckets {
     return this.#tokens.size
   }
 
-  /** Returns whether a token that the two nodes share falls into one of these buckets. */
+  /** Returns whether a ring token that the coordinator shares with the replica falls into one of these buckets. */
   covers(token: number): boolean {
     return this.#tokens.has(Math.floor(token / this.width))
   }

@@ -1,6 +1,7 @@
 /**
- * Serves the requests with which peers compare, list, pull, fetch and evict this node's entries. A node compares only
- * tokens that it owns. Otherwise two nodes with different rings could each drop entries because the other has them.
+ * Serves the requests with which peers compare, list, pull, fetch and evict this node's entries. This node refuses to
+ * compare the digests of ring tokens that it does not own. Otherwise two nodes with different rings could each drop
+ * their entries because the other node has them.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
@@ -27,9 +28,15 @@ import type {
 import { DigestBuckets } from './digest-buckets.ts'
 import type { Repair } from './repair.ts'
 
-/** The most records on a page, however small they are. Applying this many takes a few milliseconds. */
+/**
+ * The maximum number of records in one page sent to a peer, however small they are. Applying this many takes the peer a
+ * few milliseconds.
+ */
 const changesMax = 512
-/** The most keys on a list page. A listed key is much cheaper to process than a record. */
+/**
+ * The maximum number of keys in one reply to a peer's request to list keys and versions. A listed key is much cheaper
+ * to process than a full record.
+ */
 const keysPerList = 2_048
 /** Wire sizes for the repair traffic metric: a reply's overhead, one digest, and one bucket number. */
 const replyBytes = 32
@@ -96,15 +103,16 @@ export class PeerRequestHandler {
         continue
       }
       const mine = this.#context.floors.digest(token)
-      // This node will not pull a known difference again, but reports its digest because the peer may lack local
-      // entries.
+      // An earlier pull did not resolve this digest mismatch, so this node does not pull again. It still reports its
+      // own digest, because the peer may lack entries that this node has.
       if (status === 'known') {
         known.push(mine)
         continue
       }
       differing.push(mine)
       const isPulled = mine.entries === 0 || status === 'again'
-      // Only the coordinator pulls stray entries. Replicas then get them from the coordinator.
+      // Only the coordinator pulls leftover entries from a former owner of the ring token. Replicas then get those
+      // entries from the coordinator.
       const mayPullFromPeer = ownership.holds(token) || isFromCoordinator
       if (
         !isPulled ||
@@ -204,9 +212,9 @@ export class PeerRequestHandler {
   }
 
   /**
-   * Applies a peer's eviction notices, except to tokens that this node coordinates. A non-owner also drops older
-   * versions and tombstones. A replica keeps its tombstones and returns them, because the sender mistook them for
-   * entries.
+   * Applies a peer's eviction notices, except for ring tokens that this node coordinates. If this node does not own the
+   * key's token, it also drops older versions and tombstones. If it is a replica, it keeps its tombstones and returns
+   * them in the reply, because the peer mistook those keys for live entries.
    */
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
     const { store, now } = this.#context

@@ -1,6 +1,7 @@
 /**
- * Anti-entropy repair keeps the copies of each token equal. The coordinator compares digests with each replica: changed
- * tokens every `compareIntervalMs`, all tokens occasionally, and tokens that may lack a copy promptly and repeatedly.
+ * Anti-entropy repair keeps the copies of each ring token equal. The coordinator compares digests with each replica:
+ * changed tokens every `compareIntervalMs`, all tokens occasionally, and tokens that may be under-replicated promptly
+ * and repeatedly.
  *
  *      coordinator                                         replica
  *      sums of token buckets     ── compare-buckets ──►    (digest-buckets.ts)
@@ -8,9 +9,10 @@
  *      token digests             ── compare ──►            pulls tokens that are empty or differ twice
  *      lists tokens that differ twice ◄── differing ──
  *
- * A token is under-replicated until every replica has confirmed it with an equal digest. Constant writes can keep
- * digests unequal, so a replica also confirms a token by pulling all of it after its last missed write and after the
- * coordinator's last pull. Brief differences cause no transfer, and permanent ones are not listed again.
+ * A token counts as under-replicated until every replica is confirmed to be in sync, normally by an equal digest.
+ * Constant writes can keep digests unequal, so a replica is also confirmed once it has pulled all of the token's
+ * entries, provided that it has missed no write and the coordinator has pulled no newer records since that pull began.
+ * A brief digest mismatch causes no transfer, and a permanent one does not cause the keys to be listed again.
  */
 import type { View } from '@ringhold/sdk/membership'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -27,7 +29,10 @@ import { Comparison } from './comparison.ts'
 import { Confirmations } from './confirmations.ts'
 import { DigestBuckets } from './digest-buckets.ts'
 
-/** The number of digests per request. It starts at the minimum and doubles while replies are fast. */
+/**
+ * The number of ring token digests in one anti-entropy request. It starts at the minimum and doubles while replies are
+ * fast.
+ */
 const digestsMin = 256
 const digestsMax = 1_024
 /** Wire sizes for the repair traffic metric: one digest, one bucket sum, and a request's overhead. */
@@ -35,10 +40,14 @@ const digestBytes = 14
 const bucketSumBytes = 10
 const requestBytes = 32
 /**
- * The delay before comparing after a ring change. Changes come in bursts, and the claims that follow are more urgent.
+ * The delay between a ring change and the next digest comparison with replicas. Ring changes come in bursts, and
+ * transferring the ownership of tokens is more urgent than repair.
  */
 const ringChangeDelayMs = 100
-/** The comparison interval varies randomly by this fraction, so that nodes do not all compare at once. */
+/**
+ * The interval between anti-entropy digest comparisons varies randomly by this fraction, so that nodes do not all
+ * compare at once.
+ */
 const jitter = 0.1
 
 export interface RepairOptions {
@@ -52,10 +61,15 @@ export interface RepairOptions {
 interface RepairRound {
   readonly peer: string
   readonly comparison: Comparison
-  /** The tokens whose digests are compared individually. */
+  /**
+   * The ring tokens whose digests are compared with the replica individually, rather than as part of a bucket's sum.
+   */
   readonly tokens: number[]
   readonly ring: string
-  /** The number of tokens that were unconfirmed when the round started. */
+  /**
+   * The number of ring tokens for which the replica was not known to be in sync when this round of digest comparisons
+   * started.
+   */
   readonly unconfirmed: number
 }
 
@@ -80,20 +94,27 @@ export class Repair implements PullListener {
     options.pulls.addListener(this)
   }
 
-  /** Counts the tokens coordinated here that may lack a copy. `hinted` are the tokens with undelivered hints. */
+  /**
+   * Counts the ring tokens coordinated here that may have fewer copies than the replication factor. `hinted` are the
+   * tokens with writes that are still waiting for hinted handoff.
+   */
   countUnderReplicated(hinted?: TokenSet): number {
     const { ownership } = this.#options
     let count = 0
     for (let token = 0; token < tokenCount; token++) {
       if (!ownership.holds(token)) continue
-      // After a failover, the token's first owner is unreachable and receives none of its writes.
+      // After a failover, the token's regular coordinator is unreachable and receives none of the token's writes, so
+      // one copy is missing.
       const isLacking = ownership.state(token) === 'provisional' || hinted?.has(token)
       if (isLacking || (ownership.rank(token) === 0 && this.#confirmations.unconfirmedReplicas(token) > 0)) count++
     }
     return count
   }
 
-  /** Clears the confirmations of newly claimed tokens and schedules a comparison. */
+  /**
+   * Marks the replicas of ring tokens that this node has just acquired as not known to be in sync, and schedules digest
+   * comparisons with all replicas.
+   */
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
       this.#confirmations.clear(token)
@@ -102,13 +123,17 @@ export class Repair implements PullListener {
     this.#scheduleAll()
   }
 
-  /** Updates confirmations and schedules comparisons if the ring or the membership view has changed. */
+  /**
+   * Updates which replicas count as in sync, and schedules digest comparisons with them, if the ring or the membership
+   * view has changed.
+   */
   ringChanged(): void {
     const { view, ring, peers } = this.#context
     if (view === this.#view && ring === this.#ring) return
     if (ring !== this.#ring) {
       this.#scheduleAll()
-      // Tokens that were dropped as strays under one ring may be owned again under the next.
+      // This node may have dropped a token's entries under one ring and own the token again under the next, so digest
+      // mismatches that were being ignored must be checked again.
       this.#options.differences.reopenAll()
     }
     this.#view = view
@@ -132,7 +157,7 @@ export class Repair implements PullListener {
     this.#options.differences.retain(peers)
   }
 
-  /** Schedules repair for a replica that missed a write for which no hint is kept. */
+  /** Schedules anti-entropy repair for a replica that missed a write which hinted handoff will not deliver. */
   ownerMissed(token: number, member: string): void {
     this.#confirmations.revoke(token, member)
     const comparison = this.#comparisonWith(member)
@@ -144,7 +169,7 @@ export class Repair implements PullListener {
     this.#options.differences.reopenAll()
   }
 
-  /** Records that a peer was sent the first or the last page of these tokens. */
+  /** Records that a peer that is pulling the entries of these ring tokens was sent the first or the last page. */
   served(peer: string, tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     this.#comparisons.get(peer)?.serve(tokens, page)
   }
@@ -153,7 +178,7 @@ export class Repair implements PullListener {
     this.#options.differences.listed(source, { token, startedAt })
     const wasUpdated = this.#updatedByPull.delete(token)
     if (purpose === 'sync' || !this.#isMine(token)) return
-    // The other replicas may lack the entries that were pulled from this one.
+    // The other replicas may lack the entries that this coordinator has just pulled from one peer.
     for (const owner of this.#context.ring.owners(token)) {
       if (owner === source || owner === this.#context.self) continue
       if (wasUpdated) this.#confirmations.revoke(token, owner)
@@ -165,7 +190,10 @@ export class Repair implements PullListener {
 
   lost(): void {}
 
-  /** Records that a token has received newer records, so the pages sent to replicas earlier are incomplete. */
+  /**
+   * Records that a ring token has received newer records, so the entries that replicas pulled from this node earlier
+   * are incomplete.
+   */
   markServedPagesOutdated(token: number): void {
     this.#updatedByPull.add(token)
     this.#options.differences.reopenToken(token)
@@ -179,8 +207,8 @@ export class Repair implements PullListener {
       if (name === self || this.#context.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
       if (comparison.isInFlight || comparison.dueAt > now) continue
-      // A comparison scans all tokens, and all are due after a ring change. Starting one per tick leaves time for
-      // commands.
+      // Start at most one digest comparison per tick, to leave time for client commands. Each one scans all ring
+      // tokens, and after a ring change one is due for every replica.
       this.#begin(name, comparison)
       return
     }
@@ -216,7 +244,8 @@ export class Repair implements PullListener {
     const tokens: number[] = []
     const changed: number[] = []
     let unconfirmed = 0
-    // If the replica has confirmed all tokens, only those that differed last time need a recheck.
+    // Between periodic comparisons, a replica that is known to be in sync for all ring tokens is asked only about the
+    // tokens whose digests differed last time.
     const candidates = isPeriodic || !this.#isConfirmed(comparison) ? ownership.coordinated : [...comparison.toRecheck]
     for (const token of candidates) {
       // The peer rejects the whole request if it includes a token that the peer does not own.
@@ -232,7 +261,7 @@ export class Repair implements PullListener {
     for (const token of changed) if (!buckets.covers(token)) tokens.push(token)
     comparison.toRecheck.clear()
     comparison.missed.clear()
-    // Tokens with the fewest confirmed copies are compared first.
+    // The ring tokens with the fewest replicas known to be in sync are compared first.
     const lacking = (token: number): number => this.#confirmations.unconfirmedReplicas(token)
     if (ring.ownersPerToken > 2) tokens.sort((a, b) => lacking(b) - lacking(a))
     const round = { peer, comparison, tokens, ring: ring.checksum, unconfirmed }
@@ -252,8 +281,8 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Compares bucket sums with a replica. It then compares the digests of the tokens in buckets that differ, together
-   * with the round's other tokens.
+   * Compares the digest sum of each bucket of ring tokens with a replica. Then compares individual digests for the
+   * tokens in buckets that differ, and for the tokens that were already selected for individual comparison.
    */
   #compareBuckets(round: RepairRound, buckets: DigestBuckets): void {
     const { peer, comparison, ring, tokens } = round
@@ -290,7 +319,10 @@ export class Repair implements PullListener {
     }
   }
 
-  /** Compares a round's tokens from index `at` onward, one request at a time. */
+  /**
+   * Compares the digests of the ring tokens in `round.tokens` with the replica, from index `at` onward and one request
+   * at a time.
+   */
   #compare(round: RepairRound, at: number, size = digestsMin): void {
     const { peer, comparison, tokens, ring } = round
     const batch = tokens.slice(at, at + size)
@@ -337,13 +369,14 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a token that a replica reported as different: waits, pulls from the replica, or marks it as unconfirmed.
+   * Handles a ring token whose digest differs on a replica. The first mismatch only schedules a recheck. A repeated one
+   * can start a pull from the replica, and marks the replica as out of sync unless it has just pulled the whole token.
    */
   #handleDifference(peer: string, comparison: Comparison, theirs: TokenDigest): void {
     const { token } = theirs
     const status = this.#options.differences.classify(peer, theirs)
-    // A replica applies a write before the coordinator does, so under constant writes only the digest in its reply can
-    // match.
+    // A replica applies a write before the coordinator does. Under constant writes the digest in the request is
+    // therefore outdated, but the digest in the replica's reply can match the coordinator's current one.
     if (status === 'equal') {
       this.#confirmations.confirm(token, peer)
       return
@@ -361,8 +394,9 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Returns whether a replica is still waiting to pull a token's entries. Listing the few entries that it already has
-   * would compete with that pull.
+   * Returns whether a replica is still waiting to pull a ring token's entries from this coordinator. If so, the
+   * coordinator does not list the few keys that the replica already has, because that would compete with the replica's
+   * pull.
    */
   #isAwaitingPull(peer: string, theirs: TokenDigest): boolean {
     const { floors, absences } = this.#context
@@ -371,8 +405,9 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Returns whether this node has also finished with a difference that the replica cannot resolve, and starts a pull if
-   * needed. The replica may have listed this node's keys before this node listed the replica's.
+   * Handles a digest mismatch that the replica has stopped trying to resolve. Returns whether this coordinator also has
+   * nothing left to pull for it, and starts a pull if needed. The replica may have listed this node's keys before this
+   * node listed the replica's.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true
@@ -390,7 +425,7 @@ export class Repair implements PullListener {
     else this.#retry(comparison)
   }
 
-  /** Returns the number of tokens that the peer has yet to confirm. */
+  /** Returns the number of ring tokens coordinated here for which the replica is not yet known to be in sync. */
   #countUnconfirmed(peer: string, comparison: Comparison): number {
     if (this.#isConfirmed(comparison)) return 0
     let unconfirmed = 0
@@ -401,7 +436,10 @@ export class Repair implements PullListener {
     return unconfirmed
   }
 
-  /** Returns whether the peer has confirmed all tokens and no confirmation has been revoked since. */
+  /**
+   * Returns whether the replica was found in sync for all ring tokens, and no replica has lost its in-sync status for
+   * any token since.
+   */
   #isConfirmed({ confirmedAt }: Comparison): boolean {
     return confirmedAt === this.#confirmations.revocations
   }

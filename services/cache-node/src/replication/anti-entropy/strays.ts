@@ -1,10 +1,11 @@
 /**
- * Drops strays: leftover entries of tokens that this node no longer owns or coordinates. An entry is dropped only after
- * every owner has it.
+ * Drops strays: leftover entries of ring tokens that this node no longer owns or coordinates. An entry is dropped only
+ * after every current owner has it.
  *
- * Two nodes with different rings cannot both drop an entry by relying on each other. Each needs the other to consider
- * itself an owner and then list the entry, and each stops when its own ring changes. A node that became an owner after
- * it started dropping has stopped, and one that was an owner earlier lists only the entries it still has.
+ * Two nodes with different rings cannot both drop an entry by relying on each other. A node drops an entry only if the
+ * other node considers itself an owner and then lists the entry, and a node stops dropping when its own ring changes.
+ * So a node that became an owner after it started dropping has stopped, and a node that was an owner earlier lists only
+ * the entries that it still has.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -15,18 +16,28 @@ import { TokenSet } from '../token-set.ts'
 import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/messages.ts'
 
 /**
- * The initial delay before strays are checked. It doubles after each pass that drops nothing, up to the comparison
- * interval. It is long because the new owners are still pulling these entries and cleanup is not urgent.
+ * The initial delay before this node tries to drop the leftover entries of ring tokens that it no longer owns. The
+ * delay doubles after each attempt that drops nothing, up to the anti-entropy interval. It is long because the new
+ * owners are still pulling these entries and cleanup is not urgent.
  */
 const backoffMsMin = 2_000
-/** The shorter delays for a node that has left the ring and is waiting only for its strays before it exits. */
+/**
+ * The shorter cleanup delays for a node that has left the ring and exits as soon as the new owners have all of its
+ * entries.
+ */
 const leavingBackoffMsMin = 300
 const leavingBackoffMsMax = 600
-/** The most tokens and local entries in one round. */
+/**
+ * The maximum numbers of ring tokens and of local entries in one batch of leftover data that is checked against its new
+ * owners.
+ */
 const tokensMax = 1_024
 const entriesMax = 4_096
 
-/** The stray tokens of one round, which all have the same owners. */
+/**
+ * A batch of ring tokens that this node no longer owns but still has data for. All tokens of a batch have the same
+ * owners.
+ */
 interface StrayBatch {
   readonly tokens: number[]
   readonly owners: readonly string[]
@@ -43,12 +54,15 @@ export class Strays {
   readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #applier: CopyApplier
-  /** The ring change count at which the current pass started. */
+  /**
+   * The number of ring changes when the current cleanup of leftover entries started. Another ring change restarts the
+   * cleanup.
+   */
   #ringChanges: number
   #currentRound: StrayRound | undefined
   #backoffMs = 0
   #dueAt = 0
-  /** The batches that remain in the current pass. */
+  /** The batches of no longer owned ring tokens that remain to be checked in the current cleanup pass. */
   #batches: StrayBatch[] = []
   #droppedInPass = 0
 
@@ -87,12 +101,13 @@ export class Strays {
     this.#droppedInPass = 0
   }
 
-  /** Runs the remaining rounds of the pass one after another. */
+  /** Checks the remaining batches of no longer owned ring tokens one after another, and then ends the cleanup pass. */
   #nextRound(): void {
     const batch = this.#batches.pop()
     if (batch === undefined) return void this.#endPass()
     const { owners } = batch
-    // Some tokens may have been dropped or become owned since the pass started.
+    // Since the cleanup pass started, this node may have dropped the entries of some of these tokens, or become their
+    // owner again.
     const tokens = batch.tokens.filter((token) => this.#isStray(token))
     if (tokens.length === 0) return void this.#nextRound()
     const ended = (dropped: number): void => {
@@ -110,7 +125,10 @@ export class Strays {
     return this.#isForeign(token) ? this.#context.store.digest(token).entries : 0
   }
 
-  /** Returns whether this node has entries or a version floor of a token, which its owners have yet to take over. */
+  /**
+   * Returns whether this node still has data for a ring token that it no longer owns: entries, or a version floor that
+   * stands in for dropped tombstones. The token's owners have yet to take that data over.
+   */
   #isStray(token: number): boolean {
     const { store } = this.#context
     return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
@@ -120,7 +138,10 @@ export class Strays {
     return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none'
   }
 
-  /** Groups the stray tokens into batches by their owners, skipping tokens with an unavailable owner. */
+  /**
+   * Groups the ring tokens that this node no longer owns but still has data for into batches with the same owners.
+   * Skips tokens that have an unavailable owner.
+   */
   #plan(): StrayBatch[] {
     const { ring } = this.#context
     const batches: StrayBatch[] = []
@@ -157,16 +178,22 @@ export class Strays {
   }
 }
 
-/** The most entries that one round examines. */
+/** The maximum number of leftover local entries that are checked against their new owners' key lists in one batch. */
 const candidatesMax = 16_384
-/** Entries that one round asks a replica for. */
+/**
+ * The maximum number of keys per cleanup batch that this node requests from a replica, to find out whether the replica
+ * has evicted them.
+ */
 const evictedPerRound = 256
 /** The size of a page of keys relative to a page of full records. */
 const listShare = 1 / 4
 
 interface Candidate {
   readonly keyVersion: KeyVersion
-  /** The number of owners, taken in rank order, that are known to hold the entry. */
+  /**
+   * The number of the ring token's owners, counted in order from the coordinator, that are known to hold this leftover
+   * entry.
+   */
   covers: number
 }
 
@@ -175,32 +202,43 @@ export interface StrayRoundOptions {
   readonly applier: CopyApplier
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
-  /** Called when the round ends, with the number of entries dropped. */
+  /**
+   * Called when the cleanup of this batch of ring tokens ends, with the number of leftover entries that were dropped.
+   */
   readonly ended: (dropped: number) => void
 }
 
 /**
- * Checks a batch of stray tokens with the same owners, and drops the entries that every owner holds.
+ * Cleans up one batch of ring tokens that this node no longer owns and that all have the same owners. Drops the local
+ * entries that every owner holds.
  *
  *      compare digests with each owner ──► all equal: drop the whole token
  *                  └─► otherwise list each owner's keys ──► drop keys that all hold at this version or newer
  *
- * A second comparison makes the coordinator pull what it lacks and evict stale entries here, so owners are compared
- * even when one does not reply and nothing can be dropped. For a token with a version floor, owners need not hold the
+ * When the digests differ a second time, the coordinator pulls the entries that it lacks and tells this node to evict
+ * stale ones. Digests are therefore sent to all owners even when one does not reply and nothing can be dropped.
+ *
+ * If a token has a version floor, which stands in for dropped tombstones, the owners need not hold this node's
  * tombstones. Instead, no owner may list an entry that is deleted here, and the owners adopt the floor once the last
- * entry is gone.
+ * local entry is gone.
  */
 export class StrayRound {
   readonly #options: StrayRoundOptions
   readonly #context: ReplicationContext
   readonly #digests: TokenDigest[]
   readonly #differing = new TokenSet()
-  /** Tokens of which an owner still holds an entry that is deleted here. Nothing of these is dropped. */
+  /**
+   * The ring tokens for which a current owner still holds an entry that has been deleted on this node. This node keeps
+   * all data of these tokens, so that the delete is not lost.
+   */
   readonly #outdated = new TokenSet()
   readonly #candidates = new Map<string, Candidate>()
-  /** The ring change count at the start of the round. Replies are discarded after another change. */
+  /**
+   * The number of ring changes when the cleanup of this batch started. Replies that arrive after another ring change
+   * are discarded.
+   */
   readonly #ringChanges: number
-  /** Whether an owner failed to reply to the comparison. */
+  /** Whether one of the tokens' owners failed to reply to the request to compare digests. */
   #isReplyMissing = false
 
   constructor(options: StrayRoundOptions) {
@@ -228,7 +266,8 @@ export class StrayRound {
       }
       const reply = result.type === 'reply' && result.reply.type === 'compared' ? result.reply : undefined
       if (reply === undefined) this.#isReplyMissing = true
-      // A known difference may be an entry that the owner could not store, so it counts as differing.
+      // A digest mismatch that the owner has stopped trying to repair may be an entry that it could not store, so the
+      // token still counts as differing.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
         this.#differing.add(theirs.token)
         this.#context.floors.follow(theirs)
@@ -237,7 +276,10 @@ export class StrayRound {
     })
   }
 
-  /** Drops the tokens that are equal on all owners and have not changed locally since the comparison. */
+  /**
+   * Drops the local entries of the ring tokens whose digests match on all owners and have not changed locally since
+   * they were compared.
+   */
   #dropEqual(): void {
     const { store, floors } = this.#context
     const equal: number[] = []
@@ -255,7 +297,10 @@ export class StrayRound {
     }
   }
 
-  /** Collects the local keys of the tokens that differ. */
+  /**
+   * Collects the local keys of the ring tokens whose digests differ on some owner, to check them against the owners'
+   * key lists.
+   */
   #collectCandidates(): void {
     const { store, floors, now, settings } = this.#context
     const omitsTombstones = (token: number): boolean => floors.isInUse(token)
@@ -312,8 +357,9 @@ export class StrayRound {
   }
 
   /**
-   * Asks a replica for the entries that the coordinator lists and it does not. If it has evicted one for lack of memory,
-   * it will not take it again, and answers with a tombstone for the older versions.
+   * Requests from a replica the leftover entries that the coordinator has listed but the replica has not. A replica
+   * that has evicted such an entry for lack of memory will not store it again. It replies with a tombstone for the
+   * older versions, which counts as holding the entry.
    */
   #fetchUnlisted(rank: number, next: () => void): void {
     const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
@@ -333,7 +379,11 @@ export class StrayRound {
     })
   }
 
-  /** Notes an entry of an owner that a tombstone or the floor here covers. The coordinator learns that by pulling. */
+  /**
+   * Checks whether an entry that an owner listed has been deleted here, according to a tombstone or the version floor
+   * that stands in for dropped tombstones. If so, this node keeps the ring token's data until the coordinator has
+   * pulled the delete.
+   */
   #checkDeleted(keyVersion: KeyVersion): void {
     const { store, floors, now } = this.#context
     if (!store.floors.isActive) return
@@ -343,7 +393,10 @@ export class StrayRound {
     if (isOlder || floors.isBelowFloor(location, keyVersion.version)) this.#outdated.add(location.token)
   }
 
-  /** Has each owner adopt the floors of tokens without entries, and then drops what is left of these tokens. */
+  /**
+   * Sends each owner the version floors, which stand in for dropped tombstones, of the ring tokens that have no live
+   * entries left here. Then drops the remaining local data of these tokens.
+   */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
     const { store, floors } = this.#context
     const owner = this.#options.owners[rank]
@@ -358,7 +411,10 @@ export class StrayRound {
     this.#options.ended(dropped + unchanged.length)
   }
 
-  /** Returns the reply if it has the given type and the ring is unchanged. Otherwise ends the round. */
+  /**
+   * Returns the peer's reply if it has the given type and the ring is unchanged. Otherwise ends the cleanup of this
+   * batch and returns undefined.
+   */
   #replyOf<T extends PeerReply['type']>(result: RpcResult, type: T): Extract<PeerReply, { type: T }> | undefined {
     const hasType = result.type === 'reply' && result.reply.type === type
     if (hasType && this.#context.ringChanges === this.#ringChanges)

@@ -1,6 +1,7 @@
 /**
- * Claims transfer the ownership of ring tokens between nodes, so that each token has one coordinator at a time. This
- * file holds the claimant's side, the previous holder's side, and failback.
+ * A claim is a node's request that its peers release ring tokens to it. Claims transfer the ownership of tokens so that
+ * each token has one coordinator at a time. This file implements the side of the claiming node (the claimant), the side
+ * of the previous coordinator (the holder), and failback.
  *
  *      the ring assigns token t here ──► claim {ring, tokens} to all peers ──► released {held, digests} ──► held
  *                                        rings differ: exchange views and retry ◄──┘
@@ -10,19 +11,19 @@
  * have arrived. Until then their commands are forwarded to that node, because a node that has just started is busy and
  * would delay all of them.
  *
- * A token is held as soon as one peer replies that it was the holder (there is only one), or all peers have replied
- * under the same ring. Members that are dead or have left need not reply.
+ * The claimant holds a token as soon as one peer replies that it was the holder (there is only one), or all peers have
+ * replied with the same ring as the claimant's. Members that are dead or have left need not reply.
  *
  * This is safe for the following reason. Suppose that A holds t and B acquires it under ring r. Unless B considers A
  * dead, B needs A's reply under r. So A has moved to r, in which B coordinates t, has aborted any claim of its own on
  * t, and has released t after its writes in flight. Replies count only for the claim's ring and only until the
- * claimant's ring changes, so a claimant gains nothing from outdated requests. Views only grow, so no peer that
- * received a claim is forgotten. Joining members receive claims too, which puts the claimant in their view before they
- * can claim anything. The exceptions are a false death and a broken link (see commands/routing.ts). A token then has
- * two coordinators for a while, and the last write wins.
+ * claimant's ring changes, so a claimant gains nothing from outdated requests. Membership views only grow, so no peer
+ * that received a claim is forgotten. Joining members receive claims too, which puts the claimant in their view before
+ * they can claim anything. The exceptions are a live node that is wrongly declared dead, and a broken link (see
+ * commands/routing.ts). A token then has two coordinators for a while, and the last write wins.
  *
- * A holder that is still syncing a token, coordinates it provisionally, or was paused does not report it as held,
- * because it may not be the only source of entries. All peers must reply in that case.
+ * A holder that is still pulling a token's entries, coordinates the token only after a failover, or was paused does not
+ * report the token as held, because other nodes may have entries that it lacks. All peers must reply in that case.
  *
  * A node that was suspected or paused claims its tokens again. Only the other owners can have taken them over in the
  * meantime, so only they must reply, unless the node may have been declared dead.
