@@ -15,8 +15,8 @@ export class AbsentMembers {
   }
 
   /**
-   * Whether any member is dead and could still return with its entries. A member that stays away for longer than the
-   * tombstone grace period discards them.
+   * Whether any member is declared dead but could still return with its entries. A member that stays away for longer
+   * than the tombstone grace period discards its entries.
    */
   get isAnyAbsent(): boolean {
     const { now, settings } = this.#context
@@ -29,7 +29,10 @@ export class AbsentMembers {
     return this.#context.now - this.#returnedAt < mergeWindowMs
   }
 
-  /** Reads the current view, and returns whether a process that was dead in the last one has returned. */
+  /**
+   * Reads the current membership view, and returns whether a member that was dead in the previous view has returned
+   * without restarting.
+   */
   viewChanged(): boolean {
     const { view, now } = this.#context
     let hasReturned = false

@@ -92,7 +92,10 @@ export class ReplicationContext {
     this.#ring = ring
   }
 
-  /** Removes and returns the queued effects. The requests among them count as sent from now on. */
+  /**
+   * Removes and returns the queued effects, which are actions for the I/O layer to perform. The peer requests among
+   * them count as sent from now on.
+   */
   takeEffects(): ReplicationEffect[] {
     this.rpc.markSent()
     return this.effects.splice(0)
@@ -103,9 +106,9 @@ export class ReplicationContext {
   }
 
   /**
-   * The names of the other members that may hold entries or coordinate tokens, which is all that are neither dead nor
-   * have left. Joining members are included because nodes that start together see each other as joining, and two of
-   * them could otherwise claim the same token.
+   * The names of the other members that may hold entries or coordinate ring tokens: every member that is not dead and
+   * has not left. Joining members are included because nodes that start together see each other as joining, and two of
+   * them could otherwise take ownership of the same token.
    */
   get peers(): string[] {
     const names: string[] = []
@@ -134,15 +137,18 @@ export class ReplicationContext {
     return this.#forwarder
   }
 
-  /** Notifies leases and watchers that a key coordinated by this node was written or deleted. */
+  /**
+   * Handles a write or delete of a key that this node coordinates: ends any client's lease to load the key, and
+   * notifies the clients that may have the key in their near cache.
+   */
   keyChanged(place: KeyLocation): void {
     this.leases.changed(place)
     this.watches.changed(place)
   }
 
   /**
-   * Returns the version of a key's entry, or undefined if the key is missing or deleted. With 'kept', a stale entry
-   * that only `getOrSet` may serve also counts.
+   * Returns the version of a key's entry, or undefined if the key is missing or deleted. If `which` is 'kept', an entry
+   * that is past its TTL but retained for stale-while-revalidate (`getOrSet`) also counts.
    */
   currentVersion(place: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
     versionOnly.isWhole = which === 'kept'

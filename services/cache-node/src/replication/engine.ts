@@ -54,7 +54,10 @@ import type { ReplicationStatus } from './status.ts'
 import { TokenSet } from './token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord, RpcResult, TokenDigest } from './wire/messages.ts'
 
-/** The time of an input to the engine. `now` is monotonic, and `wallMs` is Unix time in milliseconds. */
+/**
+ * The time at which the replication engine handles a command, message or tick. `now` is monotonic, and `wallMs` is Unix
+ * time in milliseconds.
+ */
 export interface Moment {
   readonly now: number
   readonly wallMs: number
@@ -102,9 +105,12 @@ export class ReplicationEngine {
   readonly #routing: Routing
   readonly #scan: Scan
   #areRolesStale = false
-  /** Whether the input being processed changed the membership view. */
+  /** Whether the event that the replication engine is handling has changed the membership view. */
   #hasViewChanged = false
-  /** The number of records that were already buffered for replicas when the current input began. */
+  /**
+   * The number of written records that were already waiting to be sent to replicas when the engine began to handle the
+   * current command, message or tick.
+   */
   #bufferedBefore = 0
 
   /** `parts` creates the rebalancing and anti-entropy components. Only tests override it. */
@@ -166,11 +172,12 @@ export class ReplicationEngine {
   }
 
   /**
-   * Executes a command. Returns its result if that is known immediately, or HIT_IN_SINK if a hit was written to `sink`.
-   * Otherwise returns undefined and calls `done` once, during a later input. Throws if the command is refused.
+   * Executes a command. Returns its result if that is known immediately, or HIT_IN_SINK if the value of a cache hit was
+   * copied to `sink`, the caller's output buffer. Otherwise returns undefined and calls `done` once, during a later
+   * call to the engine. Throws if the command is refused.
    *
-   * Call `takeEffects()` afterwards; once per event-loop iteration is enough. If a sink is given, the command's bytes
-   * only need to stay valid until this method returns.
+   * Call `takeEffects()` afterwards to collect the messages to send; once per event-loop iteration is enough. If a sink
+   * is given, the command's bytes only need to stay valid until this method returns.
    */
   execute(
     input: ByteCommand,
@@ -214,7 +221,10 @@ export class ReplicationEngine {
     else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#context.self, retryAfterMs: 1_000 }))
   }
 
-  /** Handles a request from a peer. The reply is returned as an effect, either by this call or by a later input. */
+  /**
+   * Handles a request from a peer, and returns the actions (effects) for the I/O layer to perform. The reply to the
+   * peer is among the effects of this call or of a later call to the engine.
+   */
   receive(requestId: number, envelope: PeerEnvelope, request: PeerRequest, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#context.observeVersion(envelope.clock)
@@ -295,8 +305,8 @@ export class ReplicationEngine {
   }
 
   /**
-   * Handles the end of a process pause. Other nodes may have taken over in the meantime, so this node claims its tokens
-   * again and does not acknowledge the writes that were in flight.
+   * Handles the end of a process pause. Other nodes may have taken over this node's ring tokens in the meantime, so
+   * this node requests ownership of them again and does not acknowledge the writes that were in flight.
    */
   woke(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
@@ -320,8 +330,8 @@ export class ReplicationEngine {
   }
 
   /**
-   * Records whether any member runs a Ringhold version without version floors. The store keeps more tombstones while
-   * one does.
+   * Records whether any member runs an older Ringhold release that lacks version floors, the per-token thresholds that
+   * stand in for dropped tombstones. The store keeps more tombstones while such a member exists.
    */
   setHasPeersWithoutFloors(hasAny: boolean): void {
     this.#context.store.keepMoreTombstones(hasAny)
@@ -333,16 +343,16 @@ export class ReplicationEngine {
   }
 
   /**
-   * Whether the only pending output is a few replicated records. If their writes are already acknowledged, the caller
-   * may delay sending them to form a larger batch.
+   * Whether the engine's only pending output is a few written records for replicas. If those writes are already
+   * acknowledged to their clients, the caller may delay sending the records to form a larger batch.
    */
   get canDeferFlush(): boolean {
     return this.#context.effects.length === 0 && this.#replicas.buffered < bufferedRecordsMax
   }
 
   /**
-   * Returns the effects of the commands executed so far. Calling it once per event-loop iteration batches that
-   * iteration's writes.
+   * Returns the pending actions for the I/O layer, such as messages to replicas, from the commands executed so far.
+   * Calling this method once per event-loop iteration batches that iteration's writes.
    */
   takeEffects(): ReplicationEffect[] {
     this.#replicas.flush()
@@ -402,7 +412,10 @@ export class ReplicationEngine {
     this.#bufferedBefore = this.#replicas.buffered
   }
 
-  /** Resumes the waiting commands that the current input has unblocked, and returns the input's effects. */
+  /**
+   * Resumes the waiting commands that the event just handled has unblocked, and returns the resulting actions for the
+   * I/O layer.
+   */
   #end(): ReplicationEffect[] {
     const ownership = this.#ownership
     for (;;) {
@@ -471,7 +484,8 @@ export class ReplicationEngine {
       const place = { token: context.ring.tokenOfBytes(key), cache, key }
       const { token } = place
       context.observeVersion(version)
-      // If the entry still exists, anti-entropy repair will deliver it later.
+      // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
+      // exists, anti-entropy repair will deliver it later.
       if (context.floors.isTooLate(place, record)) return 'full'
       const change = changeOf(record, context.now)
       let type: OutcomeType = 'replaced'
@@ -497,7 +511,8 @@ export class ReplicationEngine {
       }
       return 'held'
     })
-    // The sender wrote to tokens that this node coordinates, so it must have failed them over. Take them back.
+    // The sender replicated writes for ring tokens that this node coordinates, so it must have taken them over in a
+    // failover. Take the tokens back.
     if (contested !== undefined) this.#claims.handleReclaim(contested, from)
     return results
   }
@@ -507,9 +522,9 @@ export class ReplicationEngine {
   }
 
   /**
-   * Releases failed-over tokens that this node no longer owns after a ring change, if one of their earlier replicas
-   * remains. That replica will take over, and both nodes would otherwise coordinate the token. A newly added owner
-   * would not take over.
+   * After a ring change, releases each ring token that this node took over in a failover and no longer owns, provided
+   * that one of the token's earlier replicas is still an owner. That replica will take over too, and the token would
+   * otherwise have two coordinators. A newly added owner would not take over.
    */
   #releaseProvisional(before: Ring): void {
     const { ring, self } = this.#context
@@ -595,7 +610,10 @@ function newPendingCommand(
   }
 }
 
-/** The components that move and compare entries between nodes. Tests of claims and writes replace them with stubs. */
+/**
+ * The components that move and compare entries between nodes. Tests of token ownership and of writes replace them with
+ * stubs.
+ */
 export interface DataParts {
   readonly sync: Omit<TokenSync, 'onClaimed' | 'pulled' | 'lost'>
   readonly repair: Pick<

@@ -1,13 +1,17 @@
 /**
- * How nodes use and exchange version floors (see store/version-floors.ts).
+ * How nodes use and exchange version floors. A version floor stands in for a ring token's dropped tombstones: an entry
+ * with a lower version that the node does not hold counts as deleted (see store/version-floors.ts).
  *
- * Nodes drop tombstones independently, so two equal copies may hold different tombstones. A node that has dropped a
- * deletion record of a token therefore leaves all tombstones out of that token's digest, and sends its floor instead.
+ * Nodes drop tombstones independently, so two copies with equal entries may hold different tombstones. A node that has
+ * dropped a tombstone or another deletion record of a token therefore leaves all tombstones out of that token's digest
+ * (checksum), and sends its floor instead.
  *
- * - A node refuses an entry below its floor that it does not hold.
- * - A node that is asked for a key it does not hold answers with a tombstone at its floor. A node that pulls asks for the
- *   entries that only it holds, which is how a returning node learns what was deleted while it was away.
- * - A node adopts a peer's floor only when it has everything that the peer has: after a pull, or when digests match.
+ * A node refuses an incoming entry below its floor unless it already holds the key. When a peer requests a key that the
+ * node does not hold, the node answers with a tombstone at its floor. A node that pulls data from a peer also requests
+ * the keys that the peer did not list, which is how a returning node learns what was deleted while it was away.
+ *
+ * A node adopts a peer's floor only when it has every entry that the peer has: after a pull, or when their digests
+ * match.
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -17,26 +21,37 @@ import type { ReplicationContext } from './context.ts'
 import { TokenSet } from './token-set.ts'
 import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
 
-/** A floor below every entry. It deletes nothing, and only leaves the tombstones out of a token's digest. */
+/**
+ * The lowest version floor, the threshold that stands in for dropped tombstones. This value is below every entry's
+ * version, so it deletes nothing; its only effect is that a ring token's digest leaves out tombstones.
+ */
 const lowestFloor = 1
 
 export class FloorExchange {
   readonly #context: ReplicationContext
-  /** Tokens that this node has yet to claim, and whose coordinator crashed before the local copy was complete. */
+  /**
+   * The ring tokens that this node is about to take over, and whose coordinator crashed before this node had received
+   * all of their entries.
+   */
   readonly #orphans = new TokenSet()
 
   constructor(context: ReplicationContext) {
     this.#context = context
   }
 
-  /** Returns whether deletion records of a token are missing here, so that its digest has no tombstones. */
+  /**
+   * Returns whether this node may have dropped tombstones or other deletion records of a ring token early. If so, the
+   * token's digest leaves out all tombstones.
+   */
   isInUse(token: number): boolean {
     return this.#context.store.floors.dropped(token) > 0
   }
 
   /**
-   * Returns the digest of a token for a peer. With `coversTombstones`, a peer that adopts the floor can also do without
-   * the tombstones that are still here. That is for a peer that may lack them, since the digest does not show it.
+   * Returns a ring token's digest (checksum) to send to a peer, with the version floor that stands in for any dropped
+   * tombstones. With `coversTombstones`, the floor is raised to cover the tombstones that this node still holds as
+   * well. Use that option if the peer may lack those tombstones, because a digest with a floor would not reveal the
+   * difference.
    */
   digest(token: number, coversTombstones = false): TokenDigest {
     const { store } = this.#context
@@ -45,12 +60,17 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether pages leave out the tombstones of a token. Under heavy deletes they outnumber the entries, and the
-   * peer would drop them within seconds. After a partition they are sent, since a floor would hide more than they do.
+   * Returns whether a ring token's tombstones are left out of the pages of entries sent to peers, and replaced by a
+   * single version threshold (the version floor). Under heavy deletes, tombstones outnumber the entries, and the peer
+   * would drop them within seconds. Just after a network partition they are sent, because the threshold would also
+   * delete entries that only the other side holds.
    */
   readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#context.absences.isMerging
 
-  /** Returns the floors of these tokens for the last page of a pull. They cover the tombstones that were left out. */
+  /**
+   * Returns the version floors of these ring tokens, to send with the last page of entries that a peer pulls. Each
+   * floor is a version threshold that stands in for the tombstones left out of the pages.
+   */
   floorsOf(tokens: TokenSet): TokenFloor[] {
     const { floors } = this.#context.store
     if (!floors.isActive) return []
@@ -59,7 +79,10 @@ export class FloorExchange {
     )
   }
 
-  /** Returns the local digest that a peer's digest can be compared with. */
+  /**
+   * Returns this node's digest of a ring token in the same form as a peer's digest, with or without tombstones, so that
+   * the two can be compared.
+   */
   counterpart({ token, floor }: TokenDigest): Digest {
     const { store } = this.#context
     return floor === undefined ? store.digest(token) : store.entriesDigest(token)
@@ -71,35 +94,45 @@ export class FloorExchange {
     return entries === theirs.entries && low === theirs.low && high === theirs.high
   }
 
-  /** Leaves tombstones out of a token's digest from now on if a peer does. */
+  /**
+   * If a peer's digest of a ring token leaves out tombstones, makes this node's digest of that token leave them out too
+   * from now on.
+   */
   follow({ floor }: TokenDigest): void {
     if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor })
   }
 
   /**
-   * Adopts a peer's version floor, which stands for deletion records that were dropped. This node must already hold
-   * every entry that the peer holds.
+   * Adopts a peer's version floor for a ring token: the version below which the peer has dropped tombstones and other
+   * deletion records. This node must already hold every entry that the peer holds in that token.
    */
   adopt({ token, dropped, ttlMs }: TokenFloor): void {
     if (ttlMs > 0) this.#context.store.floors.adopt(token, dropped, this.#context.now + ttlMs)
   }
 
   /**
-   * Adopts a peer's version floor and marks the local copy as complete up to it. Used by a coordinator that has also
-   * deleted the entries that the floor covers.
+   * Adopts a peer's version floor, which stands in for dropped tombstones, and records that this node's copy of the
+   * ring token has missed no write up to that version. A coordinator calls this method after deleting its own entries
+   * that the floor marks as deleted.
    */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
     this.#context.store.floors.raiseCeiling(floor.token, floor.version)
   }
 
-  /** Returns whether an entry that a peer holds has been deleted, although no tombstone is left of it here. */
+  /**
+   * Returns whether an entry that a peer holds counts as deleted although this node has no tombstone for it: this node
+   * lacks the key, and the entry is older than the version floor that stands in for dropped tombstones.
+   */
   isBelowFloor(place: KeyLocation, version: Version): boolean {
     const { store, now } = this.#context
     return version < store.floors.floor(place.token, place.cache) && store.version(place, now) === undefined
   }
 
-  /** Returns whether a replicated write has been delayed for so long that a deletion of it may have been dropped. */
+  /**
+   * Returns whether a replicated write arrived so late that its key may have been deleted or invalidated since, and the
+   * record of that deletion already dropped.
+   */
   isTooLate(place: KeyLocation, record: ReplicatedRecord): boolean {
     const { store, now } = this.#context
     if (!store.floors.isActive || record.type === 'tombstone') return false
@@ -108,8 +141,9 @@ export class FloorExchange {
   }
 
   /**
-   * Returns a tombstone for a key that this node does not hold, if older versions of it are known to be obsolete: they
-   * are below the floor, or were overwritten by a value that has since expired or been evicted.
+   * Returns a tombstone for a key that this node does not hold, if older versions of the key are known to be obsolete.
+   * They are obsolete if they are below the version floor, which stands in for dropped tombstones, or were overwritten
+   * by a value that has since expired or been evicted.
    */
   tombstoneFor(place: KeyLocation): ReplicatedRecord | undefined {
     const { store, settings } = this.#context
@@ -122,8 +156,10 @@ export class FloorExchange {
   }
 
   /**
-   * A replica normally leaves it to its coordinator to enforce recent deletions, because it may have missed a write. It
-   * has to enforce them itself if the coordinator has crashed, or if another one may come from a healed partition.
+   * After a membership change, lets this node's version floors, which stand in for dropped tombstones, cover recent
+   * deletes in the ring tokens that it replicates. A replica normally relies on the coordinator to reject recently
+   * deleted entries, because the replica may have missed a write. The replica must reject them itself if the
+   * coordinator has crashed, or if a different coordinator may return from a healed partition.
    */
   viewChanged(before: { readonly view: View; readonly ring: Ring }, hasMemberReturned: boolean): void {
     const { view, ring, self, store } = this.#context
@@ -150,8 +186,10 @@ export class FloorExchange {
   }
 
   /**
-   * Takes the digests that peers hold of a claimed token. If no complete copy of it survived, a peer that was being filled
-   * may be the only one that saw some deletes. This node enforces that peer's floor, so former owners cannot undo them.
+   * Handles the digests that peers reported for a ring token that this node has just taken over. If no complete copy of
+   * the token survived a crash, a peer that was still receiving its entries may be the only node that saw some deletes.
+   * This node then enforces that peer's version floor, which stands in for dropped tombstones, so that former owners
+   * cannot resurrect the deleted entries.
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
     if (!this.#orphans.has(token)) return
@@ -164,14 +202,18 @@ export class FloorExchange {
     const dropped = store.floors.dropped(token)
     if (dropped === 0) return undefined
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))
-    // The peer does not get the tombstones up to `atLeast`, so the floor must cover them. After a partition, that would
-    // hide entries that only the other side holds.
+    // The peer does not get the tombstones up to version `atLeast`, so the version floor that stands in for them must
+    // be at least that high. The exception is just after a partition, when a higher floor would delete entries that
+    // only the other side holds.
     const version = store.floors.floorCovering(token, this.#context.absences.isMerging ? 0 : atLeast)
     return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }
 
-/** Returns whether a peer with this digest has entries to pull, or a floor that may cover entries here. */
+/**
+ * Returns whether a peer's digest of a ring token shows anything to pull: either entries, or a version floor (a
+ * stand-in for dropped tombstones) that may mark some of this node's entries as deleted.
+ */
 export function isWorthPulling({ entries, floor }: TokenDigest): boolean {
   return entries > 0 || (floor !== undefined && floor.version > lowestFloor)
 }

@@ -7,7 +7,10 @@ import type { ReadTarget } from '../store/store.ts'
 export interface HitSink extends ReadTarget {
   /** The monotonic time of the read, set by the replication engine. */
   now: number
-  /** Whether the output buffer had no space for the value. The command must then be executed again once it has. */
+  /**
+   * Whether the connection's output buffer had no space for the value. The command must then be executed again once
+   * there is space.
+   */
   readonly isPutOff: boolean
   /**
    * Called when the metadata of a hit is known, before its value is copied. It must set `target` and `at` to the

@@ -21,8 +21,9 @@ interface RpcCall {
 }
 
 /**
- * The factor by which a request's timeout may grow while replies are late. It is small for replicated writes, because
- * clients wait for them. Forwarded commands keep the client's deadline, and claims already have a long timeout.
+ * For each type of peer request, the factor by which its timeout may grow while peers are replying late. The factor is
+ * small for replicated writes, because clients wait for them. Forwarded commands keep the client's deadline, and
+ * ownership claims for ring tokens already have a long timeout.
  */
 const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = { apply: 2, command: 1, claim: 1 }
 const defaultTimeoutFactor = 8
@@ -88,8 +89,8 @@ export class PeerRpc {
   }
 
   /**
-   * Returns whether the store has dropped a deletion record created after this request was sent. The reply could then
-   * resurrect the deleted entry.
+   * Returns whether the store has already dropped a tombstone or another deletion record that was created after this
+   * request was sent. The reply could then resurrect the deleted entry.
    */
   #hasDroppedSince({ sentAt }: OpenCall): boolean {
     const { store, settings } = this.#context
@@ -117,12 +118,15 @@ export class PeerRpc {
   }
 }
 
-/** A reply is quick if it takes this long at most, or a few round trips of replicated writes if those take longer. */
+/**
+ * A peer's reply counts as quick if it takes at most `quickMs`, or at most `quickRoundTrips` times the mean round trip
+ * of a replicated write, whichever is longer.
+ */
 const quickMs = 20
 const quickRoundTrips = 3
 /** The weight of the latest sample in the moving average of round-trip times. */
 const latestWeight = 1 / 8
-/** The effect of a late reply on timeouts halves in this time. */
+/** A late reply from a peer lengthens request timeouts. That increase decays exponentially with this half-life. */
 const halfLifeMs = 5_000
 
 /**
@@ -153,7 +157,10 @@ export class RoundTrips {
     return tookMs <= Math.max(quickMs, quickRoundTrips * this.#meanMs)
   }
 
-  /** Returns a timeout, which is raised by up to `factor` while replies have recently been late. */
+  /**
+   * Returns the timeout to use for a peer request: `timeoutMs`, raised to at most `factor` times that value if peers
+   * have recently replied late.
+   */
   stretched(timeoutMs: number, factor: number, now: number): number {
     return Math.min(factor * timeoutMs, Math.max(timeoutMs, 2 * this.#slowestMs(now)))
   }

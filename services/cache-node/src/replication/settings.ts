@@ -12,44 +12,61 @@ export interface ReplicationSettings {
    * that a frozen replica causes; a higher one tolerates replicas that are still starting. Default: 500.
    */
   readonly replicaTimeoutMs: number
-  /** How long a command waits for a suspect coordinator before it fails over to the next owner. Default: 250. */
+  /**
+   * How long a forwarded command waits for a coordinator that the failure detector suspects, before the command is sent
+   * to the key's next owner. Default: 250.
+   */
   readonly suspectTimeoutMs: number
-  /** The timeout of a command that is forwarded or waits for a claim. The client retries after it. Default: 1,000. */
+  /**
+   * The timeout of a command that is forwarded to another node, or that waits for this node to take ownership of its
+   * ring token. The client retries after this timeout. Default: 1,000.
+   */
   readonly commandTimeoutMs: number
   /** The command timeout for plain HTTP clients, which do not retry on their own. Default: 3,000. */
   readonly plainTimeoutMs: number
   /**
-   * The timeout of one request to a peer, such as a claim, a digest comparison or a page of entries. Default: 1,000.
+   * The timeout of one request to a peer, such as an ownership claim for ring tokens, a digest comparison or a request
+   * for a page of entries. Default: 1,000.
    */
   readonly requestTimeoutMs: number
   /**
-   * The maximum number of tokens in one claim. Commands for these tokens wait for the whole claim, which takes 1 to 2
-   * ms on each node. A lower value means more messages. Default: 256.
+   * The maximum number of ring tokens that a node takes over with one ownership claim. Commands for these tokens wait
+   * for the whole claim, which takes 1 to 2 ms on each node. A lower value means more messages. Default: 256.
    */
   readonly claimTokensMax: number
   /**
-   * The initial backoff before retrying a claim that got no reply or met a different ring. It doubles up to
-   * `requestTimeoutMs`. Default: 20.
+   * The initial backoff before a node retries an ownership claim for ring tokens, after a peer did not reply or had a
+   * different ring. The backoff doubles up to `requestTimeoutMs`. Default: 20.
    */
   readonly claimRetryMs: number
-  /** How often a node that has failed over a token asks the regular coordinator to take it back. Default: 500. */
+  /**
+   * How often a node that took over a ring token in a failover asks the token's regular coordinator to take it back.
+   * Default: 500.
+   */
   readonly failbackIntervalMs: number
   /** The maximum number of writes that may be waiting for replicas. Default: 65,536. */
   readonly writesMax: number
-  /** How often a coordinator compares digests with its replicas, ± 10 %. Default: 10,000. */
+  /**
+   * How often a coordinator compares digests with its replicas for anti-entropy repair, with 10% jitter either way.
+   * Default: 10,000.
+   */
   readonly compareIntervalMs: number
   /** How long tombstones are kept. Default: 600,000. */
   readonly tombstoneGraceMs: number
   /**
-   * The maximum number and total size of the commands that may wait for claims. Defaults: 4,096 and 32 MiB, which fits
-   * three commands of the largest size.
+   * The maximum number and total size of the commands that may wait, for example for this node to take ownership of
+   * their ring tokens. Defaults: 4,096 and 32 MiB, which fits three commands of the largest size.
    */
   readonly waitingMax: number
   readonly waitingBytesMax: number
-  /** Deletes that may wait in addition to `waitingMax`, and in addition to `writesMax`. Default: 16,384. */
+  /**
+   * How many deletes are accepted beyond each of the limits on waiting commands (`waitingMax`) and on writes that await
+   * replicas (`writesMax`). Default: 16,384.
+   */
   readonly extraDeletesMax: number
   /**
-   * The memory for recording exactly which keys were fetched on demand while their tokens are syncing. Default: 8 MiB.
+   * The memory for recording exactly which keys were fetched from peers on demand while rebalancing was still copying
+   * their ring tokens to this node. Default: 8 MiB.
    */
   readonly fetchedBytesMax: number
   /** The maximum total size and age of the hints kept for one unreachable owner. Defaults: 4 MiB and 60,000. */
@@ -63,20 +80,21 @@ export interface ReplicationSettings {
   readonly pullsMax: number
   readonly pullBytesPerSecond: number
   /**
-   * Writes that the deduplication table holds, rounded down to a power of two. Each takes 39 bytes, or 64 once counters
-   * are used. A retry of a write that has left the table is refused. Default: 262,144; see `dedupWritesFor`.
+   * The maximum number of recent writes that the deduplication table remembers in order to recognize retries, rounded
+   * down to a power of two. Each write takes 39 bytes, or 64 once clients use increments. A retry of a write that has
+   * left the table is refused. Default: 262,144; see `dedupWritesFor`.
    */
   readonly dedupWritesMax: number
   /** How long the deduplication table keeps a write unless it is full. Default: 10,000. */
   readonly dedupWindowMs: number
   /**
-   * The memory for values that `take` returned, which are saved to answer retries. A retry whose value no longer fits
-   * is refused. Default: 16 MiB.
+   * The memory for values returned by `take` (read and delete) commands, which are saved to answer retries. A retry
+   * whose value is no longer saved is refused. Default: 16 MiB.
    */
   readonly dedupValueBytesMax: number
   /**
-   * The maximum deduplication entries per token that are handed to its next coordinator, which refuses retries of older
-   * writes. Default: 16,384.
+   * The maximum number of recent write outcomes per ring token that a node hands to the token's next coordinator for
+   * deduplicating retries. The new coordinator refuses retries of older writes. Default: 16,384.
    */
   readonly dedupHandoverMax: number
 }
@@ -110,11 +128,15 @@ export const defaultReplicationSettings: ReplicationSettings = {
   dedupHandoverMax: 16_384,
 }
 
-/** A page of entries that a peer pulls may be this many times `pageBytesMax`, since round trips limit a rebalancing. */
+/**
+ * A page of entries that a peer pulls may be this many times larger than `pageBytesMax`, because the number of round
+ * trips limits the speed of rebalancing.
+ */
 export const pulledPageFactor = 4
 
 /**
- * Returns `dedupWritesMax` for a node: one write per 2 KiB of its memory (about 3 %), from the default to 1,048,576.
+ * Returns the capacity of the write deduplication table for a node's memory limit: one write per 2 KiB, which uses
+ * about 3% of the memory. The result is at least the default `dedupWritesMax` and at most 1,048,576.
  */
 export function dedupWritesFor(memoryBytesMax: number): number {
   return Math.min(1_048_576, Math.max(defaultReplicationSettings.dedupWritesMax, Math.floor(memoryBytesMax / 2_048)))

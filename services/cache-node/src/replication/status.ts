@@ -12,20 +12,25 @@ export interface ReplicationStatus {
   /** The number of entries pulled from peers since the node started, for rebalancing or repair. */
   readonly pulledEntries: number
   readonly pulledBytesPerSecond: number
-  /** Entry counts by this node's role, excluding tombstones. */
+  /**
+   * The number of entries, excluding tombstones, that this node holds as coordinator, as replica, and for ring tokens
+   * that it no longer owns (`strays`).
+   */
   readonly entries: { readonly coordinated: number; readonly replicas: number; readonly strays: number }
   /** The number of keys queued for hinted handoff to unreachable owners. */
   readonly hints: number
-  /** The number of commands that are waiting for another node or for a claim. */
+  /**
+   * The number of commands that are waiting for another node, or for this node to take ownership of their ring token.
+   */
   readonly waiting: number
   readonly repairBytesSent: number
   readonly bytesReplicated: number
 }
 
 /**
- * Returns whether a leaving node may shut down: other nodes have taken over all its tokens and entries, or no member is
- * left to take them. A joining member counts as a successor, because it will claim tokens as soon as it is on the ring
- * and would otherwise start empty.
+ * Returns whether a leaving node may shut down: other nodes have taken over all its ring tokens and entries, or no
+ * member is left to take them. A joining member counts as a successor, because it will take over tokens as soon as it
+ * is on the ring and would otherwise start empty.
  */
 export function isHandedOver(
   self: string,
@@ -35,7 +40,8 @@ export function isHandedOver(
   for (const { name, status } of view.values()) {
     if (name === self || !(isOnRing(status) || status === 'joining')) continue
     const { held, claiming, provisional } = replication.tokens
-    // Count strays last, because that takes a pass over all tokens while the node is still serving.
+    // Evaluate `strayTokens` (tokens that this node no longer owns but still has entries for) last, because counting
+    // them takes a pass over all tokens while the node is still serving.
     return held + claiming + provisional === 0 && replication.strayTokens === 0
   }
   return true

@@ -1,4 +1,7 @@
-/** A set of ring tokens, stored as a 2,048-byte bitmap. Claims, digests and pages use it to name tokens. */
+/**
+ * A set of ring tokens, stored as a 2,048-byte bitmap. Peer messages for ownership transfer and rebalancing use it to
+ * say which tokens they apply to.
+ */
 import { tokenCount } from '@ringhold/sdk/ring'
 
 const bytes = tokenCount / 8

@@ -14,7 +14,10 @@ import { ttlMsLeft } from '../hit-sink.ts'
 export interface DerivedWrite {
   /** The entry to store, or undefined to delete the key. */
   readonly entry: Omit<Entry, 'version'> | undefined
-  /** Whether this is an increment, so that the next increment may build on its value before it is applied. */
+  /**
+   * Whether this write is an increment. If so, the next increment of the counter may build on the new value before this
+   * write reaches the local store.
+   */
   readonly isIncrement?: boolean
   readonly outcome: (version: Version, copies: number) => Outcome
 }
@@ -30,18 +33,27 @@ export function isDerived({ type }: Pick<CommandView, 'type'>): boolean {
   return type !== 'get' && type !== 'set' && type !== 'delete' && type !== 'lease'
 }
 
-/** Returns whether a write is deduplicated. A get-and-touch without a condition is not, because it can be repeated. */
+/**
+ * Returns whether retries of a write are deduplicated, which requires an idempotency key. An unconditional
+ * get-and-touch is never deduplicated, because repeating it is harmless.
+ */
 export function isDeduplicated({ type, sequence, condition }: CommandView): boolean {
   return sequence !== 0 && (type !== 'get-and-touch' || condition !== undefined)
 }
 
-/** Returns the reply that the deduplication table keeps. The value of a get-and-touch stays in the store instead. */
+/**
+ * Returns the reply that the deduplication table saves to answer retries of a read-modify-write command. Nothing is
+ * saved for a get-and-touch, because its value can be read from the store again.
+ */
 export function savedReplyOf(derived: DerivedWrite | undefined, version: Version): Outcome | undefined {
   const reply = derived?.outcome(version, 1)
   return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply && withoutHitCopies(reply)
 }
 
-/** Removes the number of copies from a hit that is saved or replicated. Nodes of version 0.1.0 cannot read that field. */
+/**
+ * Removes the `copies` field (the number of nodes that hold the write) from a hit reply that is saved for retries or
+ * replicated. Nodes of version 0.1.0 cannot read that field.
+ */
 export function withoutHitCopies(reply: Outcome): Outcome {
   if (reply.type !== 'hit') return reply
   const { copies: _, ...hit } = reply

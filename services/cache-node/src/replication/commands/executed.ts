@@ -1,6 +1,6 @@
 /**
- * The ways in which a command's result reaches its caller: as a return value, through a sink, or later through a
- * callback.
+ * The ways in which a command's result reaches its caller: as a return value, copied straight into the caller's output
+ * buffer (a HitSink), or later through a callback.
  */
 import type { Outcome, RingholdError } from '@ringhold/sdk/protocol'
 
@@ -10,7 +10,10 @@ export interface CommandResult {
   readonly by: string
 }
 
-/** Returned instead of a result when the value of a hit was written to the caller's HitSink. */
+/**
+ * Returned instead of a result when the value of a cache hit was copied straight into the caller's output buffer (its
+ * HitSink).
+ */
 export const HIT_IN_SINK = 'hit-in-sink'
 
 /** Receives the result of a command that could not complete synchronously. Exactly one method is called, once. */

@@ -131,7 +131,10 @@ export class LocalExecution {
   }
 }
 
-/** The default HitSink, for callers that provide none. It copies each value into a newly allocated buffer. */
+/**
+ * The default destination for the value of a cache hit, used when the caller provides no output buffer. It copies each
+ * value into a newly allocated buffer.
+ */
 class CopyingSink implements HitSink {
   readonly isPutOff = false
   readonly at = 0
@@ -181,7 +184,7 @@ export class CommandCheck {
       checkCacheName(cache)
       this.#checkedCache = cache
     }
-    // Check the key in place. A view of it is allocated only to build the error.
+    // Validate the key inside the receive buffer. A separate view of the key is allocated only to build the error.
     if (from === to || to - from > keyBytesMax || !isUtf8(bytes, from, to)) checkKeyBytes(command.key, this.#limits)
     if (command.type === 'get') return
     const { value, contentType, ttlMs, tags } = command

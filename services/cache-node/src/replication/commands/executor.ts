@@ -29,8 +29,8 @@ export interface ExecutorOptions {
   /** Returns the Unix time in milliseconds. */
   readonly wallMs: () => number
   /**
-   * Called when the replication engine has effects to flush. 'awaited' means that the flush is urgent; otherwise it may
-   * be delayed to batch more writes.
+   * Called when the replication engine has output to flush, such as messages to peers. 'awaited' means that the flush
+   * is urgent; otherwise the flush may be delayed to batch more writes.
    */
   readonly onEffects: (effects: 'awaited' | 'unawaited') => void
 }
@@ -75,7 +75,8 @@ export class Executor implements CommandPrefetcher {
 
   /**
    * Runs a command locally or forwards it to its coordinator. Errors are RingholdErrors, either thrown or delivered
-   * through the DeferredResult. If `sink` is given, a local hit is written to it and the method returns undefined.
+   * through the returned DeferredResult. If `sink` (an output buffer) is given, the value of a local cache hit is
+   * copied to it and the method returns undefined.
    *
    * `receivedAt` is a monotonic time, in milliseconds, by which the command had reached this process. Default: now.
    */

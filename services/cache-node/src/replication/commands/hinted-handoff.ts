@@ -1,9 +1,9 @@
 /**
- * Hinted handoff. Records which keys an owner missed while it was unreachable, and sends it their current contents, in
- * write order, when it replies again.
+ * Hinted handoff. Records which keys a replica missed while it was unreachable. When the replica responds again, sends
+ * it the current contents of those keys, in write order.
  *
  * A hint stores a key rather than a value, so it is small and never outdated. It also carries the write's idempotency
- * key, so that the owner can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
+ * key, so that the replica can deduplicate a retry. Hints are limited in size and age; anti-entropy repair covers the
  * ones that are dropped.
  */
 import type { Version } from '@ringhold/sdk/protocol'
@@ -20,7 +20,10 @@ import type { Write } from './write.ts'
 const overheadBytes = 64
 /** The maximum number of hints replayed in one request. */
 const batchMax = 256
-/** A large replay gets more time, because repeating one that is merely slow would add to the load that delays it. */
+/**
+ * The slowest transfer rate assumed when hints are replayed to a replica. A large batch gets a longer timeout, because
+ * resending a batch that is merely slow would add to the load that delays it.
+ */
 const slowestBytesPerMs = 2_048
 
 interface Hint {
@@ -42,7 +45,10 @@ export interface HintedHandoffOptions {
   readonly repair: Pick<Repair, 'ownerMissed'>
 }
 
-/** Returns the idempotency key of a write if the key's present record is that write, or a counter that includes it. */
+/**
+ * Returns a write's idempotency key if the key's stored record still reflects that write: the record has the write's
+ * version, or is a later counter value that includes the increment. Otherwise returns undefined.
+ */
 export function idempotencyKeyIn(
   change: Change,
   { version, idempotencyKey }: Omit<Hint, 'place' | 'at'>,
@@ -92,7 +98,8 @@ export class HintedHandoff {
     }
     // Copy the key, because it is a view that would keep the whole receive buffer alive.
     const place = { token, cache, key: new Uint8Array(key) }
-    // A taken value would use the memory that hints save, so only the idempotency key of a take is kept.
+    // Drop the saved reply of a `take` (read and delete) and keep only its idempotency key. The reply contains the
+    // value, and hints must stay small.
     const known =
       idempotencyKey?.savedReply?.type === 'hit' ? { ...idempotencyKey, savedReply: undefined } : idempotencyKey
     backlog.hints.push({ place, version, idempotencyKey: known, at: this.#context.now })

@@ -37,7 +37,10 @@ export interface LeaseRequest {
   /** How long to wait, in milliseconds, if another client holds the lease. */
   readonly waitMs: number
   readonly now: number
-  /** The number of the requesting client. Clients without one, such as plain HTTP clients, count as a single client. */
+  /**
+   * The id of the client that requests the lease. Clients without an id, such as plain HTTP clients, count as a single
+   * client.
+   */
   readonly client?: number
 }
 
@@ -52,7 +55,10 @@ interface Lease {
   readonly cache: string
   readonly waiters: Waiter[]
   readonly holder: LeaseHolder
-  /** The number of the latest tag invalidation before the lease was granted. */
+  /**
+   * The sequence number of the latest tag invalidation at the time when the lease was granted. Only later invalidations
+   * affect the lease.
+   */
   readonly since: number
   readonly until: number
 }
@@ -67,9 +73,15 @@ interface LeaseHolder {
 export interface LeasesLimits {
   /** The maximum number of leases. Beyond it, the holder with the most leases loses its oldest one. */
   readonly leasesMax: number
-  /** The maximum number of requests waiting for leases. Further requests get 'held' immediately and must retry. */
+  /**
+   * The maximum number of requests that may wait for leases. Further requests are told immediately that another client
+   * holds the lease ('held'), and must retry.
+   */
   readonly waitersMax: number
-  /** The most tag invalidations that are remembered for loads in progress. */
+  /**
+   * The maximum number of tag invalidations that are remembered in order to reject stale values from clients that are
+   * still loading a key under a lease.
+   */
   readonly invalidatedTagsMax: number
 }
 
@@ -182,7 +194,8 @@ export class Leases {
     { request, waiters, since }: { request: LeaseRequest; waiters: Waiter[]; since: number },
   ): void {
     const until = request.now + Math.min(request.ttlMs, ttlMsMax)
-    // This comes before the removal, so that renewing the only lease of a cache keeps its invalidations.
+    // Count the new lease before removing the old one. Otherwise, renewing a cache's only lease would drop the count to
+    // zero and discard the tag invalidations recorded for that cache.
     this.#invalidated.retain(cache)
     this.#remove(hash)
     const holder = this.#holderOf(cache, request.client)
@@ -248,21 +261,28 @@ function hashOf({ cache, key }: LeasedKey): number {
 
 /** The tags that were invalidated in one cache while it had leases. */
 interface CacheRecord {
-  /** The number of leases in the cache. The record is dropped with the last one. */
+  /**
+   * The number of active leases in the cache. The cache's record of invalidated tags is dropped when its last lease
+   * ends.
+   */
   leases: number
-  /** The number of each tag's latest invalidation, oldest first, by the hash of the tag. */
+  /** Maps the hash of each invalidated tag to the sequence number of the tag's latest invalidation, oldest first. */
   readonly tags: Map<number, number>
-  /** The number of the latest invalidation that was forgotten. */
+  /**
+   * The highest sequence number among the tag invalidations that were dropped to save memory. Any tag without a record
+   * is assumed to have been invalidated at this point.
+   */
   floor: number
 }
 
 /**
- * Records which tags were invalidated while leases were held, because a value that was loaded under a lease must not be
- * stored if one of its tags was invalidated during the load.
+ * Records which tags were invalidated while leases were held. A lease lets one client load a missing key, and the
+ * loaded value must not be stored if one of its tags was invalidated during the load.
  *
- * Invalidations are numbered, and a lease remembers the number at which it was granted. Recording one therefore costs
- * the same however many leases there are. When the record is full, the cache with the most tags forgets its older half,
- * and every tag of that cache counts as invalidated for the leases that are older than what remains.
+ * Invalidations get sequence numbers, and each lease remembers the latest number at the time when it was granted.
+ * Recording an invalidation therefore costs the same however many leases there are. When the table is full, the cache
+ * with the most tags drops its older half. Leases granted before a dropped invalidation then treat every tag of that
+ * cache as invalidated.
  */
 export class InvalidatedTags {
   readonly #caches = new Map<string, CacheRecord>()
@@ -274,19 +294,24 @@ export class InvalidatedTags {
     this.#sizeMax = sizeMax
   }
 
-  /** The number of the latest invalidation. */
+  /** The sequence number of the latest tag invalidation. */
   get latest(): number {
     return this.#latest
   }
 
-  /** Counts a new lease of a cache. Invalidations are recorded only for caches that have leases. */
+  /**
+   * Counts a new lease on a key in this cache. Tag invalidations are recorded only for caches that have active leases.
+   */
   retain(cache: string): void {
     const record = this.#caches.get(cache)
     if (record === undefined) this.#caches.set(cache, { leases: 1, tags: new Map(), floor: 0 })
     else record.leases++
   }
 
-  /** Records that a lease has ended, and forgets the cache's invalidations if it was the last one. */
+  /**
+   * Records that a lease has ended. If it was the cache's last lease, discards the tag invalidations recorded for that
+   * cache.
+   */
   release(cache: string): void {
     const record = this.#caches.get(cache) as CacheRecord
     if (--record.leases > 0) return

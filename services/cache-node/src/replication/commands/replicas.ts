@@ -104,7 +104,7 @@ export class Replicas {
     for (const replica of pending) this.#flush(replica)
   }
 
-  /** Marks a member as responsive again, and replays its hints. */
+  /** Marks a member as responsive again, and sends it the writes that it missed (hinted handoff). */
   noteReply(member: string): void {
     const replica = this.#replicas.get(member)
     if (replica !== undefined) replica.retryAt = undefined

@@ -1,9 +1,10 @@
 /**
  * Answers retried writes from the deduplication table, without executing them again.
  *
- * The table cannot say how many nodes hold a write: a replica never learns that, and after a failover the first count
- * is out of date. So the coordinator sends the key's current record to the other owners, and counts their confirmations
- * as it does for a new write. A record that has expired or been evicted since counts as one copy.
+ * A reply reports how many nodes hold the write, but the table cannot supply that number: a replica never learns it,
+ * and after a failover the original count is out of date. So the coordinator sends the key's current record to the
+ * other owners, and counts their acknowledgements as it does for a new write. A record that has expired or been evicted
+ * since counts as one copy.
  */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -33,7 +34,10 @@ export class Retries {
     throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
   }
 
-  /** Returns the first outcome of the write with this number in the table, or undefined if it has none. */
+  /**
+   * Returns the outcome of a retried write's original execution, given the write's entry number in the deduplication
+   * table. Returns undefined if no outcome is recorded yet.
+   */
   firstOutcome(number: number, command: CommandView): Outcome | undefined {
     const { dedup } = this.#context
     const type = dedup.typeOf(number)
@@ -48,8 +52,9 @@ export class Retries {
   }
 
   /**
-   * Replicates a retried write's key again and reports the first outcome with the current number of copies. Returns
-   * that outcome, or undefined if `done` will receive it later.
+   * Answers a retried write: sends the key's current record to the replicas again, and reports the outcome of the
+   * original execution with the number of nodes that now hold the write. Returns that outcome, or undefined if `done`
+   * will receive it later.
    */
   confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
     const { store, now, self } = this.#context
@@ -77,7 +82,10 @@ export class Retries {
     return write.pendingReplicas === 0 ? firstOutcome : undefined
   }
 
-  /** Returns the reply to a get-and-touch, as long as the entry still has the version that it wrote. */
+  /**
+   * Rebuilds the reply to a retried get-and-touch from the store. Returns undefined if the entry no longer has the
+   * version that the first attempt wrote.
+   */
   #touched(command: CommandView, version: Version): Outcome | undefined {
     const { store, now } = this.#context
     const entry = store.read(command, now)

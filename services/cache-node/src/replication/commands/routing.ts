@@ -28,8 +28,9 @@ const retryAfterMs = 1_000
 /** How long other commands skip a member after it was found unreachable. */
 const unreachableMs = 250
 /**
- * A client's commands on one key are forwarded one at a time. If more than this many are queued, waiting for the claim
- * is faster than forwarding them to the previous coordinator.
+ * A client's commands on one key are forwarded one at a time. If more than this many are queued while this node is
+ * taking over the key's ring token, waiting for the takeover is faster than forwarding them to the previous
+ * coordinator.
  */
 const behindMax = 8
 /** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
@@ -102,8 +103,9 @@ export class Routing {
   }
 
   /**
-   * Handles a command whose token this node is still claiming: forwards it to the previous coordinator, or parks it
-   * until the claim completes. A command that was already forwarded is never forwarded again.
+   * Handles a command whose ring token this node is still taking over: forwards the command to the token's previous
+   * coordinator, or holds it until the takeover completes. A command that another node forwarded here is never
+   * forwarded again.
    */
   #awaitClaim(pending: PendingCommand): void {
     const { claims, waiting } = this.#options
@@ -155,8 +157,9 @@ export class Routing {
     let isDone = false
     sync.fetchKey({ token, cache: command.cache, key: command.key }, (isFetched) => {
       isDone = true
-      // An unconditional write can proceed even if the fetch failed, because its version will be higher than any
-      // existing one. That does not hold for a retry with a reserved version.
+      // An unconditional write can proceed even if fetching the key from peers failed, because its new version will be
+      // higher than any existing one. The exception is a retried write that reuses the version reserved for its first
+      // attempt.
       pending.isFetched = isFetched || (isBlindWrite(command) && command.reserved === 0)
       if (isReturned && pending.isFetched) this.resume(pending)
       else if (isReturned) this.#retry(pending)
@@ -213,8 +216,8 @@ export class Routing {
     const isSuspect = this.#isSuspect(owner)
     const leftMs = Math.max(1, Math.min(pending.dueAt - now, settings.commandTimeoutMs))
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : leftMs
-    // A node that received a failover request never sends one, so a command passes through at most two nodes before it
-    // is executed.
+    // A forwarded command is flagged as a failover when it skips an unreachable coordinator. A node that received a
+    // flagged command never sets the flag itself, so a command passes through at most two nodes before it is executed.
     const failover = rank > 0 && origin !== 'failover'
     if (command.isWrite) this.#prepareWrite(pending, leftMs)
     const request = failover
@@ -229,8 +232,8 @@ export class Routing {
   }
 
   /**
-   * Prepares a write for forwarding: reserves a version, and attaches an idempotency key and a deadline. The deadline
-   * is relative to the request's hybrid clock timestamp.
+   * Prepares a write for forwarding: reserves a version (timestamp) for use if the write has to be retried, and
+   * attaches an idempotency key and a deadline. The deadline is relative to the request's hybrid clock timestamp.
    */
   #prepareWrite(pending: PendingCommand, leftMs: number): void {
     const { command } = pending
@@ -319,8 +322,8 @@ export class Routing {
 }
 
 /**
- * Marks a command as possibly executed. From now on it keeps its reserved version, so that a node that executes it
- * again cannot overwrite later writes.
+ * Marks a forwarded command as possibly executed. Its retries then use the version (timestamp) that was reserved when
+ * it was forwarded, so that a second execution cannot overwrite later writes.
  */
 function markInDoubt(pending: PendingCommand): void {
   pending.mayBeExecuted = true

@@ -28,8 +28,8 @@ export interface ScanRequest {
 export interface ScanPage {
   readonly keys: readonly Uint8Array[]
   /**
-   * The position at which to continue, or undefined after the last page. An unchanged position means that its
-   * coordinator is not responding.
+   * The scan position at which to continue, or undefined after the last page. If the position has not advanced, the
+   * node that coordinates the ring token at that position is not responding.
    */
   readonly next: ScanPosition | undefined
 }
@@ -115,7 +115,10 @@ function nextTokenOf(ring: Ring, member: number, token: number): number {
   return next
 }
 
-/** Merges the nodes' shares into one ordered page, which ends at the position that all of them have reached. */
+/**
+ * Merges the keys that the nodes returned into one ordered scan page. The page ends at the furthest scan position that
+ * every node has reached.
+ */
 function pageOf(
   ring: Ring,
   shares: readonly ScanShare[],

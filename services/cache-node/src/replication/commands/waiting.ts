@@ -1,6 +1,7 @@
 /**
- * Holds the commands that cannot proceed yet, because they are waiting for a claim, a peer, a backoff or an earlier
- * command from the same client. All of them count against one limit, and each has a deadline.
+ * Holds the commands that cannot proceed yet, because they are waiting for an ownership transfer of their ring token, a
+ * peer's reply, a backoff or an earlier command from the same client. All of these commands count against one limit,
+ * and each has a deadline.
  */
 import { type CommandView, type ErrorCode, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
@@ -29,7 +30,7 @@ export class WaitingCommands {
   #parked: ParkedCommand[] = []
   #admitted = 0
   #bytes = 0
-  /** How many of the admitted commands are unconditional deletes. */
+  /** How many of the waiting commands are unconditional deletes. */
   #deletes = 0
 
   constructor(context: ReplicationContext) {
@@ -76,8 +77,8 @@ export class WaitingCommands {
   }
 
   /**
-   * Fails the commands queued behind a write that the client will retry, because they would otherwise run before that
-   * retry.
+   * Fails the commands that are queued behind a failed write on the same key. The client will retry the write, and the
+   * queued commands would otherwise run before that retry.
    */
   failQueuedBehind({ queue }: PendingCommand): void {
     if (queue?.isWriting) for (const next of queue.behind) next.dueAt = this.#context.now
@@ -167,18 +168,22 @@ export interface PendingCommand {
   /** The time when the command was last tried on the token's first owner. */
   firstTriedAt: number
   /**
-   * Whether the command was already forwarded to the token's previous coordinator while this node's claim is pending.
+   * Whether the command has already been forwarded to its ring token's previous coordinator while this node is taking
+   * over the token.
    */
   isSentToPreviousHolder: boolean
   /** The delay before the command is routed again, which doubles with each retry. */
   backoffMs: number
-  /** Whether the command's key has been fetched from the token's previous holders. */
+  /**
+   * Whether the command's key has been fetched from the nodes that previously held its ring token, which is necessary
+   * while rebalancing is still copying the token here.
+   */
   isFetched: boolean
-  /** Whether another node may have executed the command without confirming it. */
+  /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
   mayBeExecuted: boolean
   /**
-   * For a forwarded write, a version reserved when it was sent. It is lower than any version that the receiving node
-   * would assign.
+   * For a forwarded write, a version (timestamp) that this node reserved when sending it. Retries use this version so
+   * that they cannot overwrite later writes. It is lower than any version that the receiving node would assign.
    */
   reserved: Version
   /** The error code to report if the command times out. `waitReason` says what it last waited for. */
@@ -187,8 +192,9 @@ export interface PendingCommand {
 }
 
 /**
- * Keeps one client's commands on one key in order. While a command waits for a claim, a fetch or another node, later
- * ones queue behind it. Only reads run concurrently.
+ * Keeps one client's commands on one key in order. While a command waits for a transfer of its ring token, for the key
+ * to be fetched from a peer, or for the reply to a forwarded request, later commands queue behind it. Only reads run
+ * concurrently.
  *
  *      in flight │ queued
  *      set       │ get  get  set      once the set has started here, or its forward was answered,
@@ -220,8 +226,8 @@ export class ClientOrder {
   }
 
   /**
-   * Removes a command that can no longer be reordered from its queue, and returns the queued commands that may run
-   * next.
+   * Removes a command from the queue for its client and key, once later commands can no longer overtake it. Returns the
+   * queued commands that may run next.
    */
   leave(pending: PendingCommand): PendingCommand[] {
     const { queue, token } = pending
@@ -247,8 +253,8 @@ export class ClientOrder {
 
 /**
  * Returns whether a command must keep its order relative to its client's other commands. Forwarded commands were
- * already ordered by the sending node. Lease requests are exempt, because one may be waiting for a later write from the
- * same client.
+ * already ordered by the sending node. Requests for a lease (the exclusive right to load a missing key) are exempt,
+ * because such a request may be waiting for a later write from the same client.
  */
 function isOrdered({ client, type }: CommandView, origin: Origin): boolean {
   return client !== 0 && type !== 'lease' && (origin === 'direct' || origin === 'plain')

@@ -10,7 +10,7 @@
 import { type FrameWriter, type News, writeNews } from '@ringhold/sdk/protocol'
 import { hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 
-/** The client stream to which a watch writes its invalidation messages. */
+/** The client stream to which near-cache invalidation messages are written. */
 export interface WatchPort {
   readonly writer: FrameWriter
   /** Returns whether the client is reading fast enough to be sent another message. */
@@ -34,7 +34,10 @@ export class Watches {
     this.#seed = seed
   }
 
-  /** Creates the watch for a client stream. Pass it to `close()` when the stream ends. */
+  /**
+   * Subscribes a client stream to near-cache invalidation messages, and returns the subscription. Pass it to `close()`
+   * when the stream ends.
+   */
   open(port: WatchPort): Watch {
     const watch = new Watch(port)
     this.#watches.add(watch)
@@ -85,7 +88,7 @@ export class Watch {
     return ((this.#tokens[token >>> 5] as number) & (1 << (token & 31))) !== 0
   }
 
-  /** Starts watching a token. */
+  /** Subscribes the client to invalidation messages for all keys in a ring token. */
   add(token: number): void {
     this.#tokens[token >>> 5] = (this.#tokens[token >>> 5] as number) | (1 << (token & 31))
   }
@@ -100,7 +103,8 @@ export class Watch {
 
   lost(): void {
     this.#tokens.fill(0)
-    // The client treats a sequence number without a key hash as a gap.
+    // An invalidation message without a key hash or cache name tells the client that it may have missed changes, so the
+    // client revalidates everything that it got from this node.
     this.#notify({})
   }
 

@@ -33,7 +33,10 @@ interface WriteOptions {
 export class Write {
   readonly place: KeyLocation
   readonly change: Change
-  /** The ownership epoch in which the write started. The write is not acknowledged if the epoch has changed since. */
+  /**
+   * The value of the node's ownership epoch when the write started. The epoch is a counter that increases when the node
+   * may have lost its ring tokens, as after a pause. The write is not acknowledged if the epoch has changed since.
+   */
   readonly epoch: number
   /** The key by which a retry of this write is recognized. `dedupNumber` is its entry in the deduplication table. */
   idempotencyKey: IdempotencyKey | undefined = undefined
@@ -42,15 +45,23 @@ export class Write {
   derived: DerivedWrite | undefined = undefined
   /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
   readonly keySlot: number
-  /** The slot that counts this write among its client's unapplied writes, or -1 if it is not counted. */
+  /**
+   * The index of the counter, chosen by a hash of key and client, that tracks this write until it is applied to the
+   * local store, or -1 if the write is not tracked. The client's reads of the key wait for that counter to reach zero.
+   */
   clientSlot = -1
-  /** The slot that counts this write as in flight, or -1 if it is not counted. */
+  /**
+   * The index of this write's key in the table that counts in-flight writes by key hash, or -1 if the write is not
+   * counted there.
+   */
   slot = -1
   /** The number of replicas that have not replied yet. */
   pendingReplicas = 0
   /** The number of nodes that hold the write, counting this one. */
   copies = 1
-  /** The callback that is waiting for the acknowledgement, if there is one. */
+  /**
+   * The callback that delivers the write's acknowledgement to the client, if the client is waiting for the replicas.
+   */
   done: CommandCallback | undefined = undefined
   /** The result of applying the write to the local store, or undefined until then. */
   outcome: WriteOutcome | undefined = undefined
@@ -92,7 +103,7 @@ interface IncrementRun {
  * earlier increments.
  */
 export class PipelinedIncrements {
-  /** The in-flight increments, by the hash slot of their key. */
+  /** The in-flight increments, by the 16-bit hash of their key. */
   readonly #runs = new Map<number, IncrementRun>()
 
   started(write: Write): void {
@@ -111,7 +122,7 @@ export class PipelinedIncrements {
 
   /**
    * Returns the entry that a counter will have after its in-flight increments. Returns undefined unless all `inFlight`
-   * writes in the slot are increments and the last one is for this key.
+   * writes with the same key hash (`slot`) are increments and the last one is for this key.
    */
   last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)

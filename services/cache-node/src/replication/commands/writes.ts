@@ -38,7 +38,8 @@ import { conditionHolds, PipelinedIncrements, Write, type WriteOutcome } from '.
 
 const slots = 65_536
 /**
- * The hash seed for write slots. It differs from the ring's seed, so that the keys of one token spread over all slots.
+ * The seed of the 16-bit key hash by which in-flight writes are grouped into slots. It differs from the ring's seed, so
+ * that the keys of one ring token spread over all slots.
  */
 const slotSeed = 0x5107
 const retryAfterMs = 1_000
@@ -60,18 +61,18 @@ export interface WritesOptions {
 export class Writes {
   readonly #options: WritesOptions
   readonly #context: ReplicationContext
-  /** The number of in-flight writes in each key slot. */
+  /** The number of in-flight writes for each 16-bit key hash (slot). */
   readonly #inFlight = new Uint32Array(slots)
   readonly #queues = new Map<number, PendingCommand[]>()
   /**
-   * The number of in-flight writes that are not applied yet, by a hash of key slot and client. `#reads` holds the reads
-   * that wait for them.
+   * The number of in-flight writes that are not yet applied to the local store, indexed by a hash of key and client.
+   * `#reads` holds the reads that wait for these writes (read-your-writes).
    */
   readonly #unapplied = new Uint32Array(slots)
   readonly #reads = new Map<number, PendingCommand[]>()
   /**
-   * For each slot with writes in flight, the newest write that was applied. It stops an older write from being applied
-   * after the newer value has been evicted.
+   * For each key hash (slot) with writes in flight, the newest write that was applied to the store. This record stops
+   * an older write from being applied after the newer value has been evicted.
    */
   readonly #applied = new Map<number, Write>()
   readonly #increments = new PipelinedIncrements()
@@ -83,8 +84,8 @@ export class Writes {
   }
 
   /**
-   * Returns whether a command must wait for an in-flight write to its key. For a retry, that write may be its own first
-   * attempt.
+   * Returns whether a command must wait for an in-flight write to its key. A retried write may have to wait for its own
+   * first attempt.
    */
   mustWait(command: CommandView, isRetry: boolean): boolean {
     const isOrdered = command.condition !== undefined || isRetry || isDerived(command)
@@ -95,7 +96,8 @@ export class Writes {
   }
 
   /**
-   * Returns the in-flight counter value that an increment can build on, or undefined if it must use the stored value.
+   * Returns the value that a counter will have after its in-flight increments, so that a new increment can build on it.
+   * Returns undefined if the new increment must use the stored value.
    */
   #pendingCount(command: CommandView): Entry | undefined {
     if (command.type !== 'increment' || this.#size === 0) return undefined
@@ -175,9 +177,10 @@ export class Writes {
   }
 
   /**
-   * Checks a write that another node may already have executed, but that is not in the local deduplication table. The
-   * write normally uses the version reserved when it was forwarded, so that it cannot overwrite later writes. Throws if
-   * the key already has a newer version, which could be the result of this same write.
+   * Checks a retried write that another node may already have executed, but that is not in the local deduplication
+   * table. The write normally uses the version (timestamp) reserved when it was first forwarded, so that it cannot
+   * overwrite later writes. Throws if the key already has a newer version, which could be the result of this same
+   * write.
    */
   #checkInDoubt(command: CommandView, pendingCount: Entry | undefined): void {
     const { ownership } = this.#options
@@ -212,8 +215,8 @@ export class Writes {
   }
 
   /**
-   * Returns the outcome of a command whose condition fails, or undefined if the command may run. A missing key takes
-   * precedence over a failed condition, as in RFC 9110 §13.2.1.
+   * Returns the outcome of a conditional command whose precondition fails, or undefined if the command may run. A
+   * missing key takes precedence over a failed precondition, as in RFC 9110 §13.2.1.
    */
   checkCondition(command: CommandView): Outcome | undefined {
     const { type, condition } = command
@@ -280,8 +283,8 @@ export class Writes {
   }
 
   /**
-   * Handles a replica's reply or timeout. Applies the write after the first confirmation, and acknowledges it after the
-   * last result.
+   * Handles a replica's reply to a write, or its timeout. Applies the write locally once the first replica has stored
+   * it, and acknowledges it to the client once every replica has replied or timed out.
    */
   readonly #onReplicaResult = (write: Write, isHeld: boolean): void => {
     write.pendingReplicas--
@@ -293,7 +296,7 @@ export class Writes {
     }
     if (write.pendingReplicas > 0) return
     this.#reply(write)
-    // Report the old value as overwritten only if a replica holds the new one.
+    // Former owners of the key may be told to drop their old value only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
       this.#options.evictions.notifyOverwrite(write.place, write.change.version)
     }
