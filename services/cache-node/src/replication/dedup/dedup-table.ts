@@ -1,14 +1,16 @@
 /**
- * The deduplication table holds the outcomes of recent writes by their idempotency keys. A write that is retried after
- * a lost reply or a broken connection is answered from here instead of being executed again.
+ * The deduplication table holds the outcomes of recent writes by their idempotency keys (client id and sequence
+ * number). A write that is retried after a lost reply or a broken connection is answered from here instead of being
+ * executed again.
  *
  * Entries are numbered 1, 2, 3 … in insertion order and stored in a ring buffer. They are found through hash chains
  * that link each entry to the previous one in its bucket.
  *
- * The buffer grows, up to `dedupWritesMax`, while the entry that it would overwrite is younger than `dedupWindowMs`. A
- * write that leaves the window or the buffer raises its client's sequence floor (sequence-floors.ts), so that its retry
- * is refused rather than executed again. The coordinator and the replicas each record a write. The reply to a claim
- * passes the outcomes of its tokens, and all floors, to the next coordinator.
+ * The buffer grows, up to `dedupWritesMax`, while the entry that it would overwrite is younger than `dedupWindowMs`.
+ * For writes that leave the window or the buffer, the table keeps only each client's highest sequence number, called
+ * its sequence floor (sequence-floors.ts), so that their retries are refused rather than executed again. The
+ * coordinator and the replicas each record a write. When ring tokens change owner, their outcomes and all sequence
+ * floors are passed to the new coordinator.
  */
 import { capabilities, type Outcome, type Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
@@ -26,8 +28,9 @@ const initialSize = 256
 const checkpointIntervalMs = 1_000
 
 /**
- * The outcome types, indexed by their number on the wire. 'in-flight' is a write whose outcome is not known yet, and
- * 'floor' carries a client's sequence floor to the next coordinator.
+ * The types of entry in the deduplication table, indexed by their number on the wire. 'in-flight' is a write whose
+ * outcome is not known yet. 'floor' is not a write: it tells a ring token's next coordinator the highest sequence
+ * number of a client that the table has forgotten.
  */
 export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
@@ -67,13 +70,17 @@ export class DedupTable {
   readonly #replies: SavedReplies
   readonly #floors = new SequenceFloors()
   /**
-   * Periodic samples of the latest entry number, used to find entries older than the window. Versions cannot give an
-   * entry's age, because any peer's clock can make them jump.
+   * Periodic samples of the time and the latest entry number, used to find the entries that are older than the
+   * deduplication window. A write's version (its hybrid clock timestamp) cannot give its age, because any peer's clock
+   * can make versions jump.
    */
   readonly #checkpoints: { readonly at: number; readonly last: number }[] = []
   /** The number of the newest entry that is older than `dedupWindowMs`. */
   #lastOld = 0
-  /** The number of the newest entry that has been folded into its client's sequence floor. */
+  /**
+   * The number of the newest deduplication entry that has aged out and been added to its client's sequence floor, the
+   * highest sequence number that the table no longer covers.
+   */
   #lastRetired = 0
 
   constructor(settings: DedupSettings = defaultReplicationSettings) {
@@ -126,14 +133,18 @@ export class DedupTable {
     this.#heads[head] = number
     this.#clients[at] = client
     this.#sequences[at] = sequence
-    // An increment can arrive with the record of a later increment, so use the version in its own reply.
+    // A replicated increment can arrive attached to the record of a later increment of the same counter. Use the
+    // version in the increment's saved reply, not the version of that record.
     this.#versions[at] = savedReply?.type === 'counted' ? savedReply.version : version
     this.#tokens[at] = token
     this.#types[at] = outcomeTypes.indexOf(type)
     return number
   }
 
-  /** Records the outcome of an in-flight write. Undefined means that it failed, so a retry may execute it again. */
+  /**
+   * Records the outcome of an in-flight write. An undefined `type` means that the write failed, so a retry may execute
+   * it again.
+   */
   complete(number: number, type: OutcomeType | undefined): void {
     if (number === 0 || number <= this.#last - this.#size) return
     const at = number & (this.#size - 1)
@@ -153,7 +164,10 @@ export class DedupTable {
     return this.#versions[number & (this.#size - 1)] as number
   }
 
-  /** Returns what the next coordinator of these tokens needs: their recent outcomes, oldest first, and the floors. */
+  /**
+   * Returns the deduplication state that the next coordinator of these ring tokens needs: the outcomes of their recent
+   * writes, oldest first, followed by each client's highest sequence number that those outcomes no longer cover.
+   */
   exportFor(tokens: TokenSet): DedupEntry[] {
     const entries: DedupEntry[] = []
     const counts = new Uint32Array(tokenCount)
@@ -180,7 +194,10 @@ export class DedupTable {
     return [...entries.reverse(), ...floorEntries(this.#floors), ...floorEntries(leftOut)]
   }
 
-  /** Adds the entries and sequence floors that a token's previous coordinator exported. */
+  /**
+   * Adds the deduplication state that a ring token's previous coordinator exported: the outcomes of recent writes, and
+   * each client's highest sequence number that those outcomes no longer cover.
+   */
   importEntries(others: readonly DedupEntry[]): void {
     for (const other of others) {
       if (other.type === 'floor') this.#floors.raise(other.client, other.sequence)
@@ -230,8 +247,9 @@ export function readableBy(peerCapabilities: number, entries: readonly DedupEntr
 }
 
 /**
- * Shortens a list of deduplication entries that does not fit into a message, by replacing its older half with sequence
- * floors.
+ * Shortens a list of deduplication entries that does not fit into a peer message. The older half of the writes is
+ * replaced by each client's highest sequence number among them, so that the receiver refuses their retries instead of
+ * executing them again.
  */
 export function halved(entries: readonly DedupEntry[]): DedupEntry[] {
   const outcomes = entries.filter(({ type }) => type !== 'floor')

@@ -1,13 +1,13 @@
 /**
- * Stores the replies to increments, touches and takes by their entry number in the deduplication table, so that a retry
- * gets the same reply.
+ * Stores the replies to `increment`, `touch` and `take` (read and delete) commands by their entry number in the
+ * deduplication table, so that a retry gets the same reply.
  *
  * There can be hundreds of thousands of increments and touches, so their replies are kept in off-heap typed arrays,
  * whose pages use memory only once they are written.
  */
 import type { Outcome, Version } from '@ringhold/sdk/protocol'
 
-/** The heap memory used by the saved reply of one take, excluding its value. */
+/** The heap memory used by one saved reply to a `take` (read and delete) command, excluding the returned value. */
 export const overheadBytes = 384
 const kinds = { counted: 0, created: 1, touched: 2 } as const
 
@@ -24,14 +24,18 @@ export class SavedReplies {
   #oldest = 0
 
   /**
-   * `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for values returned by takes.
+   * `size` is the capacity of the deduplication table, and `bytesMax` limits the memory for the saved replies to `take`
+   * (read and delete) commands.
    */
   constructor(size: number, bytesMax: number) {
     this.#bytesMax = bytesMax
     this.#size = size
   }
 
-  /** Saves a reply. Entry numbers must be passed in increasing order. */
+  /**
+   * Saves a write's reply so that a retry can get the same one. `number` is the write's entry number in the
+   * deduplication table, and must increase from call to call.
+   */
   save(number: number, reply: Outcome): void {
     if (reply.type === 'counted' || reply.type === 'replaced') {
       this.#columns ??= new ReplyColumns(this.#size)

@@ -1,16 +1,22 @@
 /**
- * Sequence floors record, for each client, the highest sequence number that the deduplication table no longer covers.
- * A write at or below its client's floor that is not in the table may have been executed already, so it is refused.
+ * A client's sequence floor is the highest sequence number among its writes that the deduplication table no longer
+ * covers. A write at or below its client's floor that is not in the table may have been executed already, so it is
+ * refused.
  *
- * Floors are kept in two generations. One lasts for at least `floorKeptMs`, unless `floorClientsMax` other clients
- * raise theirs first. They have to expire, because sequence numbers have 32 bits and wrap around.
+ * Floors are kept in two maps, the current and the previous generation. A generation lasts for at least `floorKeptMs`,
+ * unless it fills up with `floorClientsMax` clients first. Floors have to expire, because sequence numbers have 32 bits
+ * and wrap around.
  */
 
-/** The maximum number of clients in one generation of sequence floors. */
+/**
+ * The maximum number of clients in each of the two rotating maps that hold sequence floors. A client's floor is the
+ * highest sequence number that the deduplication table no longer covers.
+ */
 export const floorClientsMax = 16_384
 /**
- * The length of one generation of sequence floors, in milliseconds. It is short enough that no client can send 2^31
- * writes while its floor is kept.
+ * How often, in milliseconds, the two maps of sequence floors (each client's highest sequence number that the
+ * deduplication table no longer covers) rotate. The interval is short enough that no client can send 2^31 writes, and
+ * so wrap around, while its floor is kept.
  */
 export const floorKeptMs = 120_000
 
@@ -24,18 +30,24 @@ export class SequenceFloors {
   #previous = new Map<number, SequenceFloor>()
   #rotateAt: number | undefined
   /**
-   * The most recently used floor of the current generation. Consecutive writes usually come from one client, so this
-   * saves Map lookups.
+   * Caches the record of the client that was last looked up in `#current`. Consecutive writes usually come from one
+   * client, so this saves Map lookups.
    */
   #recent: SequenceFloor | undefined
 
-  /** Returns whether a write is at or below the floor of its client. */
+  /**
+   * Returns whether a write's sequence number is at or below the highest one of its client that the deduplication table
+   * no longer covers.
+   */
   covers(client: number, sequence: number): boolean {
     const floor = this.#inCurrent(client) ?? this.#previous.get(client)
     return floor !== undefined && !isAfter(sequence, floor.sequence)
   }
 
-  /** Raises the floor of a client to `sequence`, unless it is that high already. */
+  /**
+   * Records that the deduplication table no longer covers a client's writes up to `sequence`. Does nothing if a number
+   * at least that high is already recorded.
+   */
   raise(client: number, sequence: number): void {
     const floor = this.#inCurrent(client)
     if (floor !== undefined) {

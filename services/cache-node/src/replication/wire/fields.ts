@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the fields that several peer messages share: envelopes, records, key versions, invalidations,
- * digests and token sets. See layout.ts for the format.
+ * Encodes and decodes the fields that several peer messages share: sender headers (envelopes), replicated records, key
+ * versions, invalidations, digests and sets of ring tokens. See layout.ts for the format.
  */
 import {
   checkCacheName,
@@ -43,9 +43,15 @@ import type {
 } from './messages.ts'
 
 export const tokenSetBytes = tokenCount / 8
-/** An upper bound on the encoded size of a saved reply, excluding its value. */
+/**
+ * An upper bound on the encoded size of a reply that is saved to answer a retried write, excluding any value in the
+ * reply.
+ */
 const replyHeadBytesMax = 512
-/** The bit in a deduplication entry's type byte that says that a saved reply follows. */
+/**
+ * The bit in a deduplication entry's type byte that says that the entry is followed by the reply saved for retries of
+ * the write.
+ */
 const savedReplyBit = 128
 
 export function envelopeBytes({ from }: PeerEnvelope): number {
@@ -59,7 +65,10 @@ export function writeEnvelope(writer: FrameWriter, { from, incarnation, clock }:
   writer.latin1(from)
 }
 
-/** Returns an upper bound on the encoded size of an idempotency key's saved reply. */
+/**
+ * Returns an upper bound on the encoded size of the reply that is saved with an idempotency key to answer retries, or 0
+ * if there is none.
+ */
 export function savedReplyBytes(idempotencyKey: IdempotencyKey | undefined): number {
   const savedReply = idempotencyKey?.savedReply
   if (savedReply === undefined) return 0
@@ -102,7 +111,10 @@ function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: Idempote
   writer.u32(sequence)
 }
 
-/** A scratch writer for the nested frame of a saved reply. */
+/**
+ * A scratch writer that encodes the reply saved for a write's retries as a client protocol frame, which is then nested
+ * in a peer message.
+ */
 const inner = new FrameWriter()
 
 function writeSavedReply(writer: FrameWriter, savedReply: Outcome): void {
@@ -277,7 +289,7 @@ export class FieldReader {
   }
 
   #savedReply(): Outcome {
-    // Copy the bytes, because the saved reply outlives the receive buffer.
+    // Copy the bytes, because the deduplication table keeps this reply after the receive buffer has been reused.
     const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
     const savedReply = parseSavedReply(bytes)
     if (savedReply instanceof RingholdError) throw this.#reader.bad('a saved reply is not a valid outcome')
@@ -314,7 +326,10 @@ export class FieldReader {
     })
   }
 
-  /** Reads digests up to the end of the frame, and attaches each token's version floor to its digest. */
+  /**
+   * Reads ring token digests up to the end of the frame. Attaches to each digest its token's entry in `floors`, the
+   * version thresholds that stand in for the sender's dropped tombstones.
+   */
   digests(floors: readonly TokenFloor[] = []): TokenDigest[] {
     const floorOf = new Map(floors.map((floor) => [floor.token, floor]))
     const digests: TokenDigest[] = []

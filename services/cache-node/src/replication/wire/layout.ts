@@ -48,8 +48,8 @@
  */
 
 /**
- * The maximum size of a peer frame. It fits the key versions of everything that a node can evict between two eviction
- * notices, with space to spare.
+ * The maximum size of a peer frame in bytes. Coordinators periodically send their replicas the keys and versions that
+ * they have evicted, and this size fits the longest such list with space to spare.
  */
 export const messageBytesMax = 16_777_216
 
@@ -81,7 +81,10 @@ export const peerFrames = {
   cuts: 106,
 } as const
 
-/** The flag bits of a peer frame's header. They mark optional fields and failover requests. */
+/**
+ * The flag bits of a peer frame's header. They mark which optional fields are present, and whether a forwarded command
+ * has bypassed an unreachable coordinator (`failover`).
+ */
 export const frameFlags = {
   cursor: 1,
   failover: 2,
@@ -98,7 +101,10 @@ export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply
 /** The flag bits of an encoded invalidation. */
 export const invalidationFlags = { tag: 1, coming: 2, delivered: 4 } as const
 
-/** The bit in the key length of a listed key that marks a tombstone. */
+/**
+ * The bit that marks a key as deleted (a tombstone) in a list of keys and versions sent to a peer. It is the top bit of
+ * the key length field.
+ */
 export const tombstoneBit = 0x8000
 
 /** The results of applying a replicated record, indexed by their number on the wire. */

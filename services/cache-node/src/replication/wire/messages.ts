@@ -35,26 +35,45 @@ export type ReplicatedRecord = KeyReference & {
 export type KeyVersion = KeyReference & {
   readonly version: Version
   /**
-   * Whether the key is deleted. It is set only in replies to 'list', and only for peers that support version floors.
+   * Whether the key is deleted. This field is set only in replies to 'list' requests, and only for peers that advertise
+   * the `floors` capability.
    */
   readonly isTombstone?: boolean
 }
 
-/** A version floor, which says that a node has dropped deletion records of a token. See floor-exchange.ts. */
+/**
+ * A version floor: a threshold that stands in for the tombstones and other deletion records that a node has dropped
+ * from a ring token. See floor-exchange.ts.
+ */
 export interface TokenFloor {
   readonly token: number
-  /** An entry below this version that the node does not hold has been deleted. 0 if its copy was never complete. */
+  /**
+   * The sender considers an entry deleted if the entry is older than this version and the sender does not hold its key.
+   * The value is 0 if the sender never had a complete copy of the ring token.
+   */
   readonly version: Version
-  /** Deletion records below this version may be missing. It is at least `version`. */
+  /**
+   * The version below which the sender may have dropped tombstones and other deletion records of the ring token. It is
+   * at least `version`.
+   */
   readonly dropped: Version
-  /** The remaining lifetime of the floor in milliseconds. */
+  /**
+   * How much longer, in milliseconds, the dropped tombstones would have been kept. The version floor that stands in for
+   * them expires after this time.
+   */
   readonly ttlMs: number
 }
 
-/** The digest of one node's entries in a token. If it has a floor, it leaves out tombstones. */
+/**
+ * The digest (checksum) of one node's entries in a ring token. If the node has dropped some of the token's tombstones,
+ * the digest leaves out all tombstones and carries `floor`, a version threshold that stands in for the dropped ones.
+ */
 export type TokenDigest = Digest & { readonly token: number; readonly floor?: TokenFloor }
 
-/** The sum, modulo 2³², of one node's digests over a bucket of consecutive tokens. */
+/**
+ * The sum, modulo 2³², of one node's digests over a bucket of consecutive ring tokens. Anti-entropy repair compares
+ * these sums before it compares single tokens.
+ */
 export interface BucketSum {
   readonly block: number
   readonly low: number
@@ -69,11 +88,15 @@ export interface ReplicatedInvalidation extends Pick<StoreInvalidation, 'cache' 
   /** How long the receiver must remember the invalidation, in milliseconds. */
   readonly ttlMs: number
   /**
-   * Whether this is the first phase of an invalidation. The receiver deletes all matching entries that it holds now,
-   * and the final version follows shortly.
+   * Whether this message is the first of the two phases of a cache or tag invalidation. The receiver deletes all
+   * matching entries that it holds now. The second phase follows shortly, with the final version up to which entries
+   * are invalid.
    */
   readonly isComing?: boolean
-  /** Whether every member confirmed the invalidation's first phase, so that none will have to fetch it later. */
+  /**
+   * Whether every member acknowledged the first phase of this two-phase invalidation, so that no member will have to
+   * fetch the invalidation later.
+   */
   readonly isDelivered?: boolean
 }
 
@@ -103,31 +126,34 @@ export type PeerRequest =
   /** Replicates records. The receiver stores each one that is newer than its own version. */
   | { readonly type: 'apply'; readonly copies: readonly ReplicatedRecord[] }
   /**
-   * Announces that the sender is about to coordinate these tokens, under the ring with this checksum. The receiver
-   * finishes its writes to them and releases them.
+   * An ownership claim: announces that the sender is about to coordinate these ring tokens, under the ring with this
+   * checksum. The receiver finishes its in-flight writes to the tokens and stops coordinating them.
    */
   | {
       readonly type: 'claim'
       readonly ring: string
       readonly tokens: TokenSet
-      /** Whether the sender fetches missed tag invalidations itself, so that the reply need not contain them. */
+      /**
+       * Whether the sender will request the tag invalidations that it missed separately, so that the reply to this
+       * ownership claim need not contain them.
+       */
       readonly fetchesMissedCuts?: boolean
     }
   /**
-   * Announces that the sender coordinates these tokens. If the receiver is their regular coordinator, the sender has
-   * failed them over and the receiver should claim them again. Otherwise the receiver may fail them over if the sender
-   * disappears.
+   * Announces that the sender coordinates these ring tokens. If the receiver is their regular coordinator, the sender
+   * has taken them over in a failover, and the receiver should take them back. Any other receiver learns that it may
+   * take over the tokens if the sender disappears.
    */
   | { readonly type: 'reclaim'; readonly tokens: TokenSet }
   /**
-   * Sends the digests of some tokens for anti-entropy repair. The receiver reports the tokens in which it differs, and
-   * pulls them.
+   * Sends the digests of some ring tokens for anti-entropy repair. The receiver reports the tokens whose digests differ
+   * from its own, and pulls their entries from the sender.
    */
   | { readonly type: 'compare'; readonly digests: readonly TokenDigest[] }
   /**
-   * Sends bucket sums of the tokens that the sender coordinates and the receiver owns, under the ring with this
-   * checksum. The receiver reports the buckets that differ. Token `t` is in bucket ⌊t / width⌋, and `width` is a power
-   * of two.
+   * Starts anti-entropy repair with coarse checksums: sums of digests over buckets of consecutive ring tokens. The sums
+   * cover the tokens that the sender coordinates and the receiver owns, under the ring with this checksum. The receiver
+   * reports the buckets that differ. Token `t` is in bucket ⌊t / width⌋, and `width` is a power of two.
    */
   | {
       readonly type: 'compare-buckets'
@@ -148,12 +174,13 @@ export type PeerRequest =
   | { readonly type: 'fetch'; readonly references: readonly KeyReference[] }
   /**
    * Reports that the coordinator evicted these keys at these versions, so that a replica evicts them too. The
-   * coordinator adopts any tombstones that the replica holds for them. For a receiver that is not an owner, it means
-   * that its copies up to these versions are obsolete.
+   * coordinator adopts any tombstones that the replica holds for the keys. If the receiver no longer owns the keys, the
+   * message means that its leftover copies up to these versions are obsolete.
    */
   | { readonly type: 'evict'; readonly keyVersions: readonly KeyVersion[] }
   /**
-   * Asks the receiver to apply invalidations. It replies with 'noted', whose envelope carries its clock.
+   * Asks the receiver to apply cache or tag invalidations. The receiver replies with an empty acknowledgement
+   * ('noted'), whose header carries its hybrid logical clock.
    */
   | {
       readonly type: 'cut'
@@ -183,8 +210,9 @@ export type PeerRequest =
     }
 
 /**
- * The cursor at which the next page begins. The last page has no cursor, and carries the version floors of the
- * requested tokens.
+ * The paging fields of a reply that transfers keys or entries to a peer. `cursor` is where the next page begins. The
+ * last page has no cursor, and carries the version floors of the requested ring tokens, which stand in for dropped
+ * tombstones.
  */
 export interface PageEnd {
   readonly cursor: number | undefined
@@ -199,9 +227,9 @@ export type PeerReply =
    */
   | { readonly type: 'applied'; readonly results: readonly ('held' | 'too-large' | 'full')[] }
   /**
-   * The reply to a claim when both nodes have the same ring. `held` lists the tokens that the replying node coordinated
-   * and has now released, `digests` covers the claimed tokens in which it has data, and `cuts` lists the cache clears
-   * that it remembers.
+   * The reply to an ownership claim for ring tokens when both nodes have the same ring. `held` lists the tokens that
+   * the replying node coordinated and has now released, `digests` covers the requested tokens in which that node has
+   * data, and `cuts` lists the cache clears that it remembers.
    */
   | {
       readonly type: 'released'
@@ -210,20 +238,27 @@ export type PeerReply =
       /** Deduplication entries for recent writes to these tokens, which clients may still retry. */
       readonly outcomes?: readonly DedupEntry[]
       readonly cuts?: readonly ReplicatedInvalidation[]
-      /** The position up to which the claimant must read the log of missed tag invalidations. */
+      /**
+       * The position up to which the node that is taking over the ring tokens must read the replying node's log of tag
+       * invalidations that some member missed.
+       */
       readonly missedCutsEnd?: number
     }
-  /** The reply to 'missed-cuts', with the position at which the next page begins. */
+  /**
+   * The reply to a 'missed-cuts' request: a page of the tag invalidation log, and the position at which the next page
+   * begins.
+   */
   | { readonly type: 'cuts'; readonly cuts: readonly ReplicatedInvalidation[]; readonly position: number }
   /**
-   * The reply to a request made under a different ring. The nodes exchange membership views, and the sender then
-   * retries.
+   * The reply to a request whose ring checksum differs from the receiver's. The two nodes exchange membership views,
+   * and the requester then retries.
    */
   | { readonly type: 'other-ring'; readonly ring: string }
   /**
-   * The reply to 'compare', with the replying node's digests of the tokens that differ. `known` lists tokens in which
-   * it has already examined all of the requester's entries and cannot close the difference; it may still hold entries
-   * that the requester lacks.
+   * The reply to an anti-entropy digest comparison ('compare'), with the replying node's digests of the ring tokens
+   * that differ. `known` lists the tokens that still differ although the replying node has already examined all of the
+   * requester's entries, so pulling them again would not help. In those tokens, the replying node may still hold
+   * entries that the requester lacks.
    */
   | { readonly type: 'compared'; readonly differing: readonly TokenDigest[]; readonly known: readonly TokenDigest[] }
   /**
@@ -233,8 +268,9 @@ export type PeerReply =
   | { readonly type: 'compared-buckets'; readonly differing: readonly number[] }
   | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
   /**
-   * The reply to 'pull' and 'fetch'. A reply to 'fetch' has no cursor, and omits missing keys unless a version floor
-   * covers them.
+   * The records returned for a 'pull' (a page of entries) or a 'fetch' (specific keys). A reply to 'fetch' has no
+   * cursor. It omits missing keys, unless the version floor that stands in for dropped tombstones marks them as
+   * deleted.
    */
   | ({ readonly type: 'copies'; readonly copies: readonly ReplicatedRecord[] } & PageEnd)
   /**

@@ -56,7 +56,10 @@ export class PeerReader extends FrameReader {
   /** Reads the client frames that are nested in peer frames. */
   readonly #inner: FrameReader
   readonly #names = new Names()
-  /** The number of replicated records and apply results read from the current chunk. */
+  /**
+   * The number of replicated records, plus the number of replicas' per-record acknowledgements, read from the current
+   * chunk of the stream.
+   */
   copiesRead = 0
 
   constructor({ limits, fault, room }: PeerReaderOptions) {

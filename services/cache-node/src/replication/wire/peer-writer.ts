@@ -72,7 +72,7 @@ export class PeerWriter extends FrameWriter {
   readonly #inner = new FrameWriter()
   /** The capability bits of the peer (see capabilities.ts). Fields that it does not support are left out. */
   knows = 0
-  /** The id and envelope of the message being encoded. */
+  /** The request id and sender header (envelope) of the message being encoded. */
   #id = 0
   #envelope = noEnvelope
 
@@ -212,8 +212,8 @@ export class PeerWriter extends FrameWriter {
   }
 
   /**
-   * Encodes the reply to a claim. It omits fields that the peer does not support, and drops the oldest deduplication
-   * entries if the frame would be too long.
+   * Encodes the reply to a peer's ownership claim for ring tokens. Omits fields that the peer does not support, and
+   * drops the oldest deduplication entries if the frame would be too long.
    */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
     const { held, digests, outcomes: dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
