@@ -296,7 +296,7 @@ export class Writes {
     }
     if (write.pendingReplicas > 0) return
     this.#reply(write)
-    // Former owners of the key may be told to drop their old value only if a replica holds the new one.
+    // Tell the nodes that are leaving the fleet to evict the key's old value, but only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
       this.#options.evictions.notifyOverwrite(write.place, write.change.version)
     }
