@@ -162,15 +162,6 @@ export class PullFilter {
   }
 }
 
-/**
- * Tracks the keys that were fetched on demand from all relevant peers while this node is still pulling the entries of a
- * newly acquired ring token. The local state of such a key is authoritative even when the key is absent: an older copy
- * that arrives later must not replace a value that was written here in the meantime and has since expired or been
- * evicted.
- *
- * Keys are stored exactly up to `fetchedBytesMax`. Further keys go into a Bloom filter for each token and are fetched
- * again for every command. A false positive of the filter causes a cache miss, but never returns an old value.
- */
 /** The heap memory that a key takes in a Set, in addition to its characters. */
 const overheadBytes = 64
 /**
@@ -193,6 +184,15 @@ export interface FetchedKeysOptions {
   readonly storeBytes: number
 }
 
+/**
+ * Tracks the keys that were fetched on demand from all relevant peers while this node is still pulling the entries of a
+ * newly acquired ring token. The local state of such a key is authoritative even when the key is absent: an older copy
+ * that arrives later must not replace a value that was written here in the meantime and has since expired or been
+ * evicted.
+ *
+ * Keys are stored exactly up to `fetchedBytesMax`. Further keys go into a Bloom filter for each token and are fetched
+ * again for every command. A false positive of the filter causes a cache miss, but never returns an old value.
+ */
 export class FetchedKeys {
   readonly #byToken = new Map<number, TokenKeys>()
   readonly #bytesMax: number
