@@ -413,7 +413,7 @@ export class ReplicationEngine {
   }
 
   /**
-   * Resumes the waiting commands that the event just handled has unblocked, and returns the resulting actions for the
+   * Finishes handling an event by resuming the commands that the event unblocked. Returns the resulting actions for the
    * I/O layer.
    */
   #end(): ReplicationEffect[] {
@@ -522,9 +522,9 @@ export class ReplicationEngine {
   }
 
   /**
-   * After a ring change, releases each ring token that this node took over in a failover and no longer owns, provided
-   * that one of the token's earlier replicas is still an owner. That replica will take over too, and the token would
-   * otherwise have two coordinators. A newly added owner would not take over.
+   * After a ring change, releases the ring tokens that this node took over in a failover and no longer owns. A token is
+   * released only if one of its current replicas was also an owner before the change. That replica will fail over too,
+   * so keeping the token would give it two coordinators. A newly added owner would not fail over.
    */
   #releaseProvisional(before: Ring): void {
     const { ring, self } = this.#context

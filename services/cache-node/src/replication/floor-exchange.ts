@@ -22,16 +22,16 @@ import { TokenSet } from './token-set.ts'
 import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
 
 /**
- * The lowest version floor, the threshold that stands in for dropped tombstones. This value is below every entry's
- * version, so it deletes nothing; its only effect is that a ring token's digest leaves out tombstones.
+ * The lowest possible version floor. A version floor is a threshold that replaces dropped tombstones. This value is
+ * below every entry's version, so it deletes nothing. It only makes a ring token's digest leave out tombstones.
  */
 const lowestFloor = 1
 
 export class FloorExchange {
   readonly #context: ReplicationContext
   /**
-   * The ring tokens that this node is about to take over, and whose coordinator crashed before this node had received
-   * all of their entries.
+   * The ring tokens that this node is about to take over with an incomplete copy. Their coordinator crashed before this
+   * node had received all of their entries.
    */
   readonly #orphans = new TokenSet()
 
@@ -48,10 +48,11 @@ export class FloorExchange {
   }
 
   /**
-   * Returns a ring token's digest (checksum) to send to a peer, with the version floor that stands in for any dropped
-   * tombstones. With `coversTombstones`, the floor is raised to cover the tombstones that this node still holds as
-   * well. Use that option if the peer may lack those tombstones, because a digest with a floor would not reveal the
-   * difference.
+   * Returns a ring token's digest (checksum) to send to a peer. If tombstones were dropped, the digest leaves out all
+   * tombstones and carries a version threshold (the version floor) instead.
+   *
+   * Set `coversTombstones` if the peer may lack tombstones that this node still holds. The digest cannot reveal that
+   * difference, so the floor is raised to cover those tombstones too.
    */
   digest(token: number, coversTombstones = false): TokenDigest {
     const { store } = this.#context
@@ -60,10 +61,12 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether a ring token's tombstones are left out of the pages of entries sent to peers, and replaced by a
-   * single version threshold (the version floor). Under heavy deletes, tombstones outnumber the entries, and the peer
-   * would drop them within seconds. Just after a network partition they are sent, because the threshold would also
-   * delete entries that only the other side holds.
+   * Returns whether the pages of entries sent to peers leave out a ring token's tombstones. A single version threshold
+   * (the version floor) then replaces the tombstones. Under heavy deletes, tombstones outnumber the entries, and the
+   * peer would drop them within seconds.
+   *
+   * Tombstones are always sent just after a network partition. The threshold would otherwise also delete entries that
+   * only the other side holds.
    */
   readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#context.absences.isMerging
 
@@ -94,10 +97,7 @@ export class FloorExchange {
     return entries === theirs.entries && low === theirs.low && high === theirs.high
   }
 
-  /**
-   * If a peer's digest of a ring token leaves out tombstones, makes this node's digest of that token leave them out too
-   * from now on.
-   */
+  /** Makes this node's future digests of a ring token leave out tombstones, if the peer's digest leaves them out. */
   follow({ floor }: TokenDigest): void {
     if (floor !== undefined) this.adopt({ ...floor, dropped: lowestFloor })
   }
@@ -121,8 +121,8 @@ export class FloorExchange {
   }
 
   /**
-   * Returns whether an entry that a peer holds counts as deleted although this node has no tombstone for it: this node
-   * lacks the key, and the entry is older than the version floor that stands in for dropped tombstones.
+   * Returns whether a peer's entry counts as deleted even without a local tombstone. It does if this node lacks the key
+   * and the entry is older than the version floor. That floor is a threshold that replaces dropped tombstones.
    */
   isBelowFloor(place: KeyLocation, version: Version): boolean {
     const { store, now } = this.#context
@@ -141,9 +141,9 @@ export class FloorExchange {
   }
 
   /**
-   * Returns a tombstone for a key that this node does not hold, if older versions of the key are known to be obsolete.
-   * They are obsolete if they are below the version floor, which stands in for dropped tombstones, or were overwritten
-   * by a value that has since expired or been evicted.
+   * Returns a tombstone for a key that this node does not hold, or undefined if no version of the key is known to be
+   * obsolete. Versions below the version floor, the threshold that replaces dropped tombstones, are obsolete. So are
+   * versions that were overwritten by a value that has since expired or been evicted.
    */
   tombstoneFor(place: KeyLocation): ReplicatedRecord | undefined {
     const { store, settings } = this.#context
@@ -156,10 +156,10 @@ export class FloorExchange {
   }
 
   /**
-   * After a membership change, lets this node's version floors, which stand in for dropped tombstones, cover recent
-   * deletes in the ring tokens that it replicates. A replica normally relies on the coordinator to reject recently
-   * deleted entries, because the replica may have missed a write. The replica must reject them itself if the
-   * coordinator has crashed, or if a different coordinator may return from a healed partition.
+   * Decides after a membership change whether this replica must itself reject recently deleted entries. Normally only
+   * the coordinator rejects them, because a replica may have missed a write. The replica takes on that job if the
+   * coordinator has crashed, or if a different coordinator may return from a healed partition. It then lets its version
+   * floors, the thresholds that replace dropped tombstones, rise to cover the recent deletes.
    */
   viewChanged(before: { readonly view: View; readonly ring: Ring }, hasMemberReturned: boolean): void {
     const { view, ring, self, store } = this.#context
@@ -186,10 +186,11 @@ export class FloorExchange {
   }
 
   /**
-   * Handles the digests that peers reported for a ring token that this node has just taken over. If no complete copy of
-   * the token survived a crash, a peer that was still receiving its entries may be the only node that saw some deletes.
-   * This node then enforces that peer's version floor, which stands in for dropped tombstones, so that former owners
-   * cannot resurrect the deleted entries.
+   * Handles the peers' digests of a ring token that this node has just taken over. A crash may have left no complete
+   * copy of the token. A peer with a partial copy may then be the only node that saw some deletes.
+   *
+   * This node therefore enforces that peer's version floor, the threshold that replaces dropped tombstones. Otherwise
+   * former owners could resurrect the deleted entries.
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
     if (!this.#orphans.has(token)) return
@@ -202,17 +203,18 @@ export class FloorExchange {
     const dropped = store.floors.dropped(token)
     if (dropped === 0) return undefined
     const ttlMs = Math.max(0, Math.ceil(store.floors.expiresAt - now))
-    // The peer does not get the tombstones up to version `atLeast`, so the version floor that stands in for them must
-    // be at least that high. The exception is just after a partition, when a higher floor would delete entries that
-    // only the other side holds.
+    // Tombstones up to version `atLeast` are not sent to the peer. The version floor replaces them, so it must be at
+    // least that high. Just after a partition the floor is not raised, because it would delete entries that only the
+    // other side holds.
     const version = store.floors.floorCovering(token, this.#context.absences.isMerging ? 0 : atLeast)
     return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }
 
 /**
- * Returns whether a peer's digest of a ring token shows anything to pull: either entries, or a version floor (a
- * stand-in for dropped tombstones) that may mark some of this node's entries as deleted.
+ * Returns whether a peer's digest of a ring token shows anything to pull. A peer without entries can still be worth
+ * pulling from if it has a version floor. That threshold replaces dropped tombstones, and may mark some local entries
+ * as deleted.
  */
 export function isWorthPulling({ entries, floor }: TokenDigest): boolean {
   return entries > 0 || (floor !== undefined && floor.version > lowestFloor)

@@ -46,14 +46,12 @@ export class Write {
   /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
   readonly keySlot: number
   /**
-   * The index of the counter, chosen by a hash of key and client, that tracks this write until it is applied to the
-   * local store, or -1 if the write is not tracked. The client's reads of the key wait for that counter to reach zero.
+   * An index into the counts of writes that are not yet applied to the local store, or -1 if this write is not counted.
+   * The index is a hash of the key and the client. That client's reads of the key wait until the count is zero
+   * (read-your-writes).
    */
   clientSlot = -1
-  /**
-   * The index of this write's key in the table that counts in-flight writes by key hash, or -1 if the write is not
-   * counted there.
-   */
+  /** The key hash under which this write is counted as in flight, or -1 if the write is not counted. */
   slot = -1
   /** The number of replicas that have not replied yet. */
   pendingReplicas = 0
@@ -121,8 +119,9 @@ export class PipelinedIncrements {
   }
 
   /**
-   * Returns the entry that a counter will have after its in-flight increments. Returns undefined unless all `inFlight`
-   * writes with the same key hash (`slot`) are increments and the last one is for this key.
+   * Returns the entry that a counter will have after its in-flight increments. `inFlight` is the number of in-flight
+   * writes with the key hash `slot`. Returns undefined if any of those writes is not an increment, or if the latest
+   * write is for another key.
    */
   last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)

@@ -105,7 +105,8 @@ export class Writes {
     if (this.#queues.has(slot)) return undefined
     const { store, now } = this.#context
     const last = this.#increments.last(command, slot, this.#inFlight[slot] as number)
-    // The store may hold a newer version, because a write that waits for no replica is applied ahead of those that do.
+    // The store may hold a newer version than the last in-flight increment. A write that does not wait for replicas is
+    // applied immediately, so it can overtake the increment.
     if (last === undefined || last.version < (store.version(command, now) ?? 0)) return undefined
     // The counter may have been deleted, cleared or invalidated since that increment began.
     if (store.isInvalidated(command.cache, last) || last.version < store.floors.dropped(command.token)) return undefined
@@ -152,7 +153,8 @@ export class Writes {
     if (derived !== undefined && 'type' in derived) return this.#resultOf(derived)
     if (replicas.length === 0 && this.#size === 0) return this.#resultOf(this.#writeUnreplicated(command, derived))
     if (replicas.length > 0) this.#admit(command)
-    // Even a write without replicas gets a Write object while others are in flight, so that it is ordered against them.
+    // This write may have no replicas while other writes are in flight. It still needs a Write object, so that it is
+    // ordered relative to those writes.
     const write = this.#newWrite(command, derived, isBorrowed)
     if (replicas.length > 0) this.#send(write, replicas)
     const { ack } = command
@@ -177,10 +179,12 @@ export class Writes {
   }
 
   /**
-   * Checks a retried write that another node may already have executed, but that is not in the local deduplication
-   * table. The write normally uses the version (timestamp) reserved when it was first forwarded, so that it cannot
-   * overwrite later writes. Throws if the key already has a newer version, which could be the result of this same
+   * Checks a retried write that is not in the local deduplication table. Another node may already have executed the
    * write.
+   *
+   * The retry normally keeps the version (timestamp) that was reserved when the write was first forwarded, so it cannot
+   * overwrite later writes. Throws if the key already has a newer version, because an earlier attempt could have
+   * produced that version.
    */
   #checkInDoubt(command: CommandView, pendingCount: Entry | undefined): void {
     const { ownership } = this.#options

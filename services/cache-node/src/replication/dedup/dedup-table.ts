@@ -29,8 +29,8 @@ const checkpointIntervalMs = 1_000
 
 /**
  * The types of entry in the deduplication table, indexed by their number on the wire. 'in-flight' is a write whose
- * outcome is not known yet. 'floor' is not a write: it tells a ring token's next coordinator the highest sequence
- * number of a client that the table has forgotten.
+ * outcome is not known yet. 'floor' is not a write, but the highest sequence number among a client's forgotten writes.
+ * It is sent to a ring token's next coordinator.
  */
 export const outcomeTypes = ['in-flight', 'created', 'replaced', 'deleted', 'absent', 'floor'] as const
 export type OutcomeType = (typeof outcomeTypes)[number]
@@ -78,8 +78,8 @@ export class DedupTable {
   /** The number of the newest entry that is older than `dedupWindowMs`. */
   #lastOld = 0
   /**
-   * The number of the newest deduplication entry that has aged out and been added to its client's sequence floor, the
-   * highest sequence number that the table no longer covers.
+   * The number of the newest entry that has aged out of the deduplication table. Each such entry has been counted in
+   * its client's sequence floor, which is the highest sequence number among the client's aged-out writes.
    */
   #lastRetired = 0
 
@@ -165,8 +165,9 @@ export class DedupTable {
   }
 
   /**
-   * Returns the deduplication state that the next coordinator of these ring tokens needs: the outcomes of their recent
-   * writes, oldest first, followed by each client's highest sequence number that those outcomes no longer cover.
+   * Returns the deduplication state for the next coordinator of these ring tokens. The outcomes of recent writes come
+   * first, from oldest to newest. Older writes are summarized at the end, as the highest sequence number of each
+   * client.
    */
   exportFor(tokens: TokenSet): DedupEntry[] {
     const entries: DedupEntry[] = []
@@ -195,8 +196,8 @@ export class DedupTable {
   }
 
   /**
-   * Adds the deduplication state that a ring token's previous coordinator exported: the outcomes of recent writes, and
-   * each client's highest sequence number that those outcomes no longer cover.
+   * Imports the deduplication state from a ring token's previous coordinator. The state lists the outcomes of recent
+   * writes. Older writes are summarized as the highest sequence number of each client.
    */
   importEntries(others: readonly DedupEntry[]): void {
     for (const other of others) {
@@ -248,8 +249,8 @@ export function readableBy(peerCapabilities: number, entries: readonly DedupEntr
 
 /**
  * Shortens a list of deduplication entries that does not fit into a peer message. The older half of the writes is
- * replaced by each client's highest sequence number among them, so that the receiver refuses their retries instead of
- * executing them again.
+ * summarized as the highest sequence number of each client. The receiver then refuses retries of those writes instead
+ * of executing them again.
  */
 export function halved(entries: readonly DedupEntry[]): DedupEntry[] {
   const outcomes = entries.filter(({ type }) => type !== 'floor')

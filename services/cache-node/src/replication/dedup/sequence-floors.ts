@@ -14,9 +14,9 @@
  */
 export const floorClientsMax = 16_384
 /**
- * How often, in milliseconds, the two maps of sequence floors (each client's highest sequence number that the
- * deduplication table no longer covers) rotate. The interval is short enough that no client can send 2^31 writes, and
- * so wrap around, while its floor is kept.
+ * How often the two maps of sequence floors rotate, in milliseconds. A client's floor is the highest sequence number
+ * among its writes that have aged out of the deduplication table. A floor must expire before the client can send 2^31
+ * more writes, because sequence numbers wrap around.
  */
 export const floorKeptMs = 120_000
 
@@ -36,8 +36,8 @@ export class SequenceFloors {
   #recent: SequenceFloor | undefined
 
   /**
-   * Returns whether a write's sequence number is at or below the highest one of its client that the deduplication table
-   * no longer covers.
+   * Returns whether a write may have aged out of the deduplication table. It may have if a write from the same client
+   * with an equal or higher sequence number has aged out.
    */
   covers(client: number, sequence: number): boolean {
     const floor = this.#inCurrent(client) ?? this.#previous.get(client)

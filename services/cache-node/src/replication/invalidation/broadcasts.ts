@@ -41,9 +41,9 @@ export class Broadcasts {
   }
 
   /**
-   * Sends invalidations to all members, including those that join meanwhile. An acknowledgement counts only if the
-   * member has the same hash ring as this node, because a member with another ring may have handed entries to a node
-   * that this one does not know yet.
+   * Sends invalidations to all members, including those that join during the broadcast. An acknowledgement counts only
+   * if the member has the same hash ring as this node. A member with a different ring may have handed entries to a new
+   * node that the broadcast would miss.
    */
   toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
     const { now, peers } = this.#context

@@ -1,11 +1,12 @@
 /**
- * Fetches the tag invalidations that were made while this node was unreachable. Each peer keeps them in a log, which
- * this node reads incrementally: before it takes over ring tokens from the peer, and whenever either node has rejoined.
+ * Fetches the tag invalidations that were made while this node was unreachable. Each peer keeps a log of invalidations.
+ * This node reads the log incrementally before it takes over ring tokens from the peer, and whenever either node has
+ * rejoined.
  *
- * Normally this node reads only the invalidations that the peer marked as missed by some member. But a peer process
- * that this node has never seen did not know that this node was missing, as when one side of a network partition has
- * restarted. If this node has entries, it therefore also reads that process's whole log once. The log of a node that
- * has just joined is short.
+ * Normally this node reads only the invalidations that the peer marked as missed by some member. Those marks are not
+ * enough for a peer process that this node has never seen, because that process did not know that this node was
+ * missing. This happens, for example, when one side of a network partition has restarted. A node that has entries
+ * therefore reads the whole log of each new peer process once. The log of a node that has just joined is short.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -108,8 +109,8 @@ export class CatchUp {
         reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
         if (reply?.type === 'refused') this.#wholeLogs.delete(peer)
         if (reply?.type !== 'cuts') return
-        // Mark the invalidations as delivered, so that this node does not pass them on as missed. Every other node that
-        // needs them reads them from the peer's log itself.
+        // Mark the invalidations as delivered, so that this node does not offer them to other nodes. Those nodes read
+        // the peer's log directly.
         this.#apply(reply.cuts.map((invalidation) => ({ ...invalidation, isDelivered: true })))
         reader.position = reply.position
         if (reply.cuts.length < invalidationsPerPage) this.#wholeLogs.delete(peer)

@@ -56,8 +56,8 @@ export const invalidationRoundsMax = 8
  */
 const invalidationsPerRound = 4_096
 /**
- * Limits on the invalidations that this node sends to a peer that takes over ring tokens: the number of tag
- * invalidations that a node of version 0.1.0 can hold, and the largest count that the reply frame can encode.
+ * Two limits on the invalidations sent to a peer that takes over ring tokens. The first is the number of tag
+ * invalidations that a node of version 0.1.0 can hold. The second is the largest count that the reply frame can encode.
  */
 const legacyTagInvalidations = 32_768
 const invalidationsPerReply = 65_535
@@ -102,8 +102,8 @@ export class Invalidator {
   }
 
   /**
-   * Returns the invalidations, and the end position of the invalidation log, to include in the reply to a peer that
-   * claims ownership of ring tokens.
+   * Returns the invalidation fields of the reply to a peer that is taking over ring tokens. The fields are a list of
+   * invalidations and the end position of this node's invalidation log.
    */
   forClaim({
     fetchesMissedCuts,
@@ -208,10 +208,11 @@ export class Invalidator {
   }
 
   /**
-   * Applies invalidations that were made while this node was unreachable. Just after a network partition they are
-   * marked as delivered, because the side that made them is responsible for delivering them. Otherwise they could raise
-   * this side's version floors (below which absent entries count as deleted) before the other side's writes have
-   * arrived.
+   * Applies invalidations that were made while this node was unreachable.
+   *
+   * Just after a network partition, the invalidations are marked as delivered, because the side that made them is
+   * responsible for delivery. An undelivered invalidation could raise this node's version floors, below which absent
+   * entries count as deleted. That must not happen before the other side's writes have arrived.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
     this.#apply(

@@ -6,27 +6,30 @@
  *      the ring assigns token t here ──► claim {ring, tokens} to all peers ──► released {held, digests} ──► held
  *                                        rings differ: exchange views and retry ◄──┘
  *
- * Tokens are claimed in independent batches, so an answered batch is served at once and waits for few writes in flight.
- * Tokens that another node still serves are claimed a few batches at a time, each after the entries of the earlier ones
- * have arrived. Until then their commands are forwarded to that node, because a node that has just started is busy and
- * would delay all of them.
+ * Tokens are claimed in independent batches. Each batch waits for only a few in-flight writes, and is served as soon as
+ * its replies arrive. If another node still serves the tokens, only a few batches are claimed at a time. The next batch
+ * starts once the entries of the earlier batches have arrived. Commands for unclaimed tokens are forwarded to the
+ * holder, because a claimant that has just started is busy and would delay them.
  *
- * The claimant holds a token as soon as one peer replies that it was the holder (there is only one), or all peers have
- * replied with the same ring as the claimant's. Members that are dead or have left need not reply.
+ * The claimant acquires a token as soon as the token's single holder replies. Otherwise all peers must reply, with the
+ * same ring as the claimant's. Members that are dead or have left need not reply.
  *
- * This is safe for the following reason. Suppose that A holds t and B acquires it under ring r. Unless B considers A
- * dead, B needs A's reply under r. So A has moved to r, in which B coordinates t, has aborted any claim of its own on
- * t, and has released t after its writes in flight. Replies count only for the claim's ring and only until the
- * claimant's ring changes, so a claimant gains nothing from outdated requests. Membership views only grow, so no peer
- * that received a claim is forgotten. Joining members receive claims too, which puts the claimant in their view before
- * they can claim anything. The exceptions are a live node that is wrongly declared dead, and a broken link (see
- * commands/routing.ts). A token then has two coordinators for a while, and the last write wins.
+ * To see why this is safe, suppose that node A holds token t, and node B acquires t under ring r. Unless B considers A
+ * dead, B needs A's reply under r. That reply proves that A has moved to r, in which B coordinates t. It also proves
+ * that A has aborted its own claim on t, finished its in-flight writes and released t.
  *
- * A holder that is still pulling a token's entries, coordinates the token only after a failover, or was paused does not
- * report the token as held, because other nodes may have entries that it lacks. All peers must reply in that case.
+ * Replies count only for the claim's ring and only until the claimant's ring changes, so outdated requests have no
+ * effect on the claimant. Membership views only grow, so no peer that received a claim is forgotten. Joining members
+ * receive claims too, so they know the claimant before they can claim anything.
  *
- * A node that was suspected or paused claims its tokens again. Only the other owners can have taken them over in the
- * meantime, so only they must reply, unless the node may have been declared dead.
+ * The guarantee fails if a live node is wrongly declared dead, or if a link is broken (see commands/routing.ts). A
+ * token then has two coordinators for a while, and the last write wins.
+ *
+ * A holder does not report a token as held if other nodes may have entries that the holder lacks. This applies while it
+ * is still pulling the token's entries, after a failover, and after a pause. All peers must then reply.
+ *
+ * A node that was suspected or paused claims its tokens again. Only the other owners can have taken the tokens over in
+ * the meantime, so only those owners must reply. If the node may have been declared dead, all peers must reply.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -112,8 +115,8 @@ export class Claims {
   #isSlowLogged = false
   #failbackAt = 0
   /**
-   * The ring and the number of token state changes when a scan last found no token to hand back to its regular
-   * coordinator. The scan is skipped until either value changes.
+   * Caches the result of the last failback scan, if that scan found no ring token to hand back. It holds the ring and
+   * the count of ownership changes at that time. Further scans are skipped until either value changes.
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
@@ -220,10 +223,12 @@ export class Claims {
   }
 
   /**
-   * Repeats the ownership claim for ring tokens that peer `by` reports it has been coordinating too, even if this node
-   * held them all along and was only unreachable. Tokens acquired a moment ago are skipped, because the peer may have
-   * sent its report before it released them, and another claim would delay commands again. The peer repeats its report
-   * as long as it still coordinates the tokens.
+   * Handles a report that peer `by` is also coordinating some of this node's ring tokens. This node requests ownership
+   * of the tokens again, even if it was only unreachable and never gave them up.
+   *
+   * Tokens acquired a moment ago are skipped. The report may predate the peer's release of those tokens, and another
+   * request would delay commands again. Skipping is safe because the peer repeats its report for as long as it
+   * coordinates the tokens.
    */
   handleReclaim(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#context
@@ -238,9 +243,9 @@ export class Claims {
   }
 
   /**
-   * Fails back the ring tokens that this node coordinates in place of another node, by asking each token's regular
-   * coordinator to take ownership until it has done so. This also resolves the merge of two fleets (clusters) that
-   * started separately, in which both sides held every token.
+   * Fails back the ring tokens that this node coordinates in place of another node. Each token's regular coordinator is
+   * asked repeatedly to take the token back. The same mechanism merges two fleets (clusters) that started separately,
+   * where both sides held every token.
    */
   #failBack(): void {
     const { now, settings } = this.#context
@@ -292,8 +297,7 @@ export class Claims {
   }
 
   /**
-   * Returns those of the given ring tokens that only this node coordinates and whose entries it has finished pulling
-   * from its peers.
+   * Returns the subset of `tokens` for which this node is the only coordinator and has finished pulling all entries.
    */
   #exclusivelyHeld(tokens: TokenSet): TokenSet {
     const held = new TokenSet()

@@ -143,9 +143,9 @@ export class Ownership {
   }
 
   /**
-   * Updates a ring token's ceiling, the version up to which the local copy is known to be complete, when the token's
-   * ownership state changes. A newly acquired token keeps its ceiling until its entries have been pulled from the peers
-   * (see rebalance/sync.ts).
+   * Updates a ring token's ceiling after a change of ownership state. The ceiling is the version up to which the local
+   * copy is known to be complete. A newly acquired token keeps its ceiling until its entries have been pulled from the
+   * peers (see rebalance/sync.ts).
    */
   #setCeiling(token: number, state: TokenState): void {
     const { floors } = this.#context.store
