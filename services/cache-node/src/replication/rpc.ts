@@ -2,9 +2,11 @@
  * Tracks in-flight requests to peers and times them out on each tick. A reply that arrives after the timeout is
  * dropped.
  *
- * A request that has not been sent yet, for example because the process was paused, never times out: its buffer would
- * be reused while still queued. A read of a peer's data fails if the reply comes from a different incarnation than the
- * membership view shows, because a restarted peer may be empty.
+ * A request never times out before it has been sent, even if the process was paused. A timeout would free the request's
+ * buffer for reuse while the request is still queued.
+ *
+ * A read of a peer's data fails if the reply's SWIM incarnation number differs from the membership view. The peer may
+ * have restarted and be empty.
  */
 import type { ReplicationContext } from './context.ts'
 import { OpenRequests } from './open-requests.ts'
@@ -89,8 +91,8 @@ export class PeerRpc {
   }
 
   /**
-   * Returns whether the store has already dropped a tombstone or another deletion record that was created after this
-   * request was sent. The reply could then resurrect the deleted entry.
+   * Returns whether the reply to this request could resurrect a deleted entry. It could if an entry was deleted after
+   * the request was sent, and the store has already dropped the tombstone or other record of that deletion.
    */
   #hasDroppedSince({ sentAt }: OpenCall): boolean {
     const { store, settings } = this.#context

@@ -60,13 +60,13 @@ export interface ReplicationSettings {
   readonly waitingMax: number
   readonly waitingBytesMax: number
   /**
-   * How many deletes are accepted beyond each of the limits on waiting commands (`waitingMax`) and on writes that await
-   * replicas (`writesMax`). Default: 16,384.
+   * The extra capacity that is reserved for deletes. It is added to both the limit on waiting commands (`waitingMax`)
+   * and the limit on writes that await replicas (`writesMax`). Default: 16,384.
    */
   readonly extraDeletesMax: number
   /**
-   * The memory for recording exactly which keys were fetched from peers on demand while rebalancing was still copying
-   * their ring tokens to this node. Default: 8 MiB.
+   * The memory limit for the exact set of keys that were fetched on demand during rebalancing. A key is fetched on
+   * demand when a command needs it before its ring token has been copied to this node. Default: 8 MiB.
    */
   readonly fetchedBytesMax: number
   /** The maximum total size and age of the hints kept for one unreachable owner. Defaults: 4 MiB and 60,000. */

@@ -54,15 +54,18 @@ export interface KeysPage {
 
 interface PageOptions {
   readonly caller: Requester
-  /** Processes the keys of a page while the page holds its slot in the queue. */
+  /**
+   * A callback that processes a page's keys. The page counts toward the limit on concurrent scan pages until the
+   * callback finishes.
+   */
   readonly visit?: (keys: readonly Uint8Array[]) => unknown
 }
 
 const keysMax = 10_000
 const keysDefault = 1_000
 /**
- * How long a page is retried while a node does not answer, which is long enough to detect a dead node, and the delay
- * between attempts.
+ * The total time for retrying a page of keys while a node does not answer, and the delay between attempts. The total is
+ * long enough to detect a dead node.
  */
 const retryTimeoutMs = 3_000
 const retryDelayMs = 50
@@ -191,9 +194,9 @@ function badRequest(detail: string): RingholdError {
 export const activePagesMax = 4
 
 /**
- * Limits how many pages of scans a node works on at once, which bounds the memory for their keys and the deletes that
- * `clear` with a prefix has in flight. Further pages wait and are never refused. Caches are served round-robin, so many
- * scans of one cache do not starve a scan of another.
+ * Limits how many scan pages a node processes at once. This bounds both the memory for keys and the number of in-flight
+ * deletes when `clear` is called with a prefix. Further pages wait and are never refused. Caches are served
+ * round-robin, so many scans of one cache do not starve a scan of another.
  */
 export class PageQueue {
   /** The waiting pages of each cache. The first cache is served next. */
@@ -205,7 +208,8 @@ export class PageQueue {
     if (this.#active < activePagesMax) this.#active++
     else await new Promise<void>((start) => this.#enqueue(cache, start))
     try {
-      // A single node finds a page without any I/O, so a long scan would otherwise block the event loop until its end.
+      // Yield to the event loop between pages. A single-node fleet needs no I/O to find a page, so a long scan would
+      // otherwise block the loop.
       await nextIteration()
       return await work()
     } finally {

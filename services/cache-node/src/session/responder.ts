@@ -51,8 +51,8 @@ let lastAnonymousId = 0
 
 export class Responder {
   /**
-   * `waiting` is the number of unanswered commands. `inFlight` is the same without requests for a lease (the lock for
-   * loading a missing value), which cost nothing while they wait.
+   * `waiting` is the number of unanswered commands. `inFlight` excludes the commands that request a lease (the lock for
+   * loading a missing value), because those cost nothing while they wait.
    */
   waiting = 0
   inFlight = 0
@@ -212,8 +212,8 @@ export function codedError(error: unknown, { onFault }: SessionHandler): Ringhol
 }
 
 /**
- * The client's and the node's clocks are assumed to drift apart by less than one part in this many, so the estimated
- * offset between them may grow at that rate.
+ * The assumed maximum drift between the client's and the node's clocks: 1 ms in this many milliseconds. The estimated
+ * offset between the clocks may grow at that rate.
  */
 const driftOf = 1_000
 

@@ -31,7 +31,10 @@ import type { Pull, TokenPull } from './pull-queue.ts'
 
 /** The first backoff after a failed request. It doubles up to the request timeout. */
 const backoffMsMin = 50
-/** This node stops pulling entries from a peer whose requests have kept failing for this many request timeouts. */
+/**
+ * This node stops pulling from a peer once its requests to that peer have kept failing for this long. The unit is
+ * request timeouts.
+ */
 const timeoutsBeforeGivingUp = 10
 /**
  * The smallest size of a page of entries pulled from a peer. Pages double in size while the peer replies quickly. A
@@ -69,11 +72,11 @@ export class PullBatch implements Pull {
   startedAt: number
   #tokens: TokenSet
   #cursor: number | undefined
-  /** The keys from the peer's latest page of listed keys whose records remain to be fetched. */
+  /** The keys whose records still have to be fetched. They come from the latest page of keys that the peer listed. */
   #references: KeyVersion[] = []
   /**
-   * The keys that the peer has listed, and (`#floors`) the version floors from its last page, which stand in for the
-   * tombstones that the peer has dropped.
+   * `#listed` holds the keys that the peer has listed. `#floors` holds the version floors from the peer's last page,
+   * which are thresholds that replace the peer's dropped tombstones.
    */
   readonly #listed = new Set<string>()
   #floors: readonly TokenFloor[] = []
@@ -233,14 +236,14 @@ export class PullBatch implements Pull {
   }
 
   /**
-   * Adds the local keys that the peer did not list to the keys to fetch, so that the peer can return a tombstone for
-   * each one that it has deleted.
+   * Queues a fetch for each local key that the peer did not list. The peer returns a tombstone for each of those keys
+   * that it has deleted.
    */
   #addUnlisted(): void {
     const { context, ownership } = this.#host
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
-    // As the coordinator, this node may also have missed an overwrite whose value has since expired or been evicted on
-    // the peer, so the unlisted keys of the tokens that it coordinates are checked too.
+    // Also check the unlisted keys of all ring tokens that this node coordinates. This node may have missed an
+    // overwrite, and the new value may since have expired or been evicted on the peer.
     if (this.purpose === 'sync' || context.absences.isMerging) {
       for (const token of this.#tokens) if (ownership.holds(token)) checked.add(token)
     }

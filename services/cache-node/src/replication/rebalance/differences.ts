@@ -28,8 +28,8 @@ interface Difference {
 }
 
 /**
- * A digest mismatch that a pull could not resolve is checked again after this many anti-entropy intervals, because the
- * replica may have free memory for the missing entries by then.
+ * The number of anti-entropy intervals after which an unresolved digest mismatch is checked again. By then the replica
+ * may have free memory for the missing entries.
  */
 const comparisonsPerRecheck = 64
 
@@ -104,8 +104,8 @@ export class Differences {
   }
 
   /**
-   * Makes anti-entropy repair act again on all digest mismatches that it was ignoring. Called after local entries were
-   * dropped, because an identical mismatch may now mean that entries pulled earlier are missing again.
+   * Makes anti-entropy repair stop ignoring all unresolved digest mismatches. Called after local entries were dropped.
+   * A mismatch that looks unchanged may now mean that previously pulled entries are missing again.
    */
   reopenAll(): void {
     for (const differences of this.#byPeer.values()) {
@@ -114,9 +114,9 @@ export class Differences {
   }
 
   /**
-   * Makes anti-entropy repair act again on the ignored digest mismatches of a ring token that has received records. If
-   * one of those records is deleted later, the old mismatch reappears, and this time the peer is the node that must
-   * catch up.
+   * Makes anti-entropy repair stop ignoring a ring token's unresolved digest mismatches. Called when the token has
+   * received records. Deleting one of those records later could recreate an identical mismatch, but the peer would then
+   * be the outdated node.
    */
   reopenToken(token: number): void {
     for (const differences of this.#byPeer.values()) {

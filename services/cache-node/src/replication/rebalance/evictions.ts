@@ -3,8 +3,8 @@
  * notices and resends them, so an evicted entry is never copied back to the coordinator.
  *
  * Nodes that are leaving the fleet are notified of evictions and also of overwrites. A leaving node keeps its entries
- * until all new owners have them, so a stale entry could otherwise come back once its newer value has expired or been
- * evicted and the coordinator has changed.
+ * until all new owners have them. Without the notices, a new coordinator could pull an overwritten value from the
+ * leaving node after the newer value has expired or been evicted.
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -30,8 +30,8 @@ interface Outbox {
 
 export class EvictionNotices {
   /**
-   * The highest version that this node evicted as a replica, and (`#highest`) in any role. They are upper bounds for
-   * keys whose evicted version the store has forgotten.
+   * `#highestAsReplica` is the highest version that this node has evicted as a replica, and `#highest` is the highest
+   * in any role. They serve as upper bounds when the store no longer remembers which version of a key it evicted.
    */
   #highestAsReplica: Version = 0
   #highest: Version = 0
@@ -71,7 +71,10 @@ export class EvictionNotices {
       this.queueNotice(name, { cache: location.cache, key: location.key, version: version - 1 })
   }
 
-  /** Whether this node has ever evicted an entry that it held as a replica without being told to by the coordinator. */
+  /**
+   * Whether this node, as a replica, has ever evicted an entry on its own. Evictions that the coordinator requested do
+   * not count.
+   */
   get hasEvictedAsReplica(): boolean {
     return this.#highestAsReplica > 0
   }

@@ -38,9 +38,11 @@ export class PullFilter {
   }
 
   /**
-   * Returns whether to fetch a key version that a peer listed. Anti-entropy repair skips versions no newer than one
-   * evicted here, and a coordinator tells the peer to evict them too. Newer versions are fetched, because they may have
-   * been written across a network partition. The initial sync of a newly acquired ring token ignores evictions.
+   * Returns whether to fetch a key version that a peer listed.
+   *
+   * Anti-entropy repair skips a version if this node has evicted that version or a newer one. A coordinator also tells
+   * the peer to evict it. Versions newer than the evicted one are fetched, because they may have been written across a
+   * network partition. The initial sync of a newly acquired ring token ignores evictions.
    */
   shouldFetch(location: KeyLocation, keyVersion: KeyVersion, { source, purpose }: Pull): boolean {
     if (keyVersion.version <= this.#context.store.clearedVersion(location.cache)) return false
@@ -155,8 +157,9 @@ export class PullFilter {
   pullMethod(token: number): TokenPull['by'] {
     const { store } = this.#context
     const isBlank = !this.#ownership.holds(token) && !this.#evictions.hasEvictedAsReplica
-    // Local tombstones count as entries here, because a pull of all records would transfer them again. They do not
-    // count if the token has a version floor, which replaces the tombstones in such a pull.
+    // Count local tombstones as entries, because a pull of all records would transfer those tombstones again. The
+    // exception is a ring token that has dropped tombstones. Its pulls carry a version threshold (the version floor)
+    // instead of tombstones.
     const { entries } = this.#context.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }
@@ -185,10 +188,9 @@ export interface FetchedKeysOptions {
 }
 
 /**
- * Tracks the keys that were fetched on demand from all relevant peers while this node is still pulling the entries of a
- * newly acquired ring token. The local state of such a key is authoritative even when the key is absent: an older copy
- * that arrives later must not replace a value that was written here in the meantime and has since expired or been
- * evicted.
+ * Tracks the keys that were fetched on demand while a newly acquired ring token is still syncing. Once a key has been
+ * fetched from all relevant peers, its local state is authoritative, even if the key is absent. The key may have been
+ * written here and then expired or been evicted, so an older copy that arrives later must be rejected.
  *
  * Keys are stored exactly up to `fetchedBytesMax`. Further keys go into a Bloom filter for each token and are fetched
  * again for every command. A false positive of the filter causes a cache miss, but never returns an old value.

@@ -29,8 +29,8 @@ interface SyncState {
   /** The groups of peers from which the ring token's entries remain to be pulled, starting with the current group. */
   readonly sources: SyncSource[]
   /**
-   * Groups of peers that are pulled from only if a preferred peer is lost, because their entries may be outdated or
-   * already evicted elsewhere.
+   * Fallback groups of peers, used only if a preferred peer is lost. Their entries may be outdated or already evicted
+   * elsewhere.
    */
   readonly fallbacks: SyncSource[]
   /**
@@ -169,9 +169,9 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Orders the peers to pull a ring token from so that its current owners come last. A former owner may hold values
-   * that were overwritten later, which the current owners know even if the new values have expired or been evicted.
-   * Pulling from the current owners last removes such stale values.
+   * Sorts the peers from which a ring token is pulled, with the token's current owners last. A former owner may hold
+   * values that were later overwritten. The current owners remember those overwrites, even if the new values have
+   * expired or been evicted. Pulling from the current owners last therefore removes the stale values.
    */
   #putOwnersLast(token: number, sources: SyncSource[]): void {
     if (sources.length === 0) return
@@ -204,9 +204,9 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Fetches the highest version of a key from all peers that its ring token is still being pulled from, then calls
-   * `done`, possibly synchronously. `done` receives false if such a peer and all peers with the same digest did not
-   * reply within the request timeout, in which case the local entry may be stale.
+   * Fetches the highest version of a key whose ring token is still syncing, then calls `done`, possibly synchronously.
+   * Peers with equal digests form a group, and one peer of each remaining group must reply. `done` receives false if a
+   * group did not reply within the request timeout. The local entry may then be stale.
    */
   fetchKey(location: KeyLocation, done: (isFetched: boolean) => void): void {
     const { requestTimeoutMs, replicaTimeoutMs } = this.#context.settings
@@ -222,8 +222,8 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Cancels the pulls of ring tokens that this node no longer owns, and finds replacements for the peers being pulled
-   * from that may have restarted (they have a new SWIM incarnation number).
+   * Cancels the pulls of ring tokens that this node no longer owns. Also switches pulls away from any peer with a new
+   * SWIM incarnation number, because that peer may have restarted.
    */
   ringChanged(): void {
     this.#replaceSources(this.#peersWithNewIncarnation())
@@ -264,9 +264,9 @@ export class TokenSync implements PullListener {
   /** Schedules pulls of a ring token from all remaining peers, after a peer that held its entries was lost. */
   #addFallbacks(token: number, syncing: SyncState): void {
     syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.fallbacks.splice(0))
-    // These peers may have missed deletes whose tombstones this node has dropped. Let the version floor (below which
-    // absent entries count as deleted) rise to cover those deletes, although that also rejects older live entries that
-    // have not been pulled yet.
+    // These peers may have missed deletes whose tombstones this node has dropped. Let the version floor rise to cover
+    // those deletes, so that older entries that are absent here count as deleted. The cost is that older live entries
+    // are rejected too, if they have not been pulled yet.
     const { floors } = this.#context.store
     floors.raiseCeiling(token, floors.dropped(token))
   }
@@ -342,10 +342,13 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Stops pulling a ring token's entries before all have arrived. If the tombstone of a delete executed in the meantime
-   * has been dropped, only the set of fetched keys, which is now discarded, kept the peers' old copies from returning.
-   * The version floor (below which absent entries count as deleted) is then raised to cover the delete, although that
-   * also rejects live entries that have not been pulled yet.
+   * Stops pulling a ring token's entries before all have arrived, and discards the set of keys that were fetched on
+   * demand.
+   *
+   * A key may have been deleted during the pull, and its tombstone already dropped. Only the discarded set kept the
+   * peers' old copies of that key from returning. In that case the version floor is raised to cover the delete, so that
+   * older entries that are absent here count as deleted. The cost is that live entries are rejected too, if they have
+   * not been pulled yet.
    */
   #abandon(token: number): void {
     const { floors } = this.#context.store

@@ -134,15 +134,15 @@ export type PeerRequest =
       readonly ring: string
       readonly tokens: TokenSet
       /**
-       * Whether the sender will request the tag invalidations that it missed separately, so that the reply to this
+       * Whether the sender will fetch its missed tag invalidations in separate requests. If so, the reply to this
        * ownership claim need not contain them.
        */
       readonly fetchesMissedCuts?: boolean
     }
   /**
-   * Announces that the sender coordinates these ring tokens. If the receiver is their regular coordinator, the sender
-   * has taken them over in a failover, and the receiver should take them back. Any other receiver learns that it may
-   * take over the tokens if the sender disappears.
+   * Announces that the sender coordinates these ring tokens. To the tokens' regular coordinator, this means that the
+   * sender has failed over and that the tokens should be taken back. To any other receiver, it grants permission to
+   * fail over if the sender becomes unreachable.
    */
   | { readonly type: 'reclaim'; readonly tokens: TokenSet }
   /**
@@ -239,8 +239,8 @@ export type PeerReply =
       readonly outcomes?: readonly DedupEntry[]
       readonly cuts?: readonly ReplicatedInvalidation[]
       /**
-       * The position up to which the node that is taking over the ring tokens must read the replying node's log of tag
-       * invalidations that some member missed.
+       * The end position of the replying node's log of tag invalidations that some member missed. The requester must
+       * read the log up to this position before it takes over the ring tokens.
        */
       readonly missedCutsEnd?: number
     }
@@ -255,10 +255,12 @@ export type PeerReply =
    */
   | { readonly type: 'other-ring'; readonly ring: string }
   /**
-   * The reply to an anti-entropy digest comparison ('compare'), with the replying node's digests of the ring tokens
-   * that differ. `known` lists the tokens that still differ although the replying node has already examined all of the
-   * requester's entries, so pulling them again would not help. In those tokens, the replying node may still hold
-   * entries that the requester lacks.
+   * The reply to an anti-entropy digest comparison ('compare'). It has the replying node's digests of the ring tokens
+   * that differ.
+   *
+   * `known` lists the tokens that another pull from the requester would not fix, because the replying node has already
+   * examined all of the requester's entries. The replying node may still hold entries of those tokens that the
+   * requester lacks.
    */
   | { readonly type: 'compared'; readonly differing: readonly TokenDigest[]; readonly known: readonly TokenDigest[] }
   /**

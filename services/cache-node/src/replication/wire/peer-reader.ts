@@ -57,8 +57,8 @@ export class PeerReader extends FrameReader {
   readonly #inner: FrameReader
   readonly #names = new Names()
   /**
-   * The number of replicated records, plus the number of replicas' per-record acknowledgements, read from the current
-   * chunk of the stream.
+   * The number of items read from the current chunk of the stream. An item is a replicated record, or a replica's
+   * acknowledgement of one record.
    */
   copiesRead = 0
 

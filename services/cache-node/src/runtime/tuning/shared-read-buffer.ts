@@ -13,7 +13,10 @@ import type { Duplex } from 'node:stream'
 /** The default read size of Node.js sockets. */
 const readBytes = 65_536
 
-/** One byte larger than any read, so that `free()`, which only frees views of a whole ArrayBuffer, never frees it. */
+/**
+ * The shared memory is one byte larger than any read, which protects it from `free()`. That function frees only views
+ * that span a whole ArrayBuffer.
+ */
 const memory = new ArrayBuffer(readBytes + 1)
 const buffer = Buffer.from(memory, 0, readBytes)
 /** The `onread` option works for any socket, but the type definitions declare it only for `connect()`. */
