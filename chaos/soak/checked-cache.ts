@@ -1,6 +1,6 @@
 /**
- * Calls to one cache that are recorded in its model, and whose replies are checked against it. Methods do not reject:
- * violations and failed calls go to the findings.
+ * Wraps the calls to one cache in the soak test. Each call is recorded in a model of the cache, and its reply is
+ * checked against that model. Methods never reject: they report violations and failed calls to `Findings`.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Cache } from '@ringhold/sdk'
@@ -32,7 +32,10 @@ export interface Write extends WriteSettings {
 
 type HttpMethod = 'GET' | 'PUT' | 'DELETE'
 
-/** A counter starts at the id of the write that creates it times this, so every result names that write. */
+/**
+ * A counter's initial value is this constant times the id of the write that creates the counter. Any increment result
+ * therefore reveals which write created the counter.
+ */
 const counterSpan = 2 ** 26
 const httpBackoffMs = 100
 
@@ -42,7 +45,10 @@ export class CheckedCache {
   readonly #findings: Findings
   /** Keys with a `getOrSet` in flight, by caller. */
   readonly #loading = new Set<string>()
-  /** Counters with increments in flight, and those whose count is unknown because an increment failed. */
+  /**
+   * Keys of counters that must not be incremented now. Either increments are in flight, or a failed increment has left
+   * the count unknown.
+   */
   readonly #counting = new Set<string>()
 
   constructor(name: string, findings: Findings, { isEvictable }: { readonly isEvictable: boolean }) {
@@ -58,7 +64,7 @@ export class CheckedCache {
 
   set(caller: Caller, writes: readonly Write[]): Promise<void> {
     return this.#call(`set by ${caller.name}`, async (operation) => {
-      // Of several writes to one key in a batch, only the last is sent.
+      // If a batch has several writes to the same key, send only the last write.
       const distinct = [...new Map(writes.map((write) => [write.key, write])).values()]
       const results = await caller.cache.setMany(
         distinct.map((write) => [write.key, this.#valueOf(operation, write), { tags: write.tags, ttlMs: write.ttlMs }]),
@@ -86,7 +92,10 @@ export class CheckedCache {
     })
   }
 
-  /** Deletes keys that are never written. The model does not record them, so there can be any number. */
+  /**
+   * Deletes keys that the workload never writes. The model does not record these deletes, so they do not add to its
+   * memory use.
+   */
   deleteAbsent(caller: Caller, keys: readonly string[]): Promise<void> {
     return this.#call(`delete by ${caller.name}`, async (operation) => {
       this.#checkDeleted(operation, keys, await caller.cache.deleteMany(keys))
@@ -120,7 +129,8 @@ export class CheckedCache {
     return this.#call(`take by ${caller.name}`, async (operation) => {
       this.#model.delete(operation, key)
       const value = await caller.cache.take(key)
-      // A take that misses promises nothing about a copy that another node has not evicted.
+      // After a miss, the key may still exist. One node may have evicted the entry while another node still holds a
+      // copy.
       if (value === undefined) return 'possibly applied'
       const id = decodeValue(this.#pathOf(key), value)
       this.#report(operation, key, typeof id === 'number' ? this.#model.checkTake(operation, key, id) : id)
@@ -130,7 +140,8 @@ export class CheckedCache {
 
   /** Calls `getOrSet` with a loader that waits for `work`. */
   async getOrSet(caller: Caller, write: Write, work: () => Promise<void>): Promise<void> {
-    // A second caller in the same client would share the first one's load, which may be older than its own call.
+    // Allow only one `getOrSet` per client and key at a time. A second call would share the first call's load
+    // (singleflight), and could get a value that predates the second call.
     const flight = `${caller.name} ${write.key}`
     if (this.#loading.has(flight)) return
     this.#loading.add(flight)
@@ -153,14 +164,17 @@ export class CheckedCache {
     this.#loading.delete(flight)
   }
 
-  /** Stores a new counter, which is the only way to give it tags. */
+  /** Creates a counter with `set`, because `increment` cannot attach tags. */
   setCounter(caller: Caller, key: string, tags: readonly string[]): Promise<void> {
     return this.#call(`set by ${caller.name}`, async (operation) => {
       await caller.cache.set(key, this.#model.write(operation, key, { tags }) * counterSpan, { tags })
     })
   }
 
-  /** Increments a counter once per caller, concurrently. Does nothing if its last round is still in flight. */
+  /**
+   * Increments a counter once per caller, concurrently. Does nothing if earlier increments of this counter are still in
+   * flight or have failed.
+   */
   async increment(callers: readonly Caller[], key: string): Promise<void> {
     if (this.#counting.has(key)) return
     this.#counting.add(key)
@@ -176,7 +190,10 @@ export class CheckedCache {
     this.#model.end(round, 'applied')
   }
 
-  /** Lists the keys with a prefix. Each must have a value, and one that is there all the time must come once. */
+  /**
+   * Lists the keys with a prefix and checks the result. Every listed key must have existed at some time during the
+   * scan. A key that existed throughout the scan must be listed exactly once.
+   */
   scan(caller: Caller, prefix: string): Promise<void> {
     return this.#call(`keys by ${caller.name}`, async (operation) => {
       const listed = new Set<string>()
@@ -273,7 +290,7 @@ export class CheckedCache {
     this.#report(read, key, typeof id === 'number' ? this.#model.checkHit(read, key, id, lagMs) : id)
   }
 
-  /** A delete must not report that it removed more values than can have existed. */
+  /** Checks that a delete did not report more removed keys than could have existed. */
   #checkDeleted(operation: SoakOperation, keys: readonly string[], removed: number): void {
     if (removed === 0) return
     const gone = keys.filter((key) => !this.#model.mayExist(operation, key))

@@ -1,4 +1,7 @@
-/** Collects what a run has observed: counts of everything, and details of the first violations and failed calls. */
+/**
+ * Collects the observations of a soak run. It counts hits, misses, violations and failed calls, and keeps the details
+ * of the first few violations and failures.
+ */
 import type { SoakViolationKind } from './model.ts'
 
 export type FindingKind = SoakViolationKind | 'failed'
@@ -24,7 +27,7 @@ export class Findings {
   misses = 0
   /** Writes that were acknowledged with one copy, which a crash may lose. */
   singleCopyWrites = 0
-  /** Plain HTTP requests that were sent again after an error that allows it. */
+  /** Number of plain HTTP requests that were retried after a retryable error. */
   httpRetries = 0
   slowestCall = { name: 'none', ms: 0 }
   #isClosed = false
@@ -35,7 +38,10 @@ export class Findings {
     return Object.values(wrong).reduce((sum, count) => sum + count, 0)
   }
 
-  /** Counts a finding. `describe` is only called for the first ones of a kind. */
+  /**
+   * Counts a violation or a failed call. `describe` is called only for the first few findings of each kind, which are
+   * kept as examples.
+   */
   add(kind: FindingKind, describe: () => string): void {
     if (++this.counts[kind] <= examplesPerKindMax) this.examples.push(`${kind}: ${describe()}`)
   }

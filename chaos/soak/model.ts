@@ -19,18 +19,24 @@ export interface SoakViolation {
   readonly message: string
 }
 
-/** One call, which may cover many keys. Times are infinite while it is in flight. */
+/** One client call, which may cover many keys. While the call is in flight, `endedMs` is Infinity. */
 export interface SoakOperation {
   readonly name: string
   readonly beganMs: number
   endedMs: number
   /** Operations that begin after this time are ordered after this one. */
   orderedMs: number
-  /** Whether it is known to have taken effect. Otherwise it may have, but it supersedes nothing. */
+  /**
+   * Whether the operation is known to have taken effect. An operation with an uncertain outcome never supersedes
+   * earlier writes.
+   */
   isCertain: boolean
 }
 
-/** How an operation ended. A failed one may have been applied, and may still be applied for a while. */
+/**
+ * The outcome of an operation. A failed operation may already have taken effect, or may still take effect within
+ * `lateEffectMs`.
+ */
 export type Result = 'applied' | 'possibly applied' | 'failed'
 
 export interface WriteSettings {
@@ -51,16 +57,22 @@ export interface HistoryEvent extends WriteSettings {
 }
 
 export interface ModelOptions {
-  /** Whether any read may miss. Otherwise a miss needs a removal or an expiry to explain it. */
+  /**
+   * Whether the cache may evict entries, so that any read may miss. If false, a miss is allowed only after a removal or
+   * an expiry.
+   */
   readonly isEvictable: boolean
   readonly now: () => number
 }
 
 /** How long a near cache may serve a superseded value (sdk/README.md). */
 export const nearCacheLagMs = 1_000
-/** How far expiry may be from the exact time (docs/guarantees.md). */
+/** The allowed difference between an entry's actual and scheduled expiry times (docs/guarantees.md). */
 export const expiryToleranceMs = 1_000
-/** How long after its call has failed an operation may still take effect. A node works on a clear for ten seconds. */
+/**
+ * How long an operation may still take effect after its call has failed. For example, a node keeps working on a clear
+ * for ten seconds.
+ */
 export const lateEffectMs = 15_000
 /** Recent events stay in a history even when they are superseded, because they help to explain a violation. */
 const eventsKept = 4
@@ -73,7 +85,7 @@ export class Model {
   readonly #keys = new Map<string, { events: HistoryEvent[]; lastId: number }>()
   readonly #tags = new Map<string, HistoryEvent[]>()
   #clears: HistoryEvent[] = []
-  /** In the order in which they began. */
+  /** The operations in flight, oldest first. */
   readonly #inFlight = new Set<SoakOperation>()
 
   constructor(options: ModelOptions) {
@@ -92,8 +104,8 @@ export class Model {
   }
 
   /**
-   * Begins the load of a `getOrSet`. Its lease makes the fleet refuse the value after any write, delete or
-   * invalidation that begins from now on, however late the value is stored.
+   * Records the start of a `getOrSet` loader call. The loader holds a lease on the key. Any later write, delete or
+   * invalidation revokes the lease, so the fleet rejects the loaded value however late it arrives.
    */
   beginLoad(name: string): SoakOperation {
     const operation = this.begin(name)
@@ -101,7 +113,10 @@ export class Model {
     return operation
   }
 
-  /** Ends an operation. Check its replies first: afterwards the model may drop the events that explain them. */
+  /**
+   * Records the end of an operation. Check the operation's replies before calling this method, because the model may
+   * then drop the history that the checks need.
+   */
   end(operation: SoakOperation, result: Result): void {
     operation.endedMs = this.#options.now() + (result === 'failed' ? lateEffectMs : 0)
     operation.orderedMs = Math.min(operation.orderedMs, operation.endedMs)
@@ -117,7 +132,10 @@ export class Model {
     return id
   }
 
-  /** Notes that a write was acknowledged with one copy. This excuses nothing, but it is shown in the history. */
+  /**
+   * Records that a write was acknowledged with only one copy. The flag appears in violation reports, but does not relax
+   * any check.
+   */
   noteSingleCopy(operation: SoakOperation, key: string): void {
     const write = this.#eventsOf(key).findLast((event) => event.operation === operation)
     if (write !== undefined) write.isSingleCopy = true
@@ -142,7 +160,10 @@ export class Model {
     this.#clears = this.#appended(this.#clears, { operation })
   }
 
-  /** Checks that a read in flight may return the value with this id. `lagMs` is how old its answer may be. */
+  /**
+   * Checks that a read in flight is allowed to return the value with this id. `lagMs` is the staleness allowed for that
+   * read.
+   */
   checkHit(read: SoakOperation, key: string, id: number, lagMs = 0): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
     if (write !== undefined) return this.#whyGone(key, write, read.beganMs - lagMs)
@@ -158,7 +179,7 @@ export class Model {
     return { kind: 'lost', message: 'the entry is missing, but it was not deleted, invalidated or expired' }
   }
 
-  /** Checks the value that a `take` returned: of all callers only one may get it. */
+  /** Checks the value that a `take` (atomic read and delete) returned. Only one caller may receive each value. */
   checkTake(take: SoakOperation, key: string, id: number): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
     if (write?.isTaken) return { kind: 'resurrected', message: `value ${id} was taken twice` }
@@ -167,8 +188,9 @@ export class Model {
   }
 
   /**
-   * Checks the results of all concurrent increments by one of the counter that the write `id` created. They must be
-   * the next numbers in sequence, in any order: a repeated number is a lost increment, and a gap is a doubled one.
+   * Checks the results of concurrent increments of a counter. `id` identifies the write that created the counter. Each
+   * increment adds 1, so the results must be the next consecutive numbers, in any order. A repeated number means a lost
+   * increment, and a gap means that an increment was applied twice.
    */
   checkIncrements(key: string, id: number, counts: readonly number[]): SoakViolation | undefined {
     const write = this.#writeOf(key, id)
@@ -200,7 +222,10 @@ export class Model {
     return rows.map(({ event, detail }) => `${describeOperation(event.operation)} ${detail}`.trimEnd())
   }
 
-  /** Returns why a value could no longer be read at `atMs`, or undefined if it could. */
+  /**
+   * Returns a violation if a written value had been superseded or had expired by `atMs`. Returns undefined if the value
+   * was still readable.
+   */
   #whyGone(key: string, write: HistoryEvent, atMs: number): SoakViolation | undefined {
     const later = superseding(write, this.#eventsOf(key), atMs)
     let removal = later ?? superseding(write, this.#clears, atMs)
@@ -214,7 +239,10 @@ export class Model {
     return { kind: 'expired', message: `value ${write.id} expired ${Math.round(atMs - expiresMs)} ms earlier` }
   }
 
-  /** Returns whether anything but eviction may have left the key without a value between `sinceMs` and now. */
+  /**
+   * Returns whether the key may have been absent at any time since `sinceMs`, ignoring eviction. A key is absent before
+   * its first write, and after a removal or an expiry.
+   */
   #mayBeRemoved(key: string, sinceMs: number): boolean {
     const events = this.#eventsOf(key)
     return events.some((event) => {

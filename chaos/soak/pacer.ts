@@ -5,26 +5,32 @@ export interface Activity {
   /** Activities with the same name are counted together. */
   readonly name: string
   readonly perSecond: number
-  /** The units (keys, tags or calls) that one run covers. Default: 1. */
+  /** Number of keys, tags or calls that one call of `run` handles. Default: 1. */
   readonly batch?: number
-  /** Runs in flight at most. Default: 4. */
+  /** Maximum number of concurrent calls of `run`. Default: 4. */
   readonly concurrency?: number
   readonly run: (batch: number) => Promise<unknown>
 }
 
 const tickMs = 20
-/** An activity that falls behind catches up on this much, and drops the rest. Its achieved rate shows the loss. */
+/**
+ * Maximum backlog of an activity that falls behind its schedule. Work beyond this limit is dropped, which lowers the
+ * activity's reported rate.
+ */
 const backlogMaxMs = 10_000
-/** It catches up at no more than this multiple of its rate, so that a stall is not followed by an overload. */
+/**
+ * An activity that is behind schedule runs at no more than this multiple of its target rate. The limit prevents an
+ * overload after a stall.
+ */
 const catchUpFactor = 1.5
 
 export class Pacer {
-  /** Completed units by activity name. */
+  /** Number of keys, tags or calls completed so far, by activity name. */
   readonly completed = new Map<string, number>()
   readonly #timer: NodeJS.Timeout
   #inFlight = 0
 
-  /** Starts the activities at once. Their `run` must not reject. */
+  /** Starts all activities immediately. An activity's `run` function must not reject. */
   constructor(activities: readonly Activity[]) {
     const steps = activities.filter(({ perSecond }) => perSecond > 0).map((activity) => this.#stepOf(activity))
     let lastMs = performance.now()
@@ -35,7 +41,7 @@ export class Pacer {
     }, tickMs)
   }
 
-  /** Starts no more runs, and resolves when those in flight have ended. */
+  /** Stops all activities, and resolves when their calls in flight have completed. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
     await until(() => this.#inFlight === 0, 'the calls in flight have ended')

@@ -1,4 +1,4 @@
-/** Samples the resident memory (RSS) and the CPU time of the nodes. It needs /proc, and takes no samples without. */
+/** Samples the resident memory (RSS) and the CPU time of the nodes. Takes no samples on systems without /proc. */
 import { readFile } from 'node:fs/promises'
 import type { NodeProcess } from '#support/node-process.js'
 import { tickMs, ticksOf } from '../cpu-sampler.ts'
@@ -13,12 +13,15 @@ export interface Sample {
 
 const sampleEveryMs = 1_000
 
-/** Returns the bound of docs/configuration.md, with its allowance for values of this size in flight. */
+/**
+ * Returns a node's maximum RSS as documented in docs/configuration.md. The bound includes an allowance for values in
+ * flight, which depends on the largest value size.
+ */
 export function rssBoundMiB(memoryMiB: number, largestMiB: number): number {
   return memoryMiB * 1.15 + 100 + (largestMiB > 1 ? 100 : 30)
 }
 
-/** Returns by how much the median RSS in the last third of the samples exceeds that in the first third. */
+/** Returns the RSS growth in MiB: the median of the last third of the samples minus the median of the first third. */
 export function growthMiB(samples: readonly Sample[]): number {
   const rss = samples.map(({ rssMiB }) => rssMiB)
   const third = Math.ceil(rss.length / 3)
@@ -38,7 +41,7 @@ export function median(numbers: readonly number[]): number {
 }
 
 export class Resources {
-  /** By process, including those that have ended. */
+  /** The RSS and CPU samples of each node process, including processes that have exited. */
   readonly samples = new Map<NodeProcess, Sample[]>()
   readonly #timer: NodeJS.Timeout
 

@@ -2,7 +2,10 @@
 import { until } from '#support/until.js'
 import type { Fleet } from '../fleet.ts'
 
-/** Each poll costs the nodes CPU time, and limits the precision of a restart's duration. */
+/**
+ * Interval for polling the replication status. A shorter interval measures restart times more precisely, but costs the
+ * nodes more CPU.
+ */
 const pollMs = 200
 
 export class Restarts {
@@ -17,8 +20,9 @@ export class Restarts {
   }
 
   /**
-   * Sends a plain HTTP request to the next node in service. Such a request is not retried, so a node is taken out of
-   * service before it is stopped. Requests that the other nodes forward to it must still succeed.
+   * Sends a plain HTTP request to the next node in service, like a round-robin load balancer. Connection failures are
+   * not retried, so a node is drained before it is stopped. Requests that other nodes forward to the stopped node must
+   * still succeed.
    */
   async viaNode(request: (url: string) => Promise<void>): Promise<void> {
     const nodes = [...this.#inService]
@@ -51,7 +55,10 @@ export class Restarts {
     return performance.now() - beganMs
   }
 
-  /** Unlike `Fleet.settle`, this does not wait for strays, which a node may keep while the memory is full. */
+  /**
+   * Waits until every entry has two copies. Unlike `Fleet.settle`, it does not wait for nodes to drop entries that they
+   * no longer own. A node may keep such entries while memory is full.
+   */
   async #replicated(): Promise<void> {
     const isReplicated = async (): Promise<boolean> => {
       for (const { node, copies } of await this.#fleet.reports()) {

@@ -27,14 +27,14 @@ export interface SoakResult {
   /** Why the run ended early; undefined if it was completed. */
   abortedBy: string | undefined
   crashes: number
-  /** Completed units by activity, and the time in which they were completed. */
+  /** Number of keys, tags or calls completed under load, by activity name. `loadMs` is the duration of the load. */
   completed: ReadonlyMap<string, number>
   loadMs: number
   evictions: number
   readonly restartsMs: { readonly loaded: number[]; readonly idle: number[]; readonly killed: number[] }
-  /** The highest RSS of each node, over all of its processes. */
+  /** The peak RSS of each node, across all its restarts. */
   readonly peakMiB: Map<string, number>
-  /** RSS growth and mean CPU use of each node in the undisturbed half. */
+  /** RSS growth and mean CPU use of each node during the second half of the run, which has no restarts. */
   steady: { readonly growthMiB: number; readonly cores: number }[]
   /** The end of each process's log. */
   logs: string[]
@@ -47,7 +47,8 @@ const crashPollMs = 250
 const logLinesMax = 12
 const nodeEnv = {
   RINGHOLD_CACHES: JSON.stringify(cacheSettings),
-  // A leave that times out counts as a crash. On a slow machine it should show as a slow restart instead.
+  // Allow a long time for a graceful shutdown, because a shutdown timeout would count as a crash. A slow machine then
+  // reports only a slow restart.
   RINGHOLD_LEAVE_TIMEOUT_MS: '60000',
 }
 
@@ -73,7 +74,10 @@ export class SoakRun {
   }
   #load: { readonly pacer: Pacer; readonly beganMs: number } | undefined
 
-  /** Runs the test, and ends its nodes whatever happens. A crash or `interruption` ends the run early. */
+  /**
+   * Runs the soak test, and always stops the nodes afterwards. The run ends early if a node crashes or the
+   * `interruption` signal aborts.
+   */
   static async run(options: SoakOptions, log: (line: string) => void, interruption: AbortSignal): Promise<SoakResult> {
     const envOf = () => nodeEnv
     const fleet = await Fleet.start({ size: 3, spare: 0, memory: String(options.memoryBytes), envOf })
@@ -152,7 +156,7 @@ export class SoakRun {
     const nodes = this.#fleet.urls
     // Busy-waiting for replies (`awakeUs`) would take CPU time from the nodes.
     const client = await Ringhold.connect({ nodes, timeoutMs, awakeUs: 0, connectTimeoutMs: timeoutMs, valueBytesMax })
-    // `getOrSet` reports a failure of the cache only as an event.
+    // `getOrSet` does not reject when a cache call fails. It emits an 'error' event instead.
     client.on('error', (error) => this.#result.findings.addFailure('error event', error))
     this.#clients.push(client)
     return client
@@ -223,7 +227,10 @@ export class SoakRun {
   }
 }
 
-/** Shortens a log line, and replaces its timestamp with the time of this run, which the histories use too. */
+/**
+ * Shortens a log line and converts its timestamp to seconds since this process started. Violation reports use the same
+ * time base.
+ */
 function shortened(line: string): string {
   const relative = (time: string): string => {
     const epochMs = time.startsWith('"') ? Date.parse(JSON.parse(time)) : Number(time)

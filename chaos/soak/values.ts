@@ -1,6 +1,7 @@
 /**
- * Values that identify their own write, so that the model need not keep their bytes. A value is the line
- * `CACHE/KEY ID LENGTH`, followed by a slice of fixed noise whose position depends on that line.
+ * Test values that identify the write that created them, so that the model does not have to store their bytes. A value
+ * starts with the header line `CACHE/KEY ID LENGTH`. The rest is a slice of a fixed random buffer, at an offset derived
+ * from the header.
  */
 import type { SoakViolation } from './model.ts'
 import { Random } from './random.ts'
@@ -12,7 +13,10 @@ const headerBytesMax = 128
 const random = new Random(0)
 const noise = Buffer.from(new Uint32Array((valueBytesMax + 2 ** 16) / 4).map(() => random.below(2 ** 32)).buffer)
 
-/** Returns the value of write `id` to `path` (`CACHE/KEY`). It has `bytes` bytes, or as many as its header needs. */
+/**
+ * Returns the test value for write number `id` to `path` (`CACHE/KEY`). The value is `bytes` long, but never shorter
+ * than its header.
+ */
 export function encodeValue(path: string, id: number, bytes: number): Buffer {
   const header = `${path} ${id} ${bytes}\n`
   const value = Buffer.allocUnsafe(Math.max(bytes, header.length))
@@ -21,7 +25,10 @@ export function encodeValue(path: string, id: number, bytes: number): Buffer {
   return value
 }
 
-/** Returns the id of the write that made a value, after checking every byte and that it belongs to `path`. */
+/**
+ * Verifies every byte of a value, and returns the id of the write that created it. Returns a violation if the value is
+ * corrupt or was written to a key other than `path`.
+ */
 export function decodeValue(path: string, value: unknown): number | SoakViolation {
   if (!(value instanceof Uint8Array)) return { kind: 'corrupt', message: `expected bytes, got ${typeof value}` }
   const bytes = Buffer.isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.length)

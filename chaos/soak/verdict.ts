@@ -6,11 +6,17 @@ export interface Row {
   readonly name: string
   readonly value: string
   readonly requirement?: string
-  /** `missed` is a requirement that depends on the machine's speed, in a run that does not enforce those. */
+  /**
+   * Whether the requirement was met. `missed` means that a speed-dependent requirement was not met in a non-strict run,
+   * which does not fail the run.
+   */
   readonly status?: 'ok' | 'FAILED' | 'missed'
 }
 
-/** RSS counts as flat if it grows by at most this share of its bound. Garbage collection alone moves it a little. */
+/**
+ * Maximum allowed RSS growth, as a fraction of the documented RSS limit. Some growth is allowed because garbage
+ * collection makes RSS fluctuate.
+ */
 const growthShareMax = 0.03
 const restartRatioMax = 2
 

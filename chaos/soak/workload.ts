@@ -25,7 +25,7 @@ export interface WorkloadOptions {
   readonly largestBytes: number
   readonly deletesPerSecond: number
   readonly tagsPerSecond: number
-  /** Multiplies the rates of all other operations. */
+  /** Multiplier for the rates of all operations except deletes and tag invalidations. */
   readonly load: number
   readonly timeoutMs: number
 }
@@ -42,16 +42,25 @@ export interface WorkloadClients {
 export const cacheSettings = { files: { valueBytesMax }, sessions: { memoryShare: 0.2 } }
 
 const MiB = 2 ** 20
-/** Pages that could exist per MiB of one node. They average 9 KiB, which is several times what the fleet holds. */
+/**
+ * Number of keys in the `pages` cache per MiB of one node's memory. Values average 9 KiB, so the full data set is
+ * several times the fleet's capacity.
+ */
 const pagesPerMiB = 640
-/** Sessions take about half of their share while two nodes hold all of them, as they do during a restart. */
+/**
+ * Number of keys in the `sessions` cache per MiB of one node's memory. During a restart, two nodes hold all sessions.
+ * The sessions then fill about half of the memory reserved for them.
+ */
 const sessionsPerMiB = 300
 const entriesPerGroup = 20
 const hotPages = 500
 const fileCount = 12
 const scratchCount = 1_000
 const counterCount = 16
-/** Deletes and tags are offered above their required rates, because callers wait longer while a node restarts. */
+/**
+ * Deletes and tag invalidations are sent at this multiple of their required rates. The margin makes up for slower calls
+ * while a node restarts.
+ */
 const headroom = 1.08
 
 export class Workload {
@@ -138,7 +147,7 @@ export class Workload {
     const [random, pages, sessions] = [this.#random, this.#pages, this.#sessions]
     const rate = this.#options.tagsPerSecond * headroom
     const name = 'tags'
-    // A twentieth of a batch are tags of single entries. The others are new each time, and hit nothing.
+    // In each batch, 5% of the tags belong to one entry each. The other tags are newly generated and match no entry.
     const rows = (cache: CheckedCache, index: () => number) => async (batch: number) => {
       const indexes = times(batch / 20, index)
       await cache.invalidate(this.#caller(cache), indexes.map(rowTagOf), this.#unused(batch - indexes.length))
@@ -199,7 +208,8 @@ export class Workload {
         times(batch, () => this.#caller(cache)),
         counter(),
       )
-    // Increments run until the removal has returned, so that it always meets a counter in use.
+    // Keep incrementing the counter until the tag invalidation or clear has returned, so that the removal always races
+    // with increments.
     const removeWhileCounting = async (): Promise<void> => {
       const [key, tag] = [counter(), groupTagOf(0)]
       await counters.setCounter(this.#caller(counters), key, [tag])
@@ -286,7 +296,10 @@ export class Workload {
     return { key: keyOf(index), bytes: this.#random.between(40, 300), tags }
   }
 
-  /** Returns a session of the first quarter. The others are written once, at the start, and must last the whole run. */
+  /**
+   * Returns the index of a session that may be overwritten or removed. Only the first quarter of the sessions change.
+   * All other sessions are written once at the start, and must survive the whole run.
+   */
   #changingSession(): number {
     return this.#random.skewed(this.#sessionCount / 4)
   }
