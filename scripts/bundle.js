@@ -50,7 +50,8 @@ async function bundle() {
     metafile: true,
     write: false,
   })
-  // V8 keeps the source text in memory. Minifying has removed the comments, and this pass restores the line breaks.
+  // The first pass minified the bundle to remove its comments, because V8 keeps the source text in memory. This second
+  // pass restores the line breaks.
   const { outputFiles } = await build({
     stdin: { contents: bundled[0].text, resolveDir: folder, sourcefile: file },
     outfile: program,

@@ -16,9 +16,11 @@ export interface CallOptions {
   /** Aborts the call, which then rejects with the signal's reason. An aborted write may still be executed. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Whether an unreachable fleet counts as a miss for this call. Default: `failOpen` of the cache. `keys`, `entries`,
-   * `count`, `clear`, `invalidateTag` and reads with `node` fail open only if the call itself sets this: the list ends,
-   * the count is 0, and a clear or an invalidation resolves although it may not have happened.
+   * Whether an unreachable fleet counts as a miss for this call. Default: `failOpen` of the cache.
+   *
+   * `keys`, `entries`, `count`, `clear`, `invalidateTag` and reads with `node` ignore that default, and fail open only
+   * if the call sets this option. A listing then ends early, and `count` returns 0. `clear` and `invalidateTag` resolve
+   * even though they may not have taken effect.
    */
   readonly failOpen?: boolean | undefined
 }
@@ -107,8 +109,8 @@ export function givenSettings(options: CallOptions, defaults: CallSettings): Cal
 }
 
 /**
- * Returns the settings for one entry of setMany. A value that is not usable leaves the call's setting in place, because
- * released versions accept any value here.
+ * Returns the settings for one entry of `setMany`. An invalid option on the entry is ignored, and the call's setting
+ * applies instead. It does not throw, because earlier SDK versions accept any value here.
  */
 export function entrySettingsOf({ timeoutMs, signal, failOpen }: CallOptions, call: CallSettings): CallSettings {
   if (timeoutMs === undefined && signal === undefined && failOpen === undefined) return call

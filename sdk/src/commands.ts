@@ -49,8 +49,8 @@ export interface SetOptions extends WriteOptions {
   /** Writes only if the entry has this version, or one of these (compare-and-set). */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
-   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes hold the write, which is stored nevertheless. Default: any
-   * number.
+   * The minimum number of nodes that must store the write. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES,
+   * but the value stays stored. Default: no minimum.
    */
   readonly minCopies?: number | undefined
   /** Tags for `invalidateTag`: at most 128, of up to 256 bytes each. */
@@ -63,8 +63,8 @@ export interface DeleteOptions extends WriteOptions {
   /** Deletes only if the entry has this version, or one of these. */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
-   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes have recorded the delete, which takes effect all the same. It
-   * applies with `ack: 'all'` only. Default: any number.
+   * The minimum number of nodes that must record the delete. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES,
+   * but the key is still deleted. Applies only with `ack: 'all'`. Default: no minimum.
    */
   readonly minCopies?: number | undefined
 }
@@ -76,8 +76,8 @@ export interface TakeOptions extends WriteOptions {
    */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
-   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes have recorded the delete. The key is deleted all the same, and
-   * its value is not returned. It applies with `ack: 'all'` only. Default: any number.
+   * The minimum number of nodes that must record the delete. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES.
+   * The key is still deleted, and its value is not returned. Applies only with `ack: 'all'`. Default: no minimum.
    */
   readonly minCopies?: number | undefined
 }
@@ -109,8 +109,8 @@ export interface TouchOptions extends WriteOptions {
    */
   readonly ifVersion?: Version | readonly Version[] | undefined
   /**
-   * Rejects with RINGHOLD_TOO_FEW_COPIES if fewer nodes hold the new TTL, which takes effect all the same.
-   * It applies with `ack: 'all'` only. Default: any number.
+   * The minimum number of nodes that must store the new TTL. With fewer, the call rejects with RINGHOLD_TOO_FEW_COPIES,
+   * but the new TTL still takes effect. Applies only with `ack: 'all'`. Default: no minimum.
    */
   readonly minCopies?: number | undefined
 }
@@ -127,7 +127,10 @@ export interface Target {
   readonly codec: Codec | undefined
 }
 
-/** A write that requires a number of copies. The client checks that against the reply; the node is not told. */
+/**
+ * A write that must be stored on at least `minCopies` nodes. The client compares `minCopies` with the number of copies
+ * in the reply. The minimum is never sent to the node.
+ */
 export type WithMinCopies<C> = C & { readonly minCopies?: number | undefined }
 export type CountedSet = WithMinCopies<SetCommand>
 
@@ -224,7 +227,10 @@ export function touchCommand<Type extends TouchCommand['type']>(
   }
 }
 
-/** Returns the fields that enforce `minCopies` for a command whose reply may be a hit. */
+/**
+ * Returns the command fields that enforce `minCopies` for a command that returns a value, such as `take`. The node
+ * reports the number of copies in such a reply only on request.
+ */
 function copiesCheckOf(options: TakeOptions): { minCopies: number | undefined; reportsCopies: boolean } {
   const minCopies = usableMinCopiesOf(options)
   return { minCopies, reportsCopies: minCopies !== undefined }
@@ -286,16 +292,17 @@ function minCopiesOf({ minCopies, ack }: SetOptions): number | undefined {
 }
 
 /**
- * Returns `minCopies` where it can apply. Deletes and touches accept any value for it, and released callers rely on
- * that.
+ * Returns `minCopies` if it is an integer and `ack` is 'all', and undefined otherwise. An invalid value does not throw,
+ * because earlier SDK versions accept any value on a delete or touch.
  */
 function usableMinCopiesOf({ minCopies, ack = 'all' }: DeleteOptions): number | undefined {
   return ack === 'all' && Number.isInteger(minCopies) ? minCopies : undefined
 }
 
 /**
- * Returns the condition of a take or touch. These need an entry, so `ifPresent` adds nothing and `ifAbsent` never
- * holds. A value that is not a version is accepted, as released callers expect, and matches no entry.
+ * Returns the precondition for a `take` or `touch`. Both commands need an existing entry, so `ifPresent` is redundant
+ * and `ifAbsent` never holds. An invalid `ifVersion` matches no entry. It does not throw, because earlier SDK versions
+ * accept it.
  */
 function entryConditionOf({ ifAbsent, ifVersion }: SetOptions): Condition | undefined {
   if (ifAbsent) return { type: 'absent' }

@@ -190,8 +190,9 @@ export class Engine implements CallDependencies {
   }
 
   /**
-   * Suppresses a call's error and returns the fallback `answer`, if the error is retryable and `failOpen` is set, or if
-   * the write used `ack: 'none'`. A suppressed error is reported as an `error` event. Every other error is rethrown.
+   * Suppresses a call's error and returns the fallback `answer`, or rethrows the error. Errors of writes with `ack:
+   * 'none'` are suppressed. Retryable errors are suppressed if `failOpen` is set. A suppressed error is emitted as an
+   * `error` event.
    */
   failOpen<T>(error: unknown, answer: T, { ack, failOpen }: { readonly ack: Ack; readonly failOpen: boolean }): T {
     const isFireAndForget = ack === 'none'

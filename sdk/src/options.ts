@@ -70,9 +70,9 @@ export interface RingholdOptions {
    */
   readonly inFlightBytesMax?: number | undefined
   /**
-   * How many microseconds the event loop busy-waits for the reply when a single call is in flight, which halves the
-   * latency on an idle machine. The client does this only while it measures a gain, and never with one CPU. 0 disables
-   * it. Default: 100.
+   * How many microseconds the event loop busy-waits for the reply when a single call is in flight. Busy-waiting halves
+   * the latency on an idle machine. The client busy-waits only while its measurements show lower latency, and never on
+   * a machine with one CPU. Set 0 to disable it. Default: 100.
    */
   readonly awakeUs?: number | undefined
   /**

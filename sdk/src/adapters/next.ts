@@ -129,7 +129,8 @@ async function read<T>(cache: Cache, key: string): Promise<T | undefined> {
 async function write(cache: Cache, key: string, value: unknown, tags: string[], seconds = Number.POSITIVE_INFINITY) {
   if (seconds <= 0) return
   const ttlMs = seconds * 1000 <= ttlMsMax ? Math.ceil(seconds * 1000) : undefined
-  // Tags beyond the per-entry limit are dropped here. They still invalidate the entry through their marker entries.
+  // Store only as many tags as an entry allows. The remaining tags can still invalidate the entry, because each tag's
+  // invalidation time is also stored under a separate key.
   await cache.set(key, serialize(value), { tags: [...new Set(tags)].filter(isTag).slice(0, tagsMax), ttlMs, failOpen })
 }
 

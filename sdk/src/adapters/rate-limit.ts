@@ -135,8 +135,8 @@ export function fastifyRateLimitStore(
       const counted = await count(cache, key, { windowMs })
       const { continueExceeding, exponentialBackoff } = this.#options
       if (counted.current <= max || !(continueExceeding || exponentialBackoff)) return counted
-      // A client that keeps exceeding the limit is blocked for a full window again, or for twice as long as before with
-      // exponential backoff.
+      // The client is still over the limit, so extend its block. `continueExceeding` restarts the full window.
+      // `exponentialBackoff` doubles the block with each further request.
       const ttl = continueExceeding ? windowMs : Math.min(windowMs * 2 ** (counted.current - max - 1), waitMsMax)
       await cache.touch(key, { ttlMs: ttl })
       return { ...counted, ttl }

@@ -57,8 +57,8 @@ export interface CallDependencies {
 }
 
 /**
- * A write that has waited this long, and has certainly not been executed, is sent with a new sequence number. Nodes
- * refuse a number that is older than their deduplication window.
+ * How long a write may wait before it gets a new sequence number. Nodes refuse a sequence number that is older than
+ * their deduplication window. A write is renumbered only if it has certainly not been executed.
  */
 const renumberAfterMs = 1_000
 /**
@@ -98,7 +98,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
   /**
-   * Set while the call is queued with other calls on the same key to keep their order, and called when the call ends.
+   * A callback that tells the per-key queue that this call has ended. It is set only while the call is in that queue.
    * The argument is the node that returned a result or a permanent error, if any.
    */
   onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
@@ -227,7 +227,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     const { counters, lateDeletes } = this.#dependencies
     const { command, settings } = this
     counters.failures++
-    // A late delete may have been dropped from the full queue while it was in flight, and must not enter it again.
+    // Do not queue a failed background retry of a delete again. The retry queue may have overflowed and dropped that
+    // delete while it was in flight.
     const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
     if (isSwallowed && command.type === 'delete' && command.condition === undefined && isRetryable(error))
       lateDeletes.add(command)

@@ -1,7 +1,7 @@
 /**
- * Retries deletes that failed without the caller being told, because of `failOpen` or `ack: 'none'`. The entries that
- * they should have removed are stale. The client therefore keeps these deletes and sends each one as soon as a node
- * accepts it, and before any other command for the same key, so that this client never reads the stale value.
+ * Retries failed deletes in the background when `failOpen` or `ack: 'none'` has hidden the failure from the caller. A
+ * failed delete leaves a stale entry in the cache. The client resends the delete as soon as a node is available. Other
+ * commands for the same key wait for the delete, so this client never reads the stale value.
  */
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
 import { setTimeout } from '../time/timers.ts'

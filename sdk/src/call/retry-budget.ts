@@ -19,8 +19,8 @@ export const tokensPerMs = 2
 export class RetryBudget {
   tokens = tokensMax
   /**
-   * The time up to which the retry budget's time-based refill has been credited, or at which that refill will start.
-   * Undefined if the budget has not run out since it was last full.
+   * The time from which an exhausted retry budget earns its next tokens. It lies in the future until the refill delay
+   * has passed. Undefined if the budget has not run out since it was last full.
    */
   #filledUntil: number | undefined
 

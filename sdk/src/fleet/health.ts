@@ -52,7 +52,7 @@ export class Breaker {
   }
 }
 
-/** How long no node may serve a command before the fleet counts as unavailable. */
+/** The fleet counts as unavailable if no node serves a command within this many milliseconds of a failure. */
 export const doubtMs = 2_000
 
 /**
@@ -92,8 +92,8 @@ export class Availability {
   }
 
   /**
-   * Records a successful topology fetch. Nodes serve the topology even when they are not ready, so it counts only if
-   * none has recently refused a command.
+   * Records a successful topology fetch. Nodes serve the topology even when they are not ready for commands. The fetch
+   * therefore marks the fleet as available only if no node has recently refused a command.
    */
   answered(now: number): void {
     if (now - this.#refusedMs >= doubtMs) this.served()

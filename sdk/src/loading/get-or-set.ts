@@ -292,7 +292,8 @@ function encodedOf(value: unknown, codec: Codec | undefined): Encoded | undefine
 }
 
 /**
- * Limits without a maximum value size. A loaded value that is too large to cache is still returned to the application.
+ * The default limits, but with no maximum value size. `getOrSet` encodes loaded values with these limits, so that a
+ * value too large to cache is still returned to the application.
  */
 const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 

@@ -17,8 +17,8 @@ import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
 const leaseMs = 2_000
 const renewEveryMs = 500
 /**
- * How long a node holds a lease request while another client has the lease, and the backoff if the node answers at
- * once.
+ * `waitMs` is how long a node keeps a lease request waiting while another client has the lease. If the node refuses
+ * immediately instead, the client waits `backoffMs` before it retries.
  */
 const waitMs = 500
 const backoffMs = 50

@@ -207,8 +207,8 @@ class PendingGet implements Watching {
 const nothing = new Uint8Array(0)
 
 /**
- * When a near cache value was requested from a node, both in milliseconds and on the logical clock that orders requests
- * and invalidations, and the invalidation stream that reports later changes to the value.
+ * Describes the request that fetched a near cache value. `requestedMs` is its send time. `order` is its time on the
+ * logical clock that orders requests and invalidations. `stream` delivers later invalidations of the value.
  */
 export interface FetchOrigin {
   readonly requestedMs: number

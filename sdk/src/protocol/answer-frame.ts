@@ -7,7 +7,10 @@ import type { FrameReader } from './frame-reader.ts'
 import type { FrameWriter } from './frame-writer.ts'
 import { tagsBytes, writeTags } from './tags.ts'
 
-/** The content type number, the version and the optional number of copies. */
+/**
+ * Bytes to reserve at the start of a cache hit frame, for the content type code, the version and the optional number of
+ * copies.
+ */
 const hitHeadBytes = 11
 const u53Bytes = 8
 const writtenBytes = 10

@@ -25,11 +25,15 @@ export const capabilities = {
   conditions: 128,
   /** A trace frame can attach a W3C trace context to the next command. */
   traces: 256,
-  /** Peers exchange version floors, and fetch the tag invalidations that they missed. */
+  /**
+   * Peers fetch the tag invalidations that they missed. They also exchange version floors, which are minimum versions
+   * that replace dropped tombstones.
+   */
   floors: 512,
   /**
-   * A forwarded take says how large a value its caller accepts, the operands of an increment may exceed 64 bits, and a
-   * token is handed over with the bounds of the deduplication table.
+   * Covers three features. A forwarded `take` includes the largest value size that its caller accepts. The operands of
+   * an increment may exceed 64 bits. The new coordinator of a ring token receives each client's highest sequence number
+   * that was dropped from the deduplication table.
    */
   exactReplies: 1_024,
 } as const

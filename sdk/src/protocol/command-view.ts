@@ -55,7 +55,7 @@ export class CommandView {
   ack: 'one' | 'none' | undefined = undefined
   /** The largest value that the caller of a take or get-and-touch accepts, in bytes; undefined: any size. */
   valueBytesMax: number | undefined = undefined
-  /** Whether the hit of a take or get-and-touch is to report the number of copies. */
+  /** For `take` and `get-and-touch`: whether the response should include the number of nodes that stored the change. */
   reportsCopies = false
   /** The amount that an increment adds. */
   by = 0n
@@ -81,8 +81,8 @@ export class CommandView {
    */
   reserved = 0
   /**
-   * The connection that waits for the result, if it can close early. The command is not started once that connection is
-   * destroyed.
+   * The connection that is waiting for this command's result. It is set only for connections that can close before the
+   * response. The node does not start the command if the connection has been destroyed.
    */
   caller: { readonly destroyed: boolean } | undefined = undefined
 

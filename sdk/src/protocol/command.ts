@@ -104,7 +104,10 @@ export interface TouchCommand<Key = string> {
   readonly type: 'touch' | 'get-and-touch'
   readonly cache: string
   readonly key: Key
-  /** Whether a hit is to report the number of nodes that hold the write. Nodes of version 0.1.0 ignore this. */
+  /**
+   * Whether a response with a value should include the number of nodes that stored the new TTL. Nodes of version 0.1.0
+   * ignore this field.
+   */
   readonly reportsCopies?: boolean | undefined
   /** The new time to live in milliseconds. If undefined, the expiry is removed. */
   readonly ttlMs?: number | undefined
@@ -119,7 +122,10 @@ export interface TakeCommand<Key = string> {
   readonly type: 'take'
   readonly cache: string
   readonly key: Key
-  /** Whether a hit is to report the number of nodes that hold the write. Nodes of version 0.1.0 ignore this. */
+  /**
+   * Whether a response with a value should include the number of nodes that recorded the delete. Nodes of version 0.1.0
+   * ignore this field.
+   */
   readonly reportsCopies?: boolean | undefined
   /** The largest value that the caller accepts, in bytes. A larger entry is left unchanged. Default: any size. */
   readonly valueBytesMax?: number | undefined
@@ -135,8 +141,8 @@ export interface LeaseCommand<Key = string> {
   /** The lease id, chosen by the client. */
   readonly lease: number
   /**
-   * The state in which the client last saw the key. A `lease` condition with the client's own lease id renews or
-   * releases that lease.
+   * The precondition for granting the lease: the key must still be in the state that the client last read. To renew or
+   * release a lease, the client sends a `lease` condition with its own lease id instead.
    */
   readonly condition?: Condition | undefined
   /** Duration of the lease in milliseconds. If undefined, the lease is released. */
@@ -191,7 +197,10 @@ export interface Hit {
   readonly ttlMs?: number | undefined
   /** The entry's tags as encoded by `packTags`. Undefined if it has none, or if they were not requested. */
   readonly tags?: Uint8Array | undefined
-  /** The number of nodes that hold the write of a take or get-and-touch, if the command asked for it. */
+  /**
+   * For `take` and `get-and-touch`: the number of nodes that stored the delete or the new TTL. It is present only if
+   * the command requested it.
+   */
   readonly copies?: number | undefined
 }
 

@@ -99,9 +99,15 @@ export const frameFlags = {
   version: 8,
   /** A take or get-and-touch includes the largest value size that its caller accepts. */
   valueLimit: 8,
-  /** A take or get-and-touch asks for the number of copies in its hit. Older nodes ignore this flag. */
+  /**
+   * On a `take` or `get-and-touch`: the response should include the number of nodes that stored the change. Older nodes
+   * ignore this flag.
+   */
   reportCopies: 128,
-  /** A hit includes the number of copies. It is only sent to a command that asked for it. */
+  /**
+   * On a hit: the frame includes the number of nodes that stored the change. It is set only if the command had the
+   * `reportCopies` flag.
+   */
   hitCopies: 4,
   reason: 16,
   /**

@@ -265,8 +265,8 @@ export class FrameReader {
   }
 
   /**
-   * Enlarges the partial frame's buffer to the initial size or, if `have` bytes exceed that, to the full frame size.
-   * Returns false if the pool has no buffer available.
+   * Enlarges the buffer of a partially received frame. The buffer stays small while the `have` bytes received so far
+   * fit, and then grows to the full frame size. Returns false if the pool has no buffer available.
    */
   #grow(have: number, bytes: number): boolean {
     const { room } = this.#options

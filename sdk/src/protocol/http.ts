@@ -26,8 +26,8 @@ export const headerNames = {
    */
   minCopies: 'min-copies',
   /**
-   * In a read: the duration of the lease to acquire if the key is missing. In the response to that read, and in a
-   * write: the lease id.
+   * A read sets this header to a duration, to acquire a lease if the key is missing. The response returns the lease id
+   * in the same header. The client then sends that id with its write.
    */
   lease: 'ringhold-lease',
   /** The tags of the value being written, in the format that `parseTags` reads. */
