@@ -24,8 +24,8 @@ export function writeHead(out, at, { id, type, keyBytes, valueBytes }) {
 }
 
 /**
- * Returns a function that splits incoming chunks into frames. For each complete frame it calls `visit` with the
- * previous call's result, starting from 0 in each chunk, like `reduce`.
+ * Returns a function that splits incoming chunks into frames and calls `visit` for each complete frame. Like a `reduce`
+ * callback, `visit` receives its own previous result. That accumulator starts at 0 for each chunk.
  */
 export function eachFrame(visit) {
   let rest

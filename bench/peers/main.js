@@ -41,9 +41,9 @@ const configurations = values.copies ? [Number(values.copies)] : isAlone ? [1] :
 if (isAlone && configurations.includes(2)) giveUp(usage, 'two copies need --servers 3 or more')
 
 /**
- * Run and warm-up times. V8 needs about 4 s per warm-up scenario to optimize the node, because large values and high
- * concurrency take different code paths. --quick skips the 1,024-call warm-up, because a partial one would distort the
- * other results.
+ * Run and warm-up times. Large values and high concurrency use different code paths in the node, so there are several
+ * warm-up scenarios. V8 needs about 4 s to optimize for each scenario. --quick skips the warm-up at concurrency 1,024,
+ * because cutting it short would distort the other results.
  */
 const pace = values.quick
   ? {

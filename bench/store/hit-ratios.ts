@@ -28,8 +28,8 @@ export interface HitRatioRow {
 }
 
 /**
- * Replays a trace at capacities of 1%, 5%, 10% and 20% of its data. Values are scaled so that the smallest capacity
- * reaches the store's minimum size.
+ * Replays a trace with cache capacities of 1%, 5%, 10% and 20% of the trace's total data size. The store has a minimum
+ * capacity, so value sizes are scaled up until the 1% cache meets that minimum.
  */
 export function hitRatios(trace: Trace): HitRatioRow[] {
   const meanBytes = Math.max(valueBytesMin, Math.ceil(bytesMaxMin / (trace.objects * (shares[0] as number))))

@@ -20,7 +20,7 @@ export class Request {
   readonly from = headBytes
   readonly to = headBytes + keyBytes
   readonly cache = 'default'
-  /** The store's prefetch ticket for this request, or -1 if it was not prefetched. */
+  /** The handle that the store returned when it prefetched this request's key, or -1 if the key was not prefetched. */
   ticket = -1
 
   /** Overwrites the buffer with the key and token for the given key number. */

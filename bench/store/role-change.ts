@@ -1,7 +1,8 @@
 /**
- * Measures a full store in which a fifth of the tokens change role between coordinator and replica, as when a node
- * joins or crashes. Their entries move to the other role's log in short time slices, between which a node serves
- * requests. Compaction must free the space for each moved entry.
+ * Measures the cost of role changes in a full store, as when a node joins or crashes. A fifth of the ring tokens switch
+ * between the coordinator and replica roles. The store keeps one log per role, so the entries of those tokens must move
+ * to the other log. They move in short time slices, so that a node can serve requests in between. Compaction must free
+ * the space for each moved entry.
  */
 import { ByteStore } from '#node/store/byte-store.js'
 import { random } from './random.ts'

@@ -55,8 +55,8 @@ async function watchExpiry(stage: Stage, urls: readonly string[]): Promise<void>
   )
   const written = performance.now()
   const cache = client.sdk.cache('expiring')
-  // A miss proves early expiry only if the read completed before the earliest allowed expiry time, because reads can be
-  // slow.
+  // Count a miss as early expiry only if the read completed before the earliest allowed expiry time. A slow read may
+  // reach the node after the key has legitimately expired.
   const dueMs = since + ttlMs - errorMs
   let early = 0
   let reads = 0

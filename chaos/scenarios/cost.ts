@@ -74,7 +74,8 @@ export const syncRate: Scenario = {
       mebibytesPerSecond: rate,
       seconds,
     })
-    // Use the slower of the two baselines, because writes go to one copy before the join and to two copies after it.
+    // The baseline is the higher of the p99 latencies before and after the join. They differ because a write stores one
+    // copy before the join and two copies afterwards.
     const restMs = Math.max(beforeMs, afterMs)
     stage.check('p99 latency at most doubles during rebalancing', movingMs <= foregroundFactorMax * restMs, {
       ...{ beforeMs, joiningMs, claimingMs, movingMs, afterMs },
@@ -82,7 +83,10 @@ export const syncRate: Scenario = {
   },
 }
 
-/** Waits until every token has been claimed by its coordinator in the new ring. Entries start to move at that point. */
+/**
+ * Waits until each coordinator in the new ring has taken ownership of all its ring tokens. Entries start to move at
+ * that point.
+ */
 async function claimed(fleet: Fleet): Promise<void> {
   const isClaimed = async () => (await fleet.reports()).every(({ copies }) => copies.tokens.claiming === 0)
   await until(isClaimed, 'all tokens are claimed', { everyMs: pollMs })

@@ -44,7 +44,8 @@ export const join: Scenario = {
 }
 
 /**
- * Compares the number of entries that the nodes pulled with the necessary minimum, which is one per key and new owner.
+ * Checks that rebalancing copied at most 5% more entries than necessary. The minimum is one copy of each key for each
+ * node that became an owner of that key.
  */
 async function checkMoves(
   stage: Stage,

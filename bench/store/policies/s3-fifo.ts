@@ -16,7 +16,10 @@ export class S3Fifo implements Policy {
   readonly #where: Uint8Array
   readonly #reads: Uint8Array
   readonly #sizes: Uint32Array
-  /** For each object, the total bytes evicted when it entered the ghost queue. */
+  /**
+   * For each object, the value of the `#evictedBytes` counter when the object entered the ghost queue. The object stays
+   * in that queue until the counter has advanced by the queue's capacity.
+   */
   readonly #ghostAt: Float64Array
   #smallBytes = 0
   #mainBytes = 0

@@ -134,7 +134,8 @@ export class ConsoleServer {
     const { method = 'GET', url = '/' } = request
     const body = await bodyOf(request)
     const question = { method, path: url, body, token: this.#feed.token }
-    // If the nodes require an access token, reading cache data through the console requires the console key too.
+    // Changes always require the console key, the secret in the console's startup URL. If the console holds an access
+    // token for the nodes, reads of cache data require the console key too.
     const isOpen = isProxied(path) ? isReadOnly(question) && question.token === undefined : method === 'GET'
     this.#guard.check(request, !isOpen)
     if (isProxied(path)) {

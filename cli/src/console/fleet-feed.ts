@@ -21,7 +21,10 @@ import { type Rates, ratesOf } from '../fleet/rates.ts'
 import { type Survey, surveyFleet } from '../fleet/survey.ts'
 import { type FleetSnapshot, metricsOf, type NodeMetrics, snapshotOf } from './fleet-snapshot.ts'
 
-/** The polling interval while a page is open. With no page open, the feed polls only once per sample. */
+/**
+ * The polling interval while a console page is open. With no page open, the feed polls only every five seconds, to
+ * collect chart samples.
+ */
 const roundMs = 1_000
 /** The shorter polling interval that applies while the fleet is degraded or changing. */
 const busyRoundMs = 500
@@ -30,12 +33,13 @@ const samplesMax = 180
 /** Timeout for each request to a node during a poll. */
 const answerMsMax = 1_000
 /**
- * After a request to a node times out, its last topology is reused until it is this old, so that a slow node is not
- * immediately shown as unreachable.
+ * Maximum age of a node's cached topology. The cached topology is used when a request to the node times out, so that a
+ * slow node is not immediately shown as unreachable.
  */
 const staleViewMsMax = 5_000
 /**
- * Polling a large fleet takes time, so the feed waits at least this multiple of a poll's duration before the next poll.
+ * Minimum pause between polls, as a multiple of the previous poll's duration. It limits the polling load on a large
+ * fleet, where each poll is slow.
  */
 const restPerWork = 1
 /** Rates are averaged over this window, because rates over a single second fluctuate too much. */

@@ -64,8 +64,8 @@ export async function fetchTopology(url: string, options: RequestOptions): Promi
 }
 
 /**
- * Fetches a node's statistics. If `cache` is given, the result includes it even if it is not among the largest caches.
- * Rejects with RINGHOLD_BAD_REPLY if the response does not look like a node's statistics.
+ * Fetches a node's statistics. A node normally reports only its largest caches; pass `cache` to include a specific
+ * cache as well. Rejects with RINGHOLD_BAD_REPLY if the response does not look like a node's statistics.
  */
 export async function fetchStats(url: string, options: RequestOptions, cache?: string): Promise<NodeStats> {
   const stats = await readStats(url, '', options)

@@ -64,8 +64,8 @@ export async function surveyFleet(seeds: readonly string[], options: RequestOpti
 }
 
 /**
- * Merges the member lists of several topologies. For each name, the record with the higher incarnation wins, and on a
- * tie the one with the later status.
+ * Merges the member lists of several topologies. For each member, the record with the higher SWIM incarnation number
+ * wins. On a tie, the status that comes later in `statuses` wins.
  */
 export function mergeMembers(views: readonly Topology[]): TopologyMember[] {
   const winners = new Map<string, TopologyMember>()

@@ -9,7 +9,10 @@ export const nodesMax = 100
 
 const portMax = 65_535
 
-/** Valid node names. The node checks its name too, but the CLI uses the name as a log file name first. */
+/**
+ * Pattern for valid node names. The CLI must validate a name itself, because it uses the name in a log file path before
+ * the node starts.
+ */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
 /** The URL scheme, which is the same for all nodes of a local fleet. */
@@ -44,9 +47,9 @@ export function planFleet(nodes: number, range: PortRange): NodePlan[] {
 }
 
 /**
- * Assigns a name and ports to one additional node. The default name is node-N with the next higher number, and the
- * ports are the first pair that no other node uses. `skip` skips that many pairs, for when another program is using
- * them.
+ * Assigns a name and ports to one additional node. The default name is node-N, numbered after the highest existing
+ * node. The node gets the first pair of ports that no other node uses. If other programs occupy ports, `skip` gives the
+ * number of pairs to pass over.
  */
 export function planNext(plans: readonly NodePlan[], range: PortRange, choice: { name?: string; skip?: number } = {}) {
   if (plans.length >= nodesMax) throw badOption(`a local fleet can have at most ${nodesMax} nodes`)

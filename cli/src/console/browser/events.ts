@@ -31,8 +31,8 @@ const sentences: Readonly<Record<string, (event: never) => string>> = {
 }
 
 /**
- * Minimum time between attempts to reopen the event stream. The browser reconnects by itself, but gives up once the
- * console responds with an error because no node is streaming events.
+ * Minimum time between the page's attempts to reopen the event stream. Browsers normally reconnect automatically, but
+ * they stop after an HTTP error. The console returns such an error when no node is streaming events.
  */
 const retryMs = 5_000
 

@@ -59,7 +59,10 @@ export class Live {
     })
   }
 
-  /** Whether the page was opened with the console key, which is required for changes. */
+  /**
+   * Whether the page may make changes. Changes require the console key, a secret in the URL that the console prints at
+   * startup.
+   */
   get canChange(): boolean {
     return sessionStorage.getItem(keyName) !== null
   }

@@ -171,7 +171,8 @@ export class RingCanvas {
 }
 
 /**
- * Returns the radius that encloses the given fraction of a sector's tokens, such that every token covers the same area.
+ * Returns the radius that encloses the given fraction of the ring's area. Placing tokens by area gives inner and outer
+ * tokens the same size on screen.
  */
 function radiusAt(part: number): number {
   return Math.sqrt(hole ** 2 + part * (outside ** 2 - hole ** 2))
