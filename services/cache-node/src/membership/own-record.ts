@@ -123,8 +123,8 @@ export function reactionTo(self: Member, heard: Member): OwnRecordReaction {
   }
   const past = isGone(heard.status) || heard.urls.peer === self.urls.peer
   if (past) return refuteIfBeaten(self, heard)
-  // Only the process that would have to give up the name checks the conflict. A joining process yields to one that has
-  // joined. Otherwise, the process with the lower record yields.
+  // Only the process that would lose the name checks the conflict. A joining process loses to a process that has
+  // already joined. Otherwise the lower incarnation loses, and the lower instance id loses a tie.
   const weJoin = self.status === 'joining'
   const theyJoin = heard.status === 'joining'
   return (weJoin === theyJoin ? lower(self, heard) : weJoin) ? { type: 'contest' } : ignore

@@ -1,20 +1,22 @@
 /**
- * Estimates how long this node was cut off from the fleet, once it learns that it was declared dead. It may have missed
- * deletes during that time. After `apartMsMax` its entries are outdated, unless it was on the larger side of a network
- * partition.
+ * Estimates how long this node was cut off from the fleet, once it learns that it was declared dead. The node may have
+ * missed deletes during that outage. An outage longer than `apartMsMax` makes its entries outdated, unless the node was
+ * on the larger side of a network partition.
  *
  *       a pause          The outage is the length of the pause, regardless of the other nodes.
  *       a partition      The outage began when this node marked members dead that now turn out to be alive.
  *                        The smaller side is outdated. In a tie, the side with the smallest name keeps its entries.
  *
- * The clock of a suspended machine may not show the pause. In that case, peers report how long they had this node
- * marked dead. A gap between the machine's clocks only indicates a possible suspend, because one of the clocks may have
- * been adjusted.
+ * The monotonic clock of a suspended machine may not show the pause. In that case, peers report how long they had this
+ * node marked dead. A gap between the machine's clocks does not prove a suspend, because a clock may have been
+ * adjusted.
  *
- * The node tells the sides apart by when it marked each member dead: a partition takes down the whole other side within
- * `sameSideWindowMs`. Members that it marks dead only while the partition heals, because the other side had, were on
- * its own side. Each node decides by itself, so a crash at the time of the partition can make both sides consider
- * themselves the smaller one.
+ * The node tells the two sides of a partition apart by the time at which it marked each member dead. All members of the
+ * other side are marked dead within `sameSideWindowMs`. While the partition heals, the other side's gossip can mark
+ * more members dead. Those members were on this node's side.
+ *
+ * Each node decides by itself. A crash at the time of the partition can therefore make both sides consider themselves
+ * the smaller side.
  */
 import type { MembershipCore } from './core.ts'
 
@@ -42,7 +44,8 @@ export class PartitionTracker {
    */
   #wokeAwake = Number.NEGATIVE_INFINITY
   /**
-   * An unconfirmed suspend: how long the machine may have been suspended, and how long peers report that it was down.
+   * Set when this node's machine may have been suspended. `ms` is the possible length of the suspend. `reportedMs` is
+   * how long peers say this node was down.
    */
   #possibleSuspend: { readonly ms: number; reportedMs: number | undefined } | undefined
   #declaredDeadAt: number | undefined
@@ -150,7 +153,8 @@ export class PartitionTracker {
   }
 
   /**
-   * Returns the earliest time at which this node marked a member dead that has since come back or sent the current
+   * Returns when this node first lost contact with the other side of a partition. That is the earliest time at which it
+   * marked one of that side's members dead. A member counts if it has since come back, or if it sent the current
    * message.
    */
   #othersGoneAt(): number | undefined {

@@ -50,8 +50,8 @@ export class PushPull {
   }
 
   /**
-   * Starts a push/pull if a peer's digest still differs from the local one after its gossip was merged, unless a change
-   * or a push/pull was recent.
+   * Starts a push/pull if the digest of a peer's member list differs from the local digest. Call it after merging the
+   * peer's gossip. Does nothing shortly after a membership change or another push/pull.
    */
   compare(peer: Member, digest: number): void {
     const { memberList, settings, liveCount, awake } = this.#core

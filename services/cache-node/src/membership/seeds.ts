@@ -34,8 +34,8 @@ interface SeedAddress {
 export interface SeedEvents {
   /**
    * Called after a completed push/pull with a seed that is a live member. If only joining or leaving nodes have
-   * replied, it is not called until every address has been tried, because there may be a fleet that none of them knows
-   * about yet.
+   * replied, the call waits until every seed address has been tried. An untried address may lead to an existing fleet
+   * that those nodes do not know yet.
    */
   readonly met: () => void
   readonly refused: (url: string, refusal: Refusal) => void
@@ -48,7 +48,10 @@ export class Seeds {
   #names: readonly SeedName[] = []
   readonly #extraSeeds = new Set<string>()
   readonly #addresses = new Map<string, SeedAddress>()
-  /** Whether any other node has replied at a seed address so far, and whether one of them had the status alive. */
+  /**
+   * `#hasMet` is true once another node has replied at a seed address. `#hasMetMember` is true once such a node had the
+   * status alive.
+   */
   #hasMet = false
   #hasMetMember = false
 
@@ -66,7 +69,7 @@ export class Seeds {
     this.#updateAddresses()
   }
 
-  /** Adds a peer that contacted this node before it had joined as an extra seed. */
+  /** Adds a peer's URL as an extra seed. Called when a peer contacts this node while this node is still joining. */
   addExtraSeed(url: string): void {
     if (this.#addresses.has(url) || this.#extraSeeds.size >= extraSeedsMax) return
     this.#extraSeeds.add(url)

@@ -24,8 +24,8 @@ export interface MembershipSettings {
    */
   readonly fanout: number
   /**
-   * How many heartbeats of other members one message carries, most recently updated first. A higher value keeps
-   * heartbeats fresher in fleets larger than this, at about 20 bytes per heartbeat.
+   * How many heartbeats of other members one gossip message carries, most recently updated first. Each takes about 20
+   * bytes. If the fleet has more members than this, a higher value keeps heartbeats fresher.
    */
   readonly heartbeatsPerMessage: number
   /**

@@ -19,7 +19,10 @@ export interface PoolUser {
 
 export interface BufferPoolOptions {
   readonly bytes: number
-  /** Capacity reserved for new arrivals, which waiting users do not get. Default: 0. */
+  /**
+   * Bytes reserved for new buffer requests. Requests that are already in the wait queue cannot use this reserve.
+   * Default: 0.
+   */
   readonly spareBytes?: number
   /** How many ticks a borrower may go without progress before it is evicted, when few users are waiting. */
   readonly idleTicksMax: number
@@ -134,7 +137,10 @@ export class BufferPool {
     this.#notifyNewest()
   }
 
-  /** Runs one periodic tick, which evicts stalled borrowers. The more users wait per borrower, the sooner it evicts. */
+  /**
+   * Evicts borrowers that hold a buffer without making progress while others wait. Call it periodically. The allowed
+   * idle time shrinks as the wait queue grows relative to the number of borrowers.
+   */
   tick(): void {
     const loan = [...this.#loans.values()]
     const idleTicksMax = Math.max(idleTicksMin, (this.#idleTicksMax * loan.length) / (loan.length + this.waiting))

@@ -1,10 +1,10 @@
 /**
- * A node's buffer pools for client traffic: one for incoming commands and one for unsent replies, so that neither waits
- * for the other.
+ * A node's buffer pools for client traffic. Incoming commands and unsent replies have separate pools, so that neither
+ * waits for the other.
  *
  * Large commands and values wait for a buffer. Small replies and replies from other nodes never wait: if the pool is
- * full, they are allocated outside it. While too much is allocated that way, the node reads from a connection only if
- * its client reads its replies.
+ * full, they are allocated outside the pool. When those allocations exceed a limit, the node stops reading from clients
+ * that are not reading their replies.
  */
 import { type FrameRoom, frameOverheadBytesMax, highestLimits, type WriterMemory } from '@ringhold/sdk/protocol'
 import { free } from '../runtime/tuning/free.ts'
@@ -14,8 +14,9 @@ import { BufferPool, type PoolUser } from './buffer-pool.ts'
 const replyStepBytes = 294_912
 
 /**
- * Each pool's size as a fraction of the memory for entries. The limits below ensure that the largest command fits, and
- * that the largest reply fits behind a batch of others. Only the part of a pool that is used takes physical memory.
+ * Each pool's size as a fraction of the memory for entries. The minimum sizes below ensure that the largest command
+ * fits, and that the largest reply fits together with one batch of other replies. The unused part of a pool takes no
+ * physical memory.
  */
 const share = 1 / 8
 const commandBytesMin = highestLimits.valueBytesMax + frameOverheadBytesMax
@@ -23,11 +24,14 @@ const replyBytesMin = commandBytesMin + replyStepBytes
 /** The lower bound of `unpooledBytesMax`. */
 const unpooledBytesMin = 1_048_576
 const bytesMax = 33_554_432
-/** The fraction of a pool's capacity above its minimum size that is reserved for new arrivals. */
+/**
+ * The fraction of a pool that is reserved for new buffer requests, as opposed to queued requests. The fraction applies
+ * only to the capacity above the pool's minimum size.
+ */
 const spareShare = 1 / 4
 /**
- * The interval between calls of `BufferPools.tick()`. A client that stalls while sending a command or reading a reply
- * may hold a buffer that others wait for during at most `idleTicksMax` ticks.
+ * The interval between calls of `BufferPools.tick()`. A client may stall while sending a command or reading a reply. If
+ * other clients are waiting for a buffer, the stalled client loses its buffer after at most `idleTicksMax` ticks.
  */
 export const tickEveryMs = 125
 const idleTicksMax = 8

@@ -173,7 +173,7 @@ function drainOversizedBodies(app: FastifyInstance): void {
 function closeConnectionsOnShutdown(app: FastifyInstance): void {
   const connections = new Set<Socket>()
   app.server.on(servingEvent(app.server), (socket: Socket) => {
-    // The event fires again for the same socket after each declined upgrade.
+    // The server emits its connection event again for the same socket after each declined protocol upgrade.
     if (connections.has(socket)) return
     connections.add(socket)
     socket.once('close', () => connections.delete(socket))
@@ -196,9 +196,9 @@ interface TimedOutConnection {
 }
 
 /**
- * Closes connections whose request timed out. Node.js can report thousands at once, so they are queued and closed in
- * time slices. If this process was paused, a request may have arrived unread; it is read before the first slice and
- * served.
+ * Closes connections whose request timed out. Node.js can report thousands at once, so the connections are queued and
+ * closed in time slices. After a pause of this process, a socket may hold an unread request. Such a request is read
+ * before the first slice, and is served normally.
  */
 export class TimedOutRequests {
   /** The name of this node. */

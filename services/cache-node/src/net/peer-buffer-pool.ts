@@ -30,7 +30,10 @@ const bytesMax = 64 * 2 ** 20
 const user: PoolUser = { onAvailable: () => {}, evicted: () => {} }
 
 export class PeerBufferPool implements FrameRoom, ValueMemory {
-  /** The same pool, with sizes rounded up for the growing buffers of frame writers. */
+  /**
+   * The interface through which frame writers borrow from this pool. It rounds sizes up, because a writer's buffer
+   * keeps growing.
+   */
   readonly writers: WriterMemory = {
     take: (bytes) => this.take(stepped(bytes)),
     takeOrWait: (bytes) => this.take(stepped(bytes)),

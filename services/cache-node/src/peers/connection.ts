@@ -212,8 +212,8 @@ export class Connection {
     }
     this.#isWorking = false
     this.#flushDue()
-    // A paused socket does not report that it was closed, so a held connection is paused only if it has unhandled
-    // input.
+    // A paused socket does not report that it was closed. So after `hold()`, pause the socket only if there is
+    // unhandled input.
     const isLeft = this.#chunks.length > 0 || this.#options.reader.unread > 0
     if (!this.#mayHandle && (isLeft || !this.#isHeld)) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()

@@ -66,7 +66,7 @@ class GossipReader extends FrameReader implements MessageReader<PeerMessage, Pee
     return message
   }
 
-  /** Reads a gossip response. An error frame is thrown, which closes the connection. */
+  /** Reads a gossip response. If the peer sent an error frame, throws that error, which closes the connection. */
   reply(): PeerMessage {
     if (this.type === frameTypes.error) throw readAnswer(this) as RingholdError
     return this.request()

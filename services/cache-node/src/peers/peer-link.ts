@@ -53,8 +53,8 @@ interface PendingRequest {
 type Established = Extract<Upgraded, { type: 'upgraded' }> & { readonly sessionKeys: SessionKeys | undefined }
 
 /**
- * Timeouts in seconds: for a peer that owes replies to send any byte, for a single request to get its reply, and for
- * closing an idle connection.
+ * Timeouts in seconds. `silentTicksMax` limits how long a peer may send nothing while replies are outstanding.
+ * `replyTicksMax` limits the wait for a single reply. An idle connection closes after `idleTicksMax`.
  */
 const silentTicksMax = 5
 const replyTicksMax = 60
@@ -123,7 +123,10 @@ export class PeerLink<Request, Reply> {
     return this.#connection !== undefined || this.#pending.size > 0
   }
 
-  /** The capabilities that the peer announced on the last connection; all of them before the first one. */
+  /**
+   * The capabilities that the peer announced in its latest handshake. Before the first handshake, the peer is assumed
+   * to have every capability.
+   */
   get capabilities(): number {
     return this.#capabilities
   }

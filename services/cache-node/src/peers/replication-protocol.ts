@@ -40,7 +40,9 @@ export interface ReplicationProtocolOptions {
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
-/** The capabilities of version 0.1.0, which every peer must have. They are all the bits below `floors`. */
+/**
+ * The capabilities of version 0.1.0, which every peer must have. The mask covers all bits below `capabilities.floors`.
+ */
 export const requiredCapabilities = capabilities.floors - 1
 const tooOldReportGapMs = 60_000
 
@@ -74,8 +76,9 @@ export function replicationProtocol({
         }
         return error
       },
-      // Every peer supports invalidations and scans. Their bits make a link hold these requests until the handshake,
-      // because requests that were encoded earlier fail if the peer turns out to run version 0.1.0.
+      // Every peer supports invalidations and scans, but these requests still declare a capability bit. The bit makes
+      // the link delay encoding them until the handshake. A request encoded before the handshake would fail if the peer
+      // runs version 0.1.0.
       bitsOf: ({ request }) => {
         if (request.type === 'command') return capabilityOf(request.command)
         if (request.type === 'cut') return capabilities.cuts

@@ -18,8 +18,9 @@ export class Comparison {
   backoffMs = 0
   isInFlight = false
   /**
-   * The value of `Confirmations.revocations` when the replica was last found in sync for all ring tokens, or undefined
-   * if it was not in sync. While that counter is unchanged, the tokens need not be checked one by one.
+   * Caches the finding that the replica is in sync for all ring tokens. Holds the value that the
+   * `Confirmations.revocations` counter had at that time, or undefined if the replica was not in sync. While the
+   * counter is unchanged, the tokens need not be checked one by one.
    */
   confirmedAt: number | undefined
   /**
@@ -61,7 +62,8 @@ export class Comparison {
   }
 
   /**
-   * Records that the replica, which is pulling the entries of these ring tokens, was sent the first or the last page.
+   * Tracks the progress of a replica that is pulling the entries of these ring tokens. Records when the coordinator
+   * sends the first page and the last page.
    */
   serve(tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     if (!page.isFirst && !page.isLast) return
@@ -72,7 +74,8 @@ export class Comparison {
   }
 
   /**
-   * Records that the pages of entries that the replica has pulled so far no longer cover all entries of the ring token.
+   * Marks the replica's pull of this ring token as outdated. The pages sent so far no longer contain all of the token's
+   * entries.
    */
   markServedPagesOutdated(token: number): void {
     this.#begun.delete(token)

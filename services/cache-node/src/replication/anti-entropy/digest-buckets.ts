@@ -34,8 +34,9 @@ export interface ReplicaPair {
 }
 
 /**
- * Selects the ring tokens whose digests are compared with a replica, and says which of them may be covered by a
- * bucket's digest sum instead of being compared individually.
+ * The input for grouping ring tokens into buckets during anti-entropy repair. `changed` lists the tokens to compare
+ * with a replica. `isEligible` says whether a token may be compared through its bucket's digest sum instead of
+ * individually.
  */
 export interface BucketSelection {
   /** The ring tokens that have changed since the last digest comparison with the replica, in ascending order. */

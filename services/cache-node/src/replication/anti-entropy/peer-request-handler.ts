@@ -1,7 +1,8 @@
 /**
- * Serves the requests with which peers compare, list, pull, fetch and evict this node's entries. This node refuses to
- * compare the digests of ring tokens that it does not own. Otherwise two nodes with different rings could each drop
- * their entries because the other node has them.
+ * Serves the requests with which peers compare, list, pull, fetch and evict this node's entries.
+ *
+ * This node refuses to compare the digests of ring tokens that it does not own. Without that rule, two nodes with
+ * different rings could both drop the same entries. Each node would rely on the other node's copy.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
@@ -212,9 +213,9 @@ export class PeerRequestHandler {
   }
 
   /**
-   * Applies a peer's eviction notices, except for ring tokens that this node coordinates. If this node does not own the
-   * key's token, it also drops older versions and tombstones. If it is a replica, it keeps its tombstones and returns
-   * them in the reply, because the peer mistook those keys for live entries.
+   * Applies a peer's eviction notices. Notices for ring tokens that this node coordinates are ignored. If this node
+   * does not own the key's token, it also drops older versions and tombstones of the key. A replica keeps its
+   * tombstones and returns them in the reply, because the peer mistook those keys for live entries.
    */
   #evict(keyVersions: readonly KeyVersion[]): PeerReply {
     const { store, now } = this.#context

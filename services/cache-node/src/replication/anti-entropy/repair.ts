@@ -1,7 +1,7 @@
 /**
- * Anti-entropy repair keeps the copies of each ring token equal. The coordinator compares digests with each replica:
- * changed tokens every `compareIntervalMs`, all tokens occasionally, and tokens that may be under-replicated promptly
- * and repeatedly.
+ * Anti-entropy repair keeps the copies of each ring token equal. The coordinator compares token digests with each
+ * replica. Changed tokens are compared every `compareIntervalMs`, and all tokens occasionally. Tokens that may be
+ * under-replicated are compared promptly and repeatedly.
  *
  *      coordinator                                         replica
  *      sums of token buckets     ── compare-buckets ──►    (digest-buckets.ts)
@@ -9,10 +9,13 @@
  *      token digests             ── compare ──►            pulls tokens that are empty or differ twice
  *      lists tokens that differ twice ◄── differing ──
  *
- * A token counts as under-replicated until every replica is confirmed to be in sync, normally by an equal digest.
- * Constant writes can keep digests unequal, so a replica is also confirmed once it has pulled all of the token's
- * entries, provided that it has missed no write and the coordinator has pulled no newer records since that pull began.
- * A brief digest mismatch causes no transfer, and a permanent one does not cause the keys to be listed again.
+ * A token counts as under-replicated until every replica is confirmed to be in sync. An equal digest normally confirms
+ * a replica, but constant writes can keep digests unequal. A replica is therefore also confirmed once it has pulled all
+ * of the token's entries. Such a pull counts only if, since it began, the replica has missed no write and the
+ * coordinator has pulled no newer records.
+ *
+ * A brief digest mismatch causes no data transfer. A permanent mismatch does not cause the token's keys to be listed
+ * repeatedly.
  */
 import type { View } from '@ringhold/sdk/membership'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
@@ -132,8 +135,8 @@ export class Repair implements PullListener {
     if (view === this.#view && ring === this.#ring) return
     if (ring !== this.#ring) {
       this.#scheduleAll()
-      // This node may have dropped a token's entries under one ring and own the token again under the next, so digest
-      // mismatches that were being ignored must be checked again.
+      // Recheck the digest mismatches that repair had given up on. This node may have dropped a token's entries under
+      // the previous ring, and may own that token again under the new ring.
       this.#options.differences.reopenAll()
     }
     this.#view = view
@@ -369,8 +372,9 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a ring token whose digest differs on a replica. The first mismatch only schedules a recheck. A repeated one
-   * can start a pull from the replica, and marks the replica as out of sync unless it has just pulled the whole token.
+   * Handles a ring token whose digest differs on a replica. The first mismatch only schedules a recheck. After a
+   * repeated mismatch, the coordinator may pull entries from the replica. The replica is then also marked out of sync,
+   * unless the replica has just pulled the whole token.
    */
   #handleDifference(peer: string, comparison: Comparison, theirs: TokenDigest): void {
     const { token } = theirs
@@ -405,9 +409,9 @@ export class Repair implements PullListener {
   }
 
   /**
-   * Handles a digest mismatch that the replica has stopped trying to resolve. Returns whether this coordinator also has
-   * nothing left to pull for it, and starts a pull if needed. The replica may have listed this node's keys before this
-   * node listed the replica's.
+   * Handles a digest mismatch that the replica has stopped trying to repair. The replica may have given up before this
+   * coordinator listed the replica's keys, so the coordinator starts its own pull if needed. Returns true if the
+   * coordinator has nothing left to pull.
    */
   #isKnown(peer: string, theirs: TokenDigest): boolean {
     if (!isWorthPulling(theirs)) return true

@@ -2,10 +2,12 @@
  * Drops strays: leftover entries of ring tokens that this node no longer owns or coordinates. An entry is dropped only
  * after every current owner has it.
  *
- * Two nodes with different rings cannot both drop an entry by relying on each other. A node drops an entry only if the
- * other node considers itself an owner and then lists the entry, and a node stops dropping when its own ring changes.
- * So a node that became an owner after it started dropping has stopped, and a node that was an owner earlier lists only
- * the entries that it still has.
+ * Two nodes with different rings must not both drop an entry, each relying on the other's copy. Two rules prevent that.
+ * First, node A drops an entry only if node B considers itself an owner and then lists the entry. Second, a node stops
+ * dropping entries when its own ring changes.
+ *
+ * If B became an owner after starting its own cleanup, the ring change has stopped that cleanup. If B became an owner
+ * earlier, B lists only the entries that it still has.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
@@ -55,8 +57,8 @@ export class Strays {
   readonly #ownership: Ownership
   readonly #applier: CopyApplier
   /**
-   * The number of ring changes when the current cleanup of leftover entries started. Another ring change restarts the
-   * cleanup.
+   * The value of the ring change counter when the current cleanup of leftover entries started. Another ring change
+   * restarts the cleanup.
    */
   #ringChanges: number
   #currentRound: StrayRound | undefined
@@ -191,8 +193,8 @@ const listShare = 1 / 4
 interface Candidate {
   readonly keyVersion: KeyVersion
   /**
-   * The number of the ring token's owners, counted in order from the coordinator, that are known to hold this leftover
-   * entry.
+   * How many of the ring token's owners are known to hold this leftover entry. Owners are checked in order, starting
+   * with the coordinator.
    */
   covers: number
 }
@@ -209,18 +211,18 @@ export interface StrayRoundOptions {
 }
 
 /**
- * Cleans up one batch of ring tokens that this node no longer owns and that all have the same owners. Drops the local
- * entries that every owner holds.
+ * Cleans up one batch of ring tokens that this node no longer owns. All tokens of a batch have the same owners. A local
+ * entry is dropped once every owner holds it.
  *
  *      compare digests with each owner ──► all equal: drop the whole token
  *                  └─► otherwise list each owner's keys ──► drop keys that all hold at this version or newer
  *
- * When the digests differ a second time, the coordinator pulls the entries that it lacks and tells this node to evict
- * stale ones. Digests are therefore sent to all owners even when one does not reply and nothing can be dropped.
+ * When the digests differ a second time, the coordinator pulls its missing entries and tells this node to evict stale
+ * entries. Digests are therefore sent to every owner, even if one owner fails to reply and nothing can be dropped.
  *
- * If a token has a version floor, which stands in for dropped tombstones, the owners need not hold this node's
- * tombstones. Instead, no owner may list an entry that is deleted here, and the owners adopt the floor once the last
- * local entry is gone.
+ * A token can have a version floor: a single version that replaces the token's dropped tombstones. The owners of such a
+ * token need not hold this node's tombstones. Instead, the cleanup checks that no owner lists an entry that was deleted
+ * here. The owners adopt the floor once this node's last entry is gone.
  */
 export class StrayRound {
   readonly #options: StrayRoundOptions
@@ -234,8 +236,8 @@ export class StrayRound {
   readonly #outdated = new TokenSet()
   readonly #candidates = new Map<string, Candidate>()
   /**
-   * The number of ring changes when the cleanup of this batch started. Replies that arrive after another ring change
-   * are discarded.
+   * The value of the ring change counter when the cleanup of this batch started. Replies that arrive after another ring
+   * change are discarded.
    */
   readonly #ringChanges: number
   /** Whether one of the tokens' owners failed to reply to the request to compare digests. */
@@ -266,8 +268,8 @@ export class StrayRound {
       }
       const reply = result.type === 'reply' && result.reply.type === 'compared' ? result.reply : undefined
       if (reply === undefined) this.#isReplyMissing = true
-      // A digest mismatch that the owner has stopped trying to repair may be an entry that it could not store, so the
-      // token still counts as differing.
+      // A token still counts as differing if the owner has given up repairing its digest mismatch. The cause may be an
+      // entry that the owner could not store.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
         this.#differing.add(theirs.token)
         this.#context.floors.follow(theirs)
@@ -357,9 +359,9 @@ export class StrayRound {
   }
 
   /**
-   * Requests from a replica the leftover entries that the coordinator has listed but the replica has not. A replica
-   * that has evicted such an entry for lack of memory will not store it again. It replies with a tombstone for the
-   * older versions, which counts as holding the entry.
+   * Asks a replica for leftover entries that are in the coordinator's key list but missing from the replica's list. The
+   * replica may have evicted such an entry for lack of memory, and will then not store it again. In that case the
+   * replica replies with a tombstone for the older versions. That reply counts as holding the entry.
    */
   #fetchUnlisted(rank: number, next: () => void): void {
     const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
@@ -394,8 +396,8 @@ export class StrayRound {
   }
 
   /**
-   * Sends each owner the version floors, which stand in for dropped tombstones, of the ring tokens that have no live
-   * entries left here. Then drops the remaining local data of these tokens.
+   * Finishes the cleanup of ring tokens that have no live entries left on this node. Sends every owner each token's
+   * version floor, the single version that replaces dropped tombstones. Then drops the tokens' remaining local data.
    */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
     const { store, floors } = this.#context

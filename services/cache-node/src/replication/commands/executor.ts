@@ -141,9 +141,9 @@ export class Executor implements CommandPrefetcher {
   }
 
   /**
-   * Updates the time that the next command sees. A get may use the time when it was received, so a batch of gets needs
-   * only one clock read, which saves about 10%. Writes always read the clock, because their version and fencing check
-   * must account for a process pause between two commands.
+   * Updates the current time for the next command. A get may use its arrival time, so a batch of gets needs only one
+   * clock read, which saves about 10%. A write always reads the clock, because the process may have paused since the
+   * previous command. The write's version and fencing check must reflect that pause.
    */
   #readClocks(receivedAt?: number): void {
     const { now, wallMs } = this.#options

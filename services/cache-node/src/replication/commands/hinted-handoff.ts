@@ -46,8 +46,8 @@ export interface HintedHandoffOptions {
 }
 
 /**
- * Returns a write's idempotency key if the key's stored record still reflects that write: the record has the write's
- * version, or is a later counter value that includes the increment. Otherwise returns undefined.
+ * Returns a write's idempotency key if the stored record still includes that write, and undefined otherwise. A record
+ * includes the write if both have the same version. A later value of a counter also includes an earlier increment.
  */
 export function idempotencyKeyIn(
   change: Change,
@@ -74,7 +74,7 @@ export class HintedHandoff {
     return this.#size
   }
 
-  /** The tokens with undelivered hints for a node that still owns them. */
+  /** The ring tokens that have undelivered hints. A hint counts only if its target node still owns the token. */
   get tokens(): TokenSet {
     const tokens = new TokenSet()
     for (const [owner, { hints }] of this.#backlogs) {
@@ -195,7 +195,8 @@ export class HintedHandoff {
   #recordFor({ place, version, idempotencyKey }: Hint): ReplicatedRecord | undefined {
     const { store, now } = this.#context
     const change = store.change(place, now)
-    // The owner may hold an older version of a key that has been deleted, expired or evicted here since.
+    // The key was deleted, expired or evicted here after the hint was stored. Send a tombstone, because the replica may
+    // still hold an older version.
     if (change === undefined) return this.#context.floors.tombstoneFor(place)
     return recordOf(place, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
   }

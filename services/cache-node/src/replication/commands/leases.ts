@@ -79,8 +79,8 @@ export interface LeasesLimits {
    */
   readonly waitersMax: number
   /**
-   * The maximum number of tag invalidations that are remembered in order to reject stale values from clients that are
-   * still loading a key under a lease.
+   * The maximum number of tag invalidations to remember. They are used to reject a value whose tag was invalidated
+   * while a client was loading it under a lease.
    */
   readonly invalidatedTagsMax: number
 }
@@ -97,8 +97,8 @@ export class Leases {
   readonly #leases = new Map<number, Lease>()
   readonly #holders = new Map<string, LeaseHolder>()
   /**
-   * The holder with the most leases, updated on each grant. A client that floods the lease table soon becomes this
-   * holder, and so evicts only its own leases.
+   * The client with the most leases, updated on each grant. When the lease table is full, this client loses a lease. A
+   * client that floods the table therefore soon evicts only its own leases.
    */
   #largest: LeaseHolder | undefined
   readonly #invalidated: InvalidatedTags

@@ -26,8 +26,8 @@ export class Retries {
   }
 
   /**
-   * Throws if a write that is missing from the deduplication table may have been evicted from it. Lease requests are
-   * exempt, because they are never recorded.
+   * Checks a write that has no entry in the deduplication table. Throws if the write is so old that its entry may have
+   * been evicted. Lease requests are exempt, because the table never records them.
    */
   checkIsNew(command: CommandView): void {
     if (command.type === 'lease' || !this.#context.dedup.mayBeForgotten(command)) return
@@ -52,9 +52,9 @@ export class Retries {
   }
 
   /**
-   * Answers a retried write: sends the key's current record to the replicas again, and reports the outcome of the
-   * original execution with the number of nodes that now hold the write. Returns that outcome, or undefined if `done`
-   * will receive it later.
+   * Answers a retried write with the outcome of its original execution. First resends the key's current record to the
+   * replicas, to count the nodes that now hold the write. Returns the outcome, or undefined if `done` will receive it
+   * later.
    */
   confirm(command: CommandView, firstOutcome: Outcome, done: CommandCallback): Outcome | undefined {
     const { store, now, self } = this.#context

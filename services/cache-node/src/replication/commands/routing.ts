@@ -25,12 +25,12 @@ import type { Counters, LocalExecution } from './execution.ts'
 import type { PendingCommand, WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
-/** How long other commands skip a member after it was found unreachable. */
+/** How long routing skips a member after a forwarded command found that member unreachable. */
 const unreachableMs = 250
 /**
- * A client's commands on one key are forwarded one at a time. If more than this many are queued while this node is
- * taking over the key's ring token, waiting for the takeover is faster than forwarding them to the previous
- * coordinator.
+ * While this node takes over a ring token, it can forward commands to the token's previous coordinator. A client's
+ * commands on one key are forwarded one at a time. If more than this many are queued, waiting for the takeover is
+ * faster than forwarding.
  */
 const behindMax = 8
 /** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
@@ -279,8 +279,8 @@ export class Routing {
     type: 'refused' | 'failed',
   ): void {
     const { now } = this.#context
-    // If the owner has been heard from since the request was sent, it has restarted, and only its previous process
-    // failed to reply.
+    // If a message from the owner arrived after the request was sent, the owner has restarted. Only the owner's
+    // previous process failed to reply.
     const isBack = this.#options.failovers.hasContactSince(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
     if (type === 'failed') markInDoubt(pending)

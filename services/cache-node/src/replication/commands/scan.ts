@@ -47,8 +47,8 @@ type ScanCallback = (page: ScanPage | RingholdError) => void
 /** The number of entries after which one scan request stops. Examining them takes about a millisecond. */
 const entriesMax = 4_096
 /**
- * Each node is asked for this multiple of an even share of the page, because keys are spread unevenly. Discarding a few
- * keys is cheaper than fetching another page.
+ * Each node is asked for (page size / number of nodes) × this factor keys, because keys are spread unevenly. Discarding
+ * a few extra keys is cheaper than fetching another page.
  */
 const shareFactor = 1.2
 const shareMin = 8

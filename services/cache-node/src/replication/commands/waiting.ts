@@ -175,8 +175,8 @@ export interface PendingCommand {
   /** The delay before the command is routed again, which doubles with each retry. */
   backoffMs: number
   /**
-   * Whether the command's key has been fetched from the nodes that previously held its ring token, which is necessary
-   * while rebalancing is still copying the token here.
+   * Whether the command's key has been fetched from the previous owners of its ring token. The fetch is necessary while
+   * rebalancing is still copying the token to this node.
    */
   isFetched: boolean
   /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
