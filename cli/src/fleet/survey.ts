@@ -65,7 +65,7 @@ export async function surveyFleet(seeds: readonly string[], options: RequestOpti
 
 /**
  * Merges the member lists of several topologies. For each member, the record with the higher SWIM incarnation number
- * wins. On a tie, the status that comes later in `statuses` wins.
+ * wins. On a tie, the later status in this order wins: joining, alive, suspect, leaving, dead, left.
  */
 export function mergeMembers(views: readonly Topology[]): TopologyMember[] {
   const winners = new Map<string, TopologyMember>()
