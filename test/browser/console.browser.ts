@@ -134,7 +134,10 @@ test('the console shows a live fleet', async (t) => {
   })
 })
 
-/** Returns how much slower this machine is now than two idle cores, on which building a 100-node ring takes 13 ms. */
+/**
+ * Returns this machine's current slowdown factor, measured by building a 100-node ring. The baseline is 13 ms, which is
+ * the time on an idle two-core machine.
+ */
 function slowness(): number {
   const members = Array.from({ length: 100 }, (_, at) => ({ name: `node-${at}` }))
   const tookMs = Array.from({ length: 5 }, (_, seed) => {

@@ -37,7 +37,10 @@ class History {
     return this.run((operation) => this.model.write(operation, 'key', { tags: ['a', 'b'], ttlMs }))
   }
 
-  /** Returns the kind of violation that a read would be if it returned this value, or missed. */
+  /**
+   * Simulates a read that returns the value `id` or misses. Returns the kind of violation that the checker finds, if
+   * any.
+   */
   read(id: number | 'miss', lagMs = 0): string | undefined {
     const { model } = this
     return this.run((read) =>
@@ -163,7 +166,7 @@ test('a value that is changed, truncated or from another key is rejected', async
   )
 })
 
-/** Returns a cache in a Map, which has the named fault. */
+/** Returns a fake client that keeps its entries in a Map and has the bug named by `fault`. */
 function callerWith(fault: string): Caller {
   const entries = new Map<string, unknown>()
   const cache = {

@@ -18,8 +18,8 @@ export interface Detection {
 
 const everyMs = 20
 /**
- * The number of processes that must be scheduled in turn before the test sees a change: the member, a neighbour,
- * another node and the test itself.
+ * The number of scheduling delays that can add up before the test sees a membership change. Four processes must run in
+ * turn: the member, a neighbour, another node and the test itself.
  */
 const schedulingSteps = 4
 

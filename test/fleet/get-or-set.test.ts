@@ -64,8 +64,8 @@ test('getOrSet runs one loader across all application processes', { timeout: 5 *
 
   await t.test('a stale value is returned without waiting, and is refreshed by one load', async (t) => {
     const [one] = applications as [Application]
-    // Use one process only. A second one would find the value already stale and take the lease that the next step
-    // needs.
+    // Store the value from one process only. A second process would find the value already stale and take the lease to
+    // refresh it. The next step of the test needs that lease to be free.
     ask({ key: 'stale', loadMs: 0, options: { ttlMs: 1, staleMs: 60_000 } }, [one])
     const stored = await until(() => one.of('done')[0], 'the value is stored')
     await until(() => performance.now() > stored.at + 2, 'the value is stale')

@@ -56,14 +56,14 @@ export const outputBytes = 262_144
  */
 const outputBytesTight = 65_536
 /**
- * A session checks whether it has used up its time in the current event-loop iteration after this many commands or
- * bytes of commands, whichever comes first.
+ * How often a session checks whether its time slice in the event loop is used up. It checks after this many commands or
+ * this many bytes of input, whichever comes first.
  */
 const commandsBetweenChecks = 32
 const bytesBetweenChecks = 65_536
 /**
- * While a session works through a large chunk of input, it flushes its replies after this many checks of its time
- * budget, so that the client can process them while the remaining commands execute.
+ * The number of time-slice checks between two flushes of a session's replies. Flushing partway through a large input
+ * lets the client process the first replies while the remaining commands execute.
  */
 export const checksBetweenFlushes = 4
 

@@ -54,8 +54,8 @@ const fragmentedShare = 1.05
 /** The bytes that one call of `compact` moves. This takes about 2 ms with small entries, and less with large ones. */
 const compactSliceBytes = 1_500_000
 /**
- * Limits on the search for expired entries: `sweep` may take this many timing-wheel steps per entry that it may free,
- * and always gets a minimum number of steps per call.
+ * Work limits for finding expired entries in the timing wheel. A call of `sweep` gets `stepsPerFree` search steps for
+ * each entry that it may free. Every call gets at least `stepsMin` steps.
  */
 const stepsPerFree = 4
 const stepsMin = 1_024
@@ -89,7 +89,7 @@ export interface ByteStoreStats extends StoreStats {
   readonly bytesByKind: BytesByKind
   readonly hits: number
   readonly misses: MissCounts
-  /** How far expiry lags behind: the milliseconds since the oldest entry that may still occupy memory expired. */
+  /** How far the freeing of expired entries lags behind their expiry times, in milliseconds. */
   readonly expiryLagMs: number
   /** The fraction of index slots that are occupied. */
   readonly indexLoad: number

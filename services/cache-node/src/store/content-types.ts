@@ -13,8 +13,8 @@ const knownMax = 1_024
 export const inlineType = 0x3fff
 
 /**
- * A flag bit in a content type id. It is set for the special content types with which `getOrSet` stores a value that
- * may be served stale after its TTL, or a cached miss (negative caching).
+ * A flag bit in a content type id that marks the special content types of `getOrSet`. These types identify a cached
+ * miss (negative caching), or a value that may be served stale after its TTL.
  */
 export const marked = 0x4000
 
@@ -34,8 +34,8 @@ export class ContentTypes {
   readonly #numbers = new Map<string, number>()
   readonly #types: string[] = []
   /**
-   * Whether the store has seen any of the special content types with which `getOrSet` stores a cached miss, or a value
-   * that may be served stale after its TTL.
+   * Whether the store has seen one of the special content types of `getOrSet`. These types identify a cached miss, or a
+   * value that may be served stale after its TTL.
    */
   areMarked = false
   /** The result of the last lookup. Consecutive writes usually have the same content type. */

@@ -52,8 +52,8 @@ function sweepInvalidated({ invalidations, now }: StoreEngine): void {
 }
 
 /**
- * Moves about `bytes` of the given entries to the log that matches this node's role for them (coordinator or replica),
- * as far as free segments allow. Returns the cost of the work in bytes.
+ * Moves entries to the log (eviction queue) that matches this node's role for their ring token, coordinator or replica.
+ * Stops after about `bytes`, or when no memory segment is free. Returns the cost of the work in bytes.
  */
 function moveToRoleLogs({ entryTable, roles }: StoreEngine, addresses: readonly number[], bytes: number): number {
   const { fields } = entryTable

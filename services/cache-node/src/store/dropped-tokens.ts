@@ -25,17 +25,17 @@ export class DroppedTokens {
   count = 0
   readonly #counts = new Uint32Array(tokenCount)
   /**
-   * For each ring token, how often it has been dropped since all of its dropped entries were last freed. The count
-   * shows when the token's 8-bit generation number would wrap around.
+   * The number of times that each ring token has been dropped. A token's count restarts once all of its dropped entries
+   * are freed. The count shows when the token's 8-bit generation number would wrap around.
    */
   readonly #raised = new Uint8Array(tokenCount)
   #table = 0
   #bucket = 0
 
   /**
-   * Drops all entries of a ring token by incrementing the token's generation number, which makes entries with an older
-   * number invisible. Returns false if the number would wrap around, in which case the caller must first free the
-   * entries dropped earlier.
+   * Drops all entries of a ring token by incrementing the token's generation number. Entries with an older number
+   * become invisible. Returns false if the number would wrap around. The caller must then first free the entries that
+   * were dropped earlier.
    */
   drop(token: number, entries: number): boolean {
     if (this.#raised[token] === generationsMax) return false

@@ -253,8 +253,8 @@ export class EntryTable {
   }
 
   /**
-   * Corrects the counters for an entry of a dropped token. The entry was subtracted when its token was dropped, and
-   * releasing it subtracts it a second time.
+   * Adds an entry of a dropped ring token back to the entry count. Dropping the token and freeing the entry each
+   * subtract one, so the entry would otherwise be subtracted twice.
    */
   #countAgain(address: number, token: number): void {
     const isTombstone = this.fields.isTombstone(address)

@@ -137,8 +137,8 @@ export class HashIndex {
   }
 
   /**
-   * Returns the address of the first of the two hash buckets in which a key with this index tag can be stored, or 0 if
-   * the ring token's hash table has no buckets yet.
+   * Returns the address of a key's first hash bucket, given the key's ring token and index tag. Every key has two
+   * candidate buckets. Returns 0 if the ring token's hash table has no buckets yet.
    */
   bucketAddressOf(token: number, tag: number): number {
     const table = token >>> tableShift
@@ -394,8 +394,8 @@ export class HashIndex {
   }
 
   /**
-   * Allocates a zeroed page of index buckets. `owner` encodes the hash table that gets the page and the page's position
-   * in that table.
+   * Allocates a zeroed page of index buckets. `owner` encodes two numbers: the page's hash table, and the page's
+   * position in that table.
    */
   #takePage(owner: number): number {
     const page = this.#allocator.take(owner)

@@ -17,8 +17,8 @@ import { someTagHash, TagLog, type TagRecord } from './tag-log.ts'
 import type { VersionFloors } from './version-floors.ts'
 
 /**
- * After a full scan of the index for entries with invalidated tags, the next scan waits for this multiple of the last
- * scan's duration, within the bounds below.
+ * Sets the pause between two full index scans for entries with invalidated tags. The pause is the last scan's duration
+ * times this factor, clamped to `sweepDelayMs`.
  */
 const sweepDelayFactor = 20
 const sweepDelayMs = { min: 1_000, max: 60_000 }
@@ -54,8 +54,8 @@ export class StoreInvalidations {
   #dueAt: number | undefined
   #nextSweepAt = Number.NEGATIVE_INFINITY
   /**
-   * The number of index tables that incoming invalidations must scan synchronously for invalidated entries, because the
-   * background scan has fallen behind.
+   * The backlog of the scan that frees invalidated entries, counted in index tables. When the background scan falls
+   * behind, each new invalidation works off this backlog synchronously.
    */
   #owedTables = 0
 
@@ -65,8 +65,8 @@ export class StoreInvalidations {
   }
 
   /**
-   * The position in the log of tag invalidations just after the last one that some fleet member may not have received,
-   * or 0 if the log holds no such invalidation.
+   * The log position just after the last missed tag invalidation, or 0 if the log holds none. An invalidation counts as
+   * missed if some fleet member may not have received it.
    */
   get missedEnd(): number {
     return this.#log.missedEnd > this.#log.start ? this.#log.missedEnd : 0
@@ -80,8 +80,8 @@ export class StoreInvalidations {
     if (state !== undefined && version <= state.clearedUpTo) return false
     if (state !== undefined && tag !== undefined) return this.#addTag(state, { ...invalidation, tag }, now)
     if (state === undefined) {
-      // The maximum number of caches has been reached, so the store holds no entries of this cache. It only raises a
-      // version floor, a version below which entries that it does not hold count as deleted.
+      // The store has reached its limit on the number of caches, so this cache has no entries here. Only raise the
+      // version floor. An entry below that version counts as deleted unless the store holds it.
       floors.noteMissedInvalidation(version)
       floors.dropInvalidation(cache, version, { isMissed: isMissed || tag === undefined, keptUntil })
       return true
@@ -188,8 +188,9 @@ export class StoreInvalidations {
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
       isComing,
-      // A fleet member that missed the earlier invalidation of this tag still needs it until the new invalidation has
-      // reached all members, so keep the flag during the new one's first phase.
+      // A fleet member may have missed the previous invalidation of this tag. That member needs the record until the
+      // new invalidation has reached all members. So keep `isMissed` set during the first of the new invalidation's two
+      // phases.
       isMissed: isMissed || (isComing && before?.isMissed === true),
     }
     if (log.append(record)) state.tagRecords--
@@ -200,9 +201,10 @@ export class StoreInvalidations {
 
   /**
    * Makes space for one record in the log of tag invalidations. A record can be dropped only after a full index scan
-   * has freed the entries that it invalidates. Once half of the log is waiting for that, each new invalidation scans
-   * enough index tables that a full scan finishes while a quarter of the log fills. Two full scans therefore finish
-   * before the log is full.
+   * has freed its invalidated entries.
+   *
+   * Once half of the log is waiting for a scan, each new invalidation scans part of the index synchronously. The pace
+   * is one full scan per quarter of the log's capacity. Two full scans therefore finish before the log is full.
    */
   #freeLogSlot(now: number): void {
     const log = this.#log

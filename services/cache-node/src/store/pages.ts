@@ -67,7 +67,7 @@ interface PageStep {
   readonly found: readonly PageCandidate[]
   /** Returns the cursor that points just before the entry with this hash. */
   readonly cursorBefore: (hash: number) => number
-  /** The cursor at the end of the step, or undefined if the step reached the end of the index. */
+  /** The cursor just after the collected entries, or undefined if the scan reached the end of the index. */
   readonly end: number | undefined
 }
 
@@ -98,7 +98,7 @@ function stepFrom(index: HashIndex, { tokens, cursor, changesMax }: PageSelectio
 }
 
 /**
- * A key listing buffers up to this many times the page size in keys before it sorts them and trims them to one page.
+ * The number of pages' worth of keys that a key listing may buffer. A full buffer is sorted and trimmed to one page.
  */
 const keptPages = 4
 

@@ -26,8 +26,8 @@ export class Roles {
    */
   readonly #coordinated = new Uint8Array(tokenCount / 8).fill(0xff)
   /**
-   * Flags for the ring tokens for which this node has changed between coordinator and replica, and for the index tables
-   * that hold such tokens. Their entries may have to move to another log (eviction queue).
+   * Flags the ring tokens for which this node has switched between coordinator and replica. `#pending` flags the index
+   * tables that hold those tokens. The entries of a flagged token may have to move to another log (eviction queue).
    */
   readonly #changed = new Uint8Array(tokenCount)
   readonly #pending = new Uint8Array(tableCount)
@@ -52,9 +52,9 @@ export class Roles {
   }
 
   /**
-   * Returns the addresses of the next entries that may have to move to another log (eviction queue), because this node
-   * has changed between coordinator and replica for them. Returns undefined if there are no more. It scans the same
-   * buckets until `advance` is called.
+   * Returns the next batch of entry addresses in ring tokens whose role (coordinator or replica) has changed on this
+   * node. These entries may have to move to another log (eviction queue). Returns undefined when the scan is finished.
+   * Repeated calls scan the same buckets until `advance` is called.
    */
   next(index: HashIndex): readonly number[] | undefined {
     while (this.#table < tableCount && this.#pending[this.#table] === 0) this.#table++

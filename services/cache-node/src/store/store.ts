@@ -42,8 +42,8 @@ export interface Tombstone {
   readonly version: Version
   /**
    * The end of the tombstone's grace period, in milliseconds on the monotonic clock. If the store has to drop the
-   * tombstone earlier, it raises the ring token's version floor instead: a version below which keys that the store does
-   * not hold count as deleted.
+   * tombstone earlier, it raises the ring token's version floor. An entry below that version counts as deleted unless
+   * the store holds it.
    */
   readonly keptUntil: number
 }
@@ -156,8 +156,8 @@ export interface StoreInvalidation {
   /** For a tag invalidation, the end of its grace period on the monotonic clock. Default: it is kept forever. */
   readonly keptUntil?: number
   /**
-   * Whether this is the first of the two phases of a tag invalidation, so that a second invalidation of the same tag
-   * with a higher version will follow. Default: false.
+   * Whether this is the first phase of a two-phase tag invalidation. The second phase invalidates the same tag again,
+   * with a higher version. Default: false.
    */
   readonly isComing?: boolean
   /** For a tag invalidation, whether some member may not have received it. Default: false. */
@@ -334,8 +334,8 @@ export interface ReplicatedStore extends Store {
    */
   isInvalidated(cache: string, entry: Pick<Entry, 'version' | 'tags'>): boolean
   /**
-   * The position in the store's log of tag invalidations just after the last one that some fleet member may not have
-   * received, or 0 if there is no such invalidation.
+   * The position just after the last missed record in the store's log of tag invalidations, or 0 if there is none. An
+   * invalidation counts as missed if some fleet member may not have received it.
    */
   readonly missedInvalidationsEnd: number
   /**
@@ -344,9 +344,9 @@ export interface ReplicatedStore extends Store {
    */
   missedInvalidations(from: number, max: number, isWholeLog?: boolean): MissedInvalidations
   /**
-   * Raises the memory budget for tombstones, or restores the default. The higher budget is needed while an older peer
-   * relies on tombstones alone, because it does not support version floors (per-token versions that stand in for
-   * dropped tombstones).
+   * Raises the memory budget for tombstones, or restores the default. The higher budget is needed while a peer runs an
+   * older Ringhold version. Such a peer relies on tombstones alone, because it lacks version floors (per-token versions
+   * that stand in for dropped tombstones).
    */
   keepMoreTombstones(isNeeded: boolean): void
   /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */

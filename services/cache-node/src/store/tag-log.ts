@@ -21,8 +21,8 @@ export interface TagRecord {
   /** The end of the invalidation's grace period, on the monotonic clock. */
   readonly keptUntil: number
   /**
-   * Whether this is the first of the two phases of a tag invalidation, so that a second invalidation of the same tag
-   * with a higher version will follow.
+   * Whether this is the first phase of a two-phase tag invalidation. The second phase invalidates the same tag again,
+   * with a higher version.
    */
   readonly isComing: boolean
   /** Whether some member may not have received this invalidation. */

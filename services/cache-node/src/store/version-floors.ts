@@ -23,8 +23,9 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import { tagRecordBytes } from './tag-log.ts'
 
 /**
- * The maximum number of caches for which the store separately tracks the highest tag invalidation that it dropped
- * early. Further caches share one version, which applies to all caches.
+ * The maximum number of caches that get their own version floor for tag invalidations. This floor is the highest
+ * version among the tag invalidations that the store dropped early. Further caches share one floor, which applies to
+ * all caches.
  */
 export const cacheFloorsMax = 1_024
 
@@ -32,27 +33,28 @@ const unlimited = Number.POSITIVE_INFINITY
 
 export class VersionFloors {
   /**
-   * The time at which the grace period of the last dropped deletion record (such as a tombstone) would have ended, on
-   * the monotonic clock. Records that peers report as dropped count too.
+   * The time at which all version floors end, on the monotonic clock. The floors stand in for deletion records (such as
+   * tombstones) that were dropped early, here or on a peer. They end when the last of those records would have expired.
    */
   #expiresAt = Number.NEGATIVE_INFINITY
   #droppedUntil = Number.NEGATIVE_INFINITY
   /**
-   * Three versions for each ring token: that of the highest deletion record (such as a tombstone) that was dropped
-   * early, that of the highest tombstone seen, and the ceiling, up to which the local copy is known to have missed no
-   * write.
+   * These arrays hold one version per ring token:
+   *  - `#dropped`: the highest deletion record (such as a tombstone) that was dropped early.
+   *  - `#lastDelete`: the highest tombstone seen.
+   *  - `#ceilings`: the version up to which the local copy is known to have missed no write.
    */
   readonly #dropped = new Float64Array(tokenCount)
   readonly #lastDelete = new Float64Array(tokenCount)
   readonly #ceilings = new Float64Array(tokenCount)
   /**
-   * For each ring token, the version up to which dropped tag invalidations are ignored when deciding whether a key that
-   * this store lacks was deleted. See `startEmpty`.
+   * For each ring token, the version up to which dropped tag invalidations are ignored. Ignored invalidations do not
+   * make the token's absent keys count as deleted. See `startEmpty`.
    */
   readonly #exemptUpTo = new Float64Array(tokenCount)
   /**
-   * For each cache, two versions of tag invalidations that were dropped early: the highest that some fleet member may
-   * not have received, and the highest of all.
+   * The highest version among each cache's tag invalidations that were dropped early. `#allInvalidations` covers all of
+   * them. `#missedInvalidations` covers only invalidations that some fleet member may not have received.
    */
   readonly #missedInvalidations = new VersionsByCache()
   readonly #allInvalidations = new VersionsByCache()
@@ -60,8 +62,8 @@ export class VersionFloors {
   #lastMergedInvalidation: Version = 0
 
   /**
-   * Whether any deletion record (such as a tombstone) was dropped early and would still be within its grace period. If
-   * not, no version floors are needed to stand in for such records.
+   * Whether version floors are in effect. The floors stand in for deletion records (such as tombstones) that were
+   * dropped early. They are needed only until the grace periods of those records have ended.
    */
   get isActive(): boolean {
     return this.#expiresAt !== Number.NEGATIVE_INFINITY
@@ -76,32 +78,32 @@ export class VersionFloors {
   }
 
   /**
-   * The latest end of a grace period among the deletion records (such as tombstones) that this store itself has dropped
-   * early. Records dropped by peers do not count.
+   * The time at which the last deletion record (such as a tombstone) that this store dropped early would have expired.
+   * Records dropped by peers do not count.
    */
   get droppedUntil(): number {
     return this.#droppedUntil
   }
 
   /**
-   * Returns a ring token's version floor: an entry with a lower version that this store does not hold counts as
-   * deleted. Without `cache`, it returns the highest floor in any cache. Returns 0 if there is no floor.
+   * Returns a ring token's version floor, or 0 if there is none. An entry below that version counts as deleted unless
+   * this store holds it. Without `cache`, the result is the highest floor of any cache.
    */
   floor(token: number, cache?: string): Version {
     return this.isActive ? Math.min(this.dropped(token, cache), this.#ceilings[token] as number) : 0
   }
 
   /**
-   * Returns the version floor that a ring token would have if its tombstones and other deletion records up to `version`
-   * had been dropped too. Below the floor, entries that this store does not hold count as deleted.
+   * Computes a ring token's version floor as if all deletion records (such as tombstones) up to `version` had been
+   * dropped. An entry below the floor counts as deleted unless this store holds it.
    */
   floorCovering(token: number, version: Version): Version {
     return Math.min(Math.max(this.dropped(token), version), this.#ceilings[token] as number)
   }
 
   /**
-   * Returns the version below which this store may lack a ring token's tombstones and other deletion records, because
-   * they were dropped early. Unlike `floor`, this also applies if the local copy of the token may have missed writes.
+   * Returns the version below which a ring token's deletion records (such as tombstones) may have been dropped early.
+   * Unlike `floor`, the result also applies if the local copy of the token may have missed writes.
    */
   dropped(token: number, cache?: string): Version {
     if (!this.isActive) return 0
@@ -116,8 +118,8 @@ export class VersionFloors {
   }
 
   /**
-   * Returns whether a tagged entry with this version may have been deleted by a tag invalidation that the store has
-   * since dropped and can no longer check.
+   * Returns whether a tagged entry with this version may have been deleted by a tag invalidation. This concerns only
+   * invalidations that the store dropped early, whose tags it can no longer check.
    */
   mayBeInvalidated(cache: string, version: Version): boolean {
     return this.isActive && version < this.#allInvalidations.get(cache)
@@ -147,8 +149,9 @@ export class VersionFloors {
   }
 
   /**
-   * Records that a key's tombstone or expired version was dropped before its grace period ends at `keptUntil`. The ring
-   * token's version floor, below which absent keys count as deleted, stands in for the dropped record.
+   * Records that a deletion record was dropped before `keptUntil`, the end of its grace period. The record is a
+   * tombstone or the version of an expired entry. The ring token's version floor replaces it: absent keys below that
+   * version count as deleted.
    */
   dropRecord(token: number, version: Version, keptUntil: number): void {
     this.adopt(token, version, keptUntil)
@@ -186,9 +189,9 @@ export class VersionFloors {
   }
 
   /**
-   * Records that this node starts to coordinate a token without having found a copy of it, as happens on the minority
-   * side of a network partition. Invalidations from before the partition must not delete entries that the token's
-   * owners on the other side still hold.
+   * Records that this node starts to coordinate a ring token without any of the token's data. This happens on the
+   * minority side of a network partition. The token's owners on the other side still hold its entries, and
+   * invalidations from before the partition must not delete them.
    */
   startEmpty(token: number): void {
     this.#exemptUpTo[token] = this.#lastMergedInvalidation
@@ -235,8 +238,8 @@ export class VersionFloors {
   }
 
   /**
-   * Clears all version floors once the dropped tombstones and other deletion records that they stand in for would all
-   * have expired.
+   * Clears all version floors once they are no longer needed. The floors stand in for dropped deletion records (such as
+   * tombstones), and end when the last of those records would have expired.
    */
   expire(now: number): void {
     if (!this.isActive || now < this.#expiresAt) return

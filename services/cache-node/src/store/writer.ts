@@ -32,8 +32,8 @@ const entriesPerScanStep = 512
 /** The number of entries of dropped tokens that a write may free before it evicts, and the scan steps it may take. */
 const releasesPerWrite = { frees: 16, steps: 4 }
 /**
- * The maximum number of old tombstones that one delete may drop to make space for its own. This many tombstones of the
- * smallest size free enough space for one of the largest size.
+ * The maximum number of old tombstones that one delete may drop to make space for the new tombstone. The number is high
+ * enough for minimum-size tombstones to make space for a maximum-size one.
  */
 const tombstonesDroppedPerDelete = 32
 /**
@@ -105,7 +105,8 @@ export class StoreWriter {
     draft.value = tags === undefined ? typed : withTags(tags, typed)
     draft.contentType = tags === undefined ? contentType : contentType | tagged
     draft.version = entry.version
-    // An entry whose tag was invalidated while it was in transit still replaces the older version, but expires at once.
+    // The entry's tag may have been invalidated while the entry was in transit. The entry then still replaces the older
+    // version, but expires at once.
     draft.expiresAt = tags !== undefined && this.#isInvalidated(key.cache, tags, entry.version) ? 0 : entry.expiresAt
     return this.#put(key, draft, when)
   }
@@ -162,8 +163,8 @@ export class StoreWriter {
     if (address === 0 || this.#head.log === tombstones || this.#head.version !== version) return false
     entryTable.release(address, hash)
     evictionHistory.note(hash, 'evicted', counters.entries)
-    // This node evicts only to follow another node, and is not short of memory itself. It therefore accepts the same
-    // version again if the other node gets the entry back.
+    // This eviction only mirrors an eviction on another node, and this node is not short of memory. So allow the same
+    // version to be replicated here again, in case the other node gets the entry back.
     evictionFloors.note(this.#engine.fingerprintOf(cache, key, hash), version, location.token, this.#engine.now)
     counters.evictions++
     return true
@@ -257,8 +258,8 @@ export class StoreWriter {
     const cache = entryTable.names.of(draft.cache)
     const room = this.#freeMemory(size, draft.log === tombstones ? undefined : cache)
     if (room === 'reserved') return false
-    // Entries are not evicted while their cache stays within its reserved memory, so such an entry skips the probation
-    // queue, where new entries normally start.
+    // New entries normally start in the probation queue. An entry skips probation if its cache stays within its
+    // reserved memory, because the entry cannot be evicted then.
     if (isNew) draft.log = this.#logFor(skipsProbation || cache.bytes + size <= cache.reservedBytes, room === 'free')
     entryTable.ensureSegments(size)
     entryTable.put(draft)
@@ -317,8 +318,8 @@ export class StoreWriter {
   }
 
   /**
-   * Estimates how many bytes a cache could use if all entries were evicted except those that other caches' memory
-   * reservations protect.
+   * Estimates the most bytes that a cache could obtain by evicting entries. Entries protected by other caches' memory
+   * reservations cannot be evicted, so their bytes are excluded.
    */
   #bytesAvailableTo(writer: CacheState): number {
     const { entryTable, bytesMax } = this.#engine

@@ -40,8 +40,8 @@ export class Eviction {
   readonly #engine: StoreEngine
   #settings: EvictionSettings | undefined
   /**
-   * Whether the probation queue, where new entries start, is still larger than newly chosen eviction settings allow.
-   * Its excess entries then move to the main queue even if they were never read.
+   * Whether the probation queue, where new entries start, is still shrinking after a change of eviction settings. Until
+   * the queue is within its new limit, its excess entries move to the main queue even if they were never read.
    */
   #isShifting = false
 
@@ -95,8 +95,8 @@ export class Eviction {
   }
 
   /**
-   * Moves some of the oldest entries of the probation queue to the main queue if their cache's memory reservation
-   * protects them from eviction. Returns the bytes moved.
+   * Moves protected entries from the old end of the probation queue to the main queue, and returns the bytes moved. An
+   * entry is protected from eviction while its cache stays within its memory reservation.
    */
   #promoteProtected(): number {
     const { entryTable } = this.#engine
@@ -125,8 +125,8 @@ export class Eviction {
   }
 
   /**
-   * Returns the address of an entry that no memory reservation protects from eviction, from the log `preferred` if
-   * possible. One of the two logs must have such an entry.
+   * Returns the address of an entry to evict, skipping entries that a memory reservation protects. Searches the log
+   * `preferred` first, and then `other`. At least one of the two logs must hold an evictable entry.
    */
   #victimIn(preferred: Log, other: Log): number {
     const address = this.#oldestEvictable(preferred) || this.#oldestEvictable(other)

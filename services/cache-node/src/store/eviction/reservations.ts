@@ -8,13 +8,13 @@ import type { CacheNames, CacheState } from '../cache-names.ts'
 import type { CacheFilter } from '../memory/log-cursor.ts'
 
 /**
- * The bit that stands for all caches without reserved memory, in the bit mask that records which caches have entries in
- * a segment.
+ * The mask bit shared by all caches without reserved memory. Each memory segment has a bit mask that records which
+ * caches have entries in the segment.
  */
 const unreservedGroup = 1
 /**
- * The number of bits for caches with reserved memory, in the bit mask that records which caches have entries in a
- * segment. If two caches share a bit, eviction scans are only slower.
+ * The number of mask bits for caches with reserved memory. Each memory segment has a bit mask that records which caches
+ * have entries in the segment. Two caches may share a bit, which only slows down eviction scans.
  */
 const reservedGroups = 30
 
@@ -35,17 +35,18 @@ export class Reservations implements CacheFilter {
   /** A bit mask of the caches whose entries may be evicted. Several caches may share a bit (see `groupOf`). */
   groups = unreservedGroup
   /**
-   * The number of entries that this node coordinates and that their cache's memory reservation protects from eviction.
+   * The number of entries that memory reservations protect from eviction. Only entries that this node coordinates are
+   * counted.
    */
   ownEntries = 0
   /**
-   * The estimated bytes of the entries that this node coordinates and that their cache's memory reservation protects
-   * from eviction.
+   * The estimated bytes of the entries that memory reservations protect from eviction. Only entries that this node
+   * coordinates are counted.
    */
   ownBytes = 0
   /**
-   * The number of entries that this node holds as a replica and that their cache's memory reservation protects from
-   * eviction.
+   * The number of entries that memory reservations protect from eviction. Only entries that this node holds as a
+   * replica are counted.
    */
   replicaEntries = 0
   readonly #names: CacheNames

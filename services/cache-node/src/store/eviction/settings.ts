@@ -17,8 +17,8 @@ export interface EvictionSettings {
   /** The fraction of memory that the probation queue may take before entries are evicted from it. */
   readonly probation: number
   /**
-   * Whether a new entry may go straight to the main queue instead of starting in the probation queue. This applies if
-   * its key was recently evicted from probation, or if it fits without an eviction, as happens briefly after a large
+   * Whether a new entry may skip the probation queue and go straight to the main queue. If so, a key that was recently
+   * evicted from probation skips it. So does an entry that fits without an eviction, as happens briefly after a large
    * entry is removed.
    */
   readonly maySkip: boolean
@@ -42,8 +42,8 @@ export function readsToSurvive(bytes: number, meanBytes: number): number {
 }
 
 /**
- * Returns whether a recently evicted entry that is written again is small enough to go straight to the main eviction
- * queue without displacing many other entries.
+ * Returns whether an entry is small enough to skip the probation queue when its key is written again soon after
+ * eviction. A large entry would displace many other entries from the main queue.
  */
 export function maySkipProbation(bytes: number, meanBytes: number): boolean {
   return bytes <= 2 * meanBytes

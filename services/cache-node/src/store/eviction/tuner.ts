@@ -32,8 +32,8 @@ const watchedShare = 0.5
 const windowShare = 0.25
 const windowMin = 200
 /**
- * The factor by which the simulated hit counts decay each time the tuner compares the eviction settings, so that
- * roughly the last ten periods count.
+ * The decay factor for the tuner's simulated hit counts. It is applied after each period in which the eviction settings
+ * are compared. The counts therefore reflect roughly the last ten periods.
  */
 const decay = 0.9
 /** The gain in hit ratio that another setting must show before the tuner switches, because switching has a cost. */

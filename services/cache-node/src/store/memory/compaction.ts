@@ -107,8 +107,8 @@ export class Compaction {
       for (let last = first; last !== log.head; last = next[last] as number) {
         alive += live[last] as number
         holes += capacity - (live[last] as number) - restBytes
-        // An entry that continues in the next segment is moved whole, so the free space must also fit the part of the
-        // entry that lies in that next segment.
+        // The last entry may continue in the next segment, and is always moved whole. The free space must therefore
+        // also fit the continuation.
         const following = next[last] as number
         const overhang = spill[following] === 0 ? 0 : (start[following] as number)
         if (overhang === capacity && following !== log.head) continue
@@ -152,9 +152,9 @@ export class Compaction {
   }
 
   /**
-   * Starts to compact a segment (the source) by inserting an empty segment before it. If the source begins with the
-   * rest of an entry from the previous segment, those bytes move to the new segment. Returns false if the source is
-   * skipped or compaction of this range is abandoned.
+   * Starts to compact a segment by inserting an empty segment before it. The old segment may begin with the
+   * continuation of an earlier entry, and those bytes move to the new segment. Returns false if the segment is skipped
+   * or the compaction run is abandoned.
    */
   #begin(run: CompactionRun): boolean {
     const segments = this.#segments

@@ -12,8 +12,8 @@ import type { Segments } from './segments.ts'
 const lineOffset = 48
 
 /**
- * Notifies the hash index that one of its pages has moved to another address. `owner` is the number with which the page
- * was allocated.
+ * Notifies the hash index that one of its pages has moved to another address. `owner` identifies the page by its hash
+ * table and its position in that table.
  */
 export type PageMoved = (owner: number, page: number) => void
 
@@ -27,8 +27,8 @@ export class IndexPages {
   /** The segments that hold pages, in the order in which they were taken. */
   readonly #taken: number[] = []
   /**
-   * For each segment, the owner number of each index page in it. The number tells the hash index which of its
-   * references to update when the page moves.
+   * For each segment, the ids of the index pages in it. An id encodes a hash table and the page's position in that
+   * table. When a page moves, the hash index uses the id to update its reference to the page.
    */
   readonly #owners = new Map<number, Uint32Array>()
 

@@ -29,8 +29,8 @@ export class TimingWheel {
   /** The second whose bucket is processed next. All entries that expired before it have been freed. */
   #second: number
   /**
-   * The number, counted from time 0, of the next 68-minute bucket whose entries move from the coarse (far) timing wheel
-   * to the per-second (near) wheel. Entries with earlier deadlines are already in the near wheel.
+   * The next 68-minute bucket to move from the coarse (far) timing wheel to the per-second (near) wheel. Buckets are
+   * numbered from time 0. Entries with earlier deadlines are already in the near wheel.
    */
   #round: number
 
@@ -82,12 +82,14 @@ export class TimingWheel {
     this.#far.fill(0)
   }
 
-  /** Returns whether a whole second has passed whose expired entries may not have been freed yet. */
+  /**
+   * Returns whether expiry has fallen behind, meaning that the bucket of a past second has not been fully processed.
+   */
   isBehind(now: number): boolean {
     return this.#second < secondOf(now)
   }
 
-  /** Returns how many milliseconds ago the oldest entry that may not have been freed yet expired. */
+  /** Returns how far the freeing of expired entries lags behind their expiry times, in milliseconds. */
   lagMs(now: number): number {
     return Math.max(0, now - (this.#second + 1) * secondMs)
   }
