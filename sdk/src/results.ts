@@ -214,7 +214,10 @@ function setResultOf(outcome: OutcomeOf<SetCommand>, { minCopies }: CountedSet):
   return { stored: true, created: outcome.type === 'created', version, copies }
 }
 
-/** Throws RINGHOLD_TOO_FEW_COPIES. An outcome without a version wrote nothing, so it needs no copies. */
+/**
+ * Throws RINGHOLD_TOO_FEW_COPIES if a write reached fewer than `minCopies` nodes. A result without a version means that
+ * nothing was written, and passes the check.
+ */
 function checkCopies({ version, copies }: Pick<Deleted | Hit, 'version' | 'copies'>, minCopies = 0): void {
   if (version === undefined || copies === undefined || copies >= minCopies) return
   const detail = `the write reached ${copies} of the ${minCopies} nodes that \`minCopies\` requires`

@@ -25,7 +25,10 @@ export function keptType(contentType: string, staleMs: number): string {
 
 /** A cache hit with the `getOrSet` markers in its content type decoded. */
 export interface UnmarkedHit {
-  /** The hit, whose `ttlMs` is the time until it becomes stale. That time is 0 or negative if it already is stale. */
+  /**
+   * The cache hit. Its `ttlMs` is the time until the value becomes stale, and is 0 or negative for a value that is
+   * already stale.
+   */
   readonly hit: Hit
   readonly isMissing: boolean
 }

@@ -32,8 +32,8 @@ export const maxWeight = 100
 
 const headroom = 1.05
 
-// Placement criteria that outrank a member's score, stored in the bits above it. `taken` replaces the score of a member
-// that already owns the token, and is so low that no criterion makes it positive.
+// Flags for the criteria that choose a ring token's owners. They are stored in the bits above a member's score, so they
+// outrank the score. A member that already owns the token gets the score `taken`, which stays negative with any flags.
 const couldCoordinate = 1 << scoreBits
 const inNewZone = 2 << scoreBits
 const hasCapacity = 4 << scoreBits

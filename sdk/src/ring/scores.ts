@@ -24,10 +24,11 @@ const halfBits = tokenBits / 2
 const goldenRatio = 0x9e3779b9
 
 /**
- * The hash seed of a member's first virtual node. Any value works on average. Out of 3,000 candidates, this one keeps
- * the tokens moved by growing from 5 to 6, 20 to 21 and 100 to 101 members within 1.02, 1.06 and 1.2 × an even share,
- * for each of 28 common naming schemes (node-1, node-0, cache-01, 10.0.0.1:7001, …). It also leaves the most loaded of
- * node-1 … node-5 at 1.009 × the mean.
+ * The hash seed of a member's first virtual node. Any seed works on average. This one was chosen from 3,000 candidates,
+ * tested with 28 common naming schemes (node-1, node-0, cache-01, 10.0.0.1:7001, …).
+ *
+ * With each scheme, adding one member moves at most this multiple of an even share of the tokens: 1.02 from 5 members,
+ * 1.06 from 20, and 1.2 from 100. The most loaded of node-1 … node-5 owns 1.009 × the mean.
  */
 const firstVnodeSeed = 2_106_000
 

@@ -38,7 +38,7 @@ export function offAbort(signal: AbortSignal, listener: () => void): void {
 
 export interface TimeLimit {
   readonly timeoutMs: number
-  /** Aborts the work before the timeout. */
+  /** An optional signal with which the caller can abort the work before it times out. */
   readonly signal?: AbortSignal | undefined
   /** Returns the detail message for the RINGHOLD_TIMEOUT error. */
   readonly late: () => string

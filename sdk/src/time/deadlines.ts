@@ -16,8 +16,8 @@ import { clearInterval, now, setImmediate, setInterval } from './timers.ts'
 
 const tickMs = 10
 /**
- * A gap of up to this many milliseconds between event-loop iterations counts in full, so calls in a busy process still
- * time out on schedule.
+ * The longest event-loop delay, in milliseconds, that counts in full towards a call's timeout. Calls in a process that
+ * is merely busy therefore still time out on schedule.
  */
 const stallMs = 250
 

@@ -19,8 +19,8 @@ export function soon(task: () => void): void {
 }
 
 /**
- * A set of callers that wait for the same event. Their timers do not keep the process alive; the calls that they belong
- * to do.
+ * A set of callers that wait for the same event. The wait timers do not keep the process alive, because the callers'
+ * in-flight calls already do.
  */
 export class Waiters {
   readonly #wakes = new Set<() => void>()

@@ -76,8 +76,9 @@ export interface Transport {
 }
 
 /**
- * Returns the frame fields for sending a command to a node with the given capabilities. If the command is a get for a
- * near cache and the node can report key changes, also records that those invalidations will arrive on `feed`.
+ * Returns the frame fields for sending a command to a node with the given capabilities. For a get that fills a near
+ * cache, it also records `feed` as the stream that will deliver the key's invalidations. No stream is recorded if the
+ * node cannot send invalidations.
  */
 export function sendingOf(attempt: Attempt, supported: number, feed?: object): Sending {
   const { command } = attempt

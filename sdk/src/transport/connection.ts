@@ -302,8 +302,8 @@ class NodeConnection implements Connection {
     this.#usesStreams = false
     this.#helloWaiters.notify()
     this.#planRetry()
-    // The commands that waited for the declined upgrade were submitted before those held for the handshake, so they are
-    // sent first.
+    // Keep the submission order. The commands that waited for the failed connection upgrade are older than the commands
+    // that wait for the handshake, so they go first.
     if (this.#held !== undefined) this.#held = [...waiting, ...this.#held]
     else for (const attempt of waiting) if (!attempt.isCancelled) this.submit(attempt)
   }

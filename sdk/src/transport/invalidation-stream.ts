@@ -4,8 +4,8 @@
  * every cached value that came over that connection must be revalidated.
  *
  * A silent node may have nothing to report, or may be unreachable. The client therefore polls the node while it serves
- * cached values from that node, and trusts those values for `staleMsMax` from the time at which it sent the last poll
- * that was answered.
+ * cached values from that node. An answered poll keeps those values valid for `staleMsMax`, counted from when the poll
+ * was sent.
  */
 import type { News } from '../protocol/index.ts'
 
@@ -14,8 +14,8 @@ import type { News } from '../protocol/index.ts'
  */
 export const staleMsMax = 1_000
 /**
- * How long after sending its last answered request the client polls a node, to check that no near cache invalidation
- * was missed.
+ * The delay before the client polls a node for missed near cache invalidations. It counts from the send time of the
+ * last request that the node answered.
  */
 const askAfterMs = 250
 
@@ -31,8 +31,8 @@ export interface InvalidationListener {
 
 export class InvalidationStream {
   /**
-   * Near cache values that were requested over this connection before this logical time must be revalidated, because an
-   * invalidation message may have been missed.
+   * The logical time at which this connection may last have missed an invalidation message. Near cache values that were
+   * requested earlier over this connection must be revalidated.
    */
   doubtedAt = 0
   readonly #near: InvalidationListener

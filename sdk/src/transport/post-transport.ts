@@ -52,8 +52,8 @@ export interface PostTransportOptions {
 }
 
 /**
- * No more commands are added to a request body beyond this size, so that even with the largest command it stays within
- * the node's limit.
+ * The body size at which a POST request stops taking more commands. The body then stays within the node's size limit,
+ * even if the last command has the maximum size.
  */
 const bodyBytesHigh = 1_048_576
 /** Maximum size of a response body that does not consist of frames, such as an error document. */
@@ -305,8 +305,8 @@ class Post implements Dispatcher.DispatchHandler, Carrier {
 }
 
 /**
- * A table of pending requests that also marks a command's key as no longer in flight when the response arrives, before
- * the caller is notified.
+ * A table of pending requests that also tracks which keys are in flight. When a response arrives, the table releases
+ * the command's key before the caller is notified.
  */
 class KeyedPendingRequests extends PendingRequests {
   readonly #keys: KeysInFlight
@@ -327,7 +327,9 @@ const aborted = new Error('all commands in the request were cancelled')
 
 /** The commands in flight for one key hash. Keys with the same hash wait for each other, which is harmless. */
 interface CommandsInFlight {
-  /** The request that carries all of these commands, or undefined if they are spread over several. */
+  /**
+   * The POST request that carries all in-flight commands for this key hash. Undefined if several requests carry them.
+   */
   request: object | undefined
   commands: number
   writes: number

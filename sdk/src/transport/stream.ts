@@ -47,13 +47,13 @@ const writeBytes = 262_144
 /** Interval between a stream's liveness checks. */
 export const checkMs = 200
 /**
- * The connection is closed if more than this many periodic liveness checks pass after a ping without any data from the
- * node.
+ * The ping timeout, as a number of periodic liveness checks. The connection is closed if the node stays silent for
+ * longer after a ping.
  */
 export const silentChecksMax = 3
 /**
- * Extends the ping timeout on slow links: for every this many bytes sent since data was last received, the connection
- * waits one more liveness check interval.
+ * Extends the ping timeout on slow links. The timeout grows by one liveness check interval for each block of this size
+ * that was sent since the node last sent data.
  */
 const bytesPerExtraCheck = 262_144
 /** Number of liveness checks after which an idle stream sends a keep-alive ping. */
@@ -160,7 +160,8 @@ export class Stream {
 
   submit(attempt: Attempt): void {
     if (this.#canWriteNow()) {
-      // Bypass the queue, because clearing an array takes V8 as long as encoding the frame.
+      // Write the command without queueing it. In V8, clearing the queue array would cost as much as encoding the
+      // frame.
       this.#encode(attempt)
       if (!this.#write()) this.#queue.push(this.#unregister(attempt))
       return

@@ -25,10 +25,14 @@ export const roundCalls = 1_024
 /** The maximum number of rounds between two trials of the other mode. The interval starts at one round and doubles. */
 export const trialIntervalMax = 32
 /**
- * Busy-waiting is worth its CPU time only if calls take less than this fraction of the time they take with sleeping.
+ * Busy-waiting is worth its CPU time only if it cuts call latency below this fraction of the latency without
+ * busy-waiting.
  */
 const worthwhile = 0.9
-/** A round that is this many times slower than the last winning round triggers a trial of the other mode. */
+/**
+ * The slowdown at which the client compares busy-waiting and sleeping again. It is relative to the latency that the
+ * current mode had when it last won that comparison.
+ */
 const slowdownFactor = 1.5
 /**
  * The cap on one call's measured latency, in milliseconds. It is roughly the scheduling delay on a busy machine; longer
@@ -53,11 +57,16 @@ export class BusyWait {
   #isSpinning = false
   #endMs = 0
   #prefersAwake = true
-  /** Whether this round is a trial of the mode that is not currently preferred. */
+  /**
+   * Whether this measurement round tries out the wait mode (busy-waiting or sleeping) that is not currently preferred.
+   */
   #isTrial = false
   #calls = 0
   #tookMs = 0
-  /** The total latency of the preferred mode's latest round, and of the round in which it last won a trial. */
+  /**
+   * Total latencies of the preferred wait mode (busy-waiting or sleeping). The first is from its latest measurement
+   * round. The second is from the round in which it last beat the other mode.
+   */
   #preferredMs = Number.POSITIVE_INFINITY
   #wonMs = Number.POSITIVE_INFINITY
   /** The number of rounds left until the next trial, and the current interval between trials. */

@@ -11,8 +11,9 @@
 import { AsyncResource, executionAsyncResource } from 'node:async_hooks'
 
 /**
- * A separate async context for the retained tick. A tick references its caller's context, which would leak that
- * caller's request.
+ * An empty async context for the `process.nextTick` object that this module keeps forever. Such an object references
+ * the context that created it. In the caller's context, it would keep the caller's request from being garbage
+ * collected.
  */
 const emptyScope = new AsyncResource('RINGHOLD')
 let kept: object | undefined

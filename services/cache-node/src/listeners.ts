@@ -184,7 +184,8 @@ function sessionHandlerFactory(
     if (known !== undefined) return known
     let isRevoked = false
     const execute: SessionHandler['execute'] = (command, origin, sink, receivedAt) => {
-      // After a revocation the streams are closed, but an HTTP request body may still deliver commands.
+      // Revoking an access token closes its streams, but the body of an HTTP request in flight may still deliver
+      // commands.
       if (isRevoked) throw new RingholdError('RINGHOLD_UNAUTHORIZED')
       gate.check(principal, command)
       return unrestrictedHandler.execute(command, origin, sink, receivedAt)
@@ -225,9 +226,9 @@ export interface ListenAddress {
 }
 
 /**
- * The TCP accept backlog. When it is full, the operating systems of further clients retry after a second. With a longer
- * backlog, every client of an overloaded node would time out before its connection is accepted. The kernel may impose a
- * lower limit (net.core.somaxconn).
+ * The length of the TCP accept backlog. When it is full, a new client's operating system retries the connection after a
+ * second. With a longer backlog, every client of an overloaded node would time out before its connection is accepted.
+ * The kernel may impose a lower limit (net.core.somaxconn).
  */
 const acceptBacklog = 511
 

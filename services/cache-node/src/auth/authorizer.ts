@@ -40,7 +40,10 @@ interface CachedAuthentication {
 
 /** How many accepted Host values are cached, so that most requests cost one lookup. */
 const knownHostsMax = 64
-/** Created once, because an overloaded node rejects many requests. */
+/**
+ * The error for requests that are shed under overload. One instance is shared, because an overloaded node rejects many
+ * requests.
+ */
 const overloaded = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 })
 
 export class Authorizer {

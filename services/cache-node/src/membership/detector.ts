@@ -21,8 +21,8 @@ import type { MembershipSettings } from './settings.ts'
 const heartbeatsPerTick = 32
 
 /**
- * About how many nodes in the fleet react to a gossiped suspicion or death by contacting the member. In larger fleets,
- * each node reacts with a probability of this number divided by the fleet size.
+ * The average number of nodes that contact a member when gossip reports it as suspect or dead. Each node does so with a
+ * probability of this number divided by the fleet size.
  */
 const gossipReactorsMean = 10
 
@@ -113,7 +113,8 @@ export class Detector {
     if (suspicion?.incarnation !== incarnation) return
     let confirmed = false
     for (const accuser of accusers) {
-      // A node never suspects itself. Counting such an accusation would let a forged record shorten the timeout.
+      // Ignore a member that is listed as its own accuser, because a node never suspects itself. Otherwise a forged
+      // record could shorten the suspicion timeout.
       if (accuser !== name && suspicion.accuse(accuser)) confirmed = true
     }
     if (confirmed) this.#events.confirmed(name)
@@ -323,7 +324,10 @@ export function suspicionMs(settings: SuspicionSettings, accusers: number, membe
 /** The state of a suspicion against one incarnation of a member: when it began and which nodes share it. */
 export class Suspicion {
   readonly incarnation: number
-  /** When the suspicion began, in awake time. It is reset whenever the suspect shows a sign of life. */
+  /**
+   * When the suspicion began, on the clock that excludes pauses of this process. It is reset whenever the suspect shows
+   * a sign of life.
+   */
   since: number
   readonly #accusers: string[] = []
 

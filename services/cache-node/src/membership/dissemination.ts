@@ -41,8 +41,8 @@ export class Disseminator {
   }
 
   /**
-   * Schedules immediate gossip after this node resumes from a pause, including with peers that have an earlier request
-   * in flight.
+   * Schedules immediate gossip after this node resumes from a pause. Peers that have not yet answered an earlier gossip
+   * request can be contacted again.
    */
   wake(): void {
     this.#busy.clear()
@@ -74,8 +74,8 @@ export class Disseminator {
   }
 
   /**
-   * Exchanges gossip with a member now. If the member is not marked alive, its own record goes first so that it can
-   * refute it.
+   * Exchanges gossip with a member now. If the member is not marked alive, the message starts with the record about
+   * that member. The member can then refute the record.
    */
   contact(name: string): void {
     const member = this.#core.memberList.get(name)

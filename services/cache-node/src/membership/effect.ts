@@ -28,8 +28,8 @@ export type MembershipEffect =
   /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */
   | { readonly type: 'woke'; readonly stoodStillMs: number }
   /**
-   * Peers saw this node down for `ms` while its own clock did not advance, as in a machine suspend. Add `ms` to that
-   * clock.
+   * This node's clock stopped for `ms`, as in a machine suspend, and peers saw the node as down. The caller must
+   * advance the clock by `ms`.
    */
   | { readonly type: 'missed'; readonly ms: number }
   /**

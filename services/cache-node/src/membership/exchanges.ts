@@ -1,7 +1,7 @@
 /**
- * Tracks exchanges, which are the requests to peers that are in flight. Deadlines are measured in awake time and
- * checked on each tick. At the deadline, the sender's callback receives 'late'. A reply after the deadline still counts
- * as a sign of life, so the entry is kept until the transport reports a result.
+ * Tracks exchanges, which are the requests to peers that are in flight. Deadlines exclude pauses of this process, and
+ * are checked on each tick. At the deadline, the sender's callback receives 'late'. A reply after the deadline still
+ * counts as a sign of life, so the entry is kept until the transport reports a result.
  */
 import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import type { Gossip, PeerMessage, Probed, Refusal } from './messages/message.ts'
@@ -27,12 +27,15 @@ export interface OutgoingRequest {
 export interface SentRequest extends OutgoingRequest {
   /** When the request was sent, in real time. */
   readonly sentAt: number
-  /** When the request times out, in awake time. */
+  /** When the request times out, on the clock that excludes pauses of this process. */
   readonly dueAt: number
   late: boolean
 }
 
-/** A request is discarded if the transport has reported no result after this many times its timeout. */
+/**
+ * How long to wait for the transport to report a request's result, as a multiple of the request's timeout. The request
+ * is then discarded.
+ */
 const abandonedAfter = 8
 
 export class Exchanges {

@@ -1,8 +1,10 @@
 /**
- * Notifies members that were falsely declared dead. A member that refutes a suspicion may never learn that some nodes
- * had already declared it dead and taken over its ring tokens, because its higher incarnation overrides the death
- * record first. Each node that had it marked dead therefore keeps that record for a while and includes it in every
- * message to the member. The member then reacts as if it had received the record in time.
+ * Notifies members that were falsely declared dead. Some nodes may declare a suspect dead, and take over its ring
+ * tokens, just before its refutation reaches them. The refutation has a higher incarnation and overwrites the death
+ * record, so the member might never learn of the takeover.
+ *
+ * Each of those nodes therefore keeps the death record for a while, and adds it to every message to the member. The
+ * member then reacts as if the record had arrived in time.
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
@@ -17,8 +19,9 @@ export class FalseDeathNotices {
   }
 
   /**
-   * Keeps the death record `before` if `after` shows that the same process is alive, and returns true in that case. A
-   * restarted process has no stale entries, so it needs no notice.
+   * Saves the death record `before`, so that the member can be told that it was falsely declared dead. This happens
+   * only if the new record `after` is from the same process, because a restarted process has no stale entries. Returns
+   * whether the record was saved.
    */
   note(before: Member | undefined, after: Member): boolean {
     if (before?.status !== 'dead' || before.instance !== after.instance) return false

@@ -22,8 +22,9 @@ export class Fence {
   }
 
   /**
-   * Closes the fence and returns the length of the pause if the last tick was too long ago. Otherwise returns
-   * undefined. Must be called first for every input.
+   * Detects a pause of this process from the time since the last tick. After a pause, it fences the node (stops it from
+   * serving commands) and returns the pause's length. Otherwise it returns undefined. Call it before handling any
+   * membership input.
    */
   detectPause(now: number): number | undefined {
     const pausedMs = now - this.#tickedAt
@@ -33,7 +34,7 @@ export class Fence {
     return pausedMs
   }
 
-  /** Closes the fence even though the clock shows no pause. */
+  /** Fences the node, so that it stops serving commands, even though the clock shows no pause. */
   close(now: number): void {
     this.#wokeAt = now
   }
@@ -43,8 +44,8 @@ export class Fence {
   }
 
   /**
-   * Opens the fence if the request that got a reply was sent after the node resumed. Returns true if it opened the
-   * fence.
+   * Handles a peer's reply. If the request was sent after this node resumed from its pause, the node is unfenced and
+   * may serve commands again. Returns true in that case.
    */
   replied(sentAt: number): boolean {
     if (this.#wokeAt === undefined || sentAt < this.#wokeAt) return false
@@ -52,7 +53,10 @@ export class Fence {
     return true
   }
 
-  /** Opens the fence unconditionally. Used when the node has no peers that could have declared it dead. */
+  /**
+   * Unfences the node unconditionally, so that it may serve commands again. Used when the node has no peers that could
+   * have declared it dead.
+   */
   open(): void {
     this.#wokeAt = undefined
   }

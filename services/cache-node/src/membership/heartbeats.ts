@@ -7,7 +7,7 @@ import type { Heartbeat } from './messages/message.ts'
 
 interface HeartbeatState {
   heartbeat: Heartbeat
-  /** When the heartbeat last advanced, in awake time. */
+  /** When the heartbeat last advanced, on the clock that excludes pauses of this process. */
   at: number
   /** The index of this member's most recent entry in the update log. */
   logIndex: number
@@ -18,7 +18,10 @@ const meanWeight = 1 / 256
 
 export class Heartbeats {
   readonly #states = new Map<string, HeartbeatState>()
-  /** Heartbeats in the order in which they advanced. Readers skip an entry if the same member has a later one. */
+  /**
+   * A log of heartbeat updates, oldest first. Only the latest entry of each member is valid, and iteration skips the
+   * others.
+   */
   #log: HeartbeatState[] = []
   #meanMs: number
 
@@ -57,7 +60,10 @@ export class Heartbeats {
     return true
   }
 
-  /** Returns the awake time at which a member's heartbeat last advanced, or at which the member was added. */
+  /**
+   * Returns when a member's heartbeat last advanced, or else when the member was added. The time is on the clock that
+   * excludes pauses of this process.
+   */
   progressedAt(name: string): number | undefined {
     return this.#states.get(name)?.at
   }

@@ -107,9 +107,9 @@ export class MemberList {
   }
 
   /**
-   * Merges a record about another member. An unknown member that has died or left is added only during a push/pull, and
-   * only if it is within `rememberMs`. Otherwise nodes would keep reintroducing records that their peers have already
-   * expired.
+   * Merges a record about another member. The record of an unknown member that died or left is normally ignored. It is
+   * added only during a push/pull (full state exchange), and only if the member has been gone for less than
+   * `rememberMs`. Otherwise nodes would keep reintroducing records that their peers have already expired.
    */
   merge(record: Member, { now, ageMs = 0, adoptGone = false }: MergeOptions): MergeResult {
     const before = this.#members.get(record.name)

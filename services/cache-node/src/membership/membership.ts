@@ -50,8 +50,8 @@ export { messageBytesMax, type PeerMessage } from './messages/message.ts'
 export { parsePeerMessage } from './messages/parse-message.ts'
 
 /**
- * At most this many tick intervals between two ticks count as awake time, so a tick that is less than one interval late
- * is on time.
+ * The longest gap between two ticks that counts as running time, in tick intervals. Any excess counts as a pause of the
+ * process. A tick can therefore be up to one interval late and still be on time.
  */
 const awakeTickIntervals = 2
 
@@ -91,8 +91,8 @@ export class Membership {
   #stopped = false
   #viewChanged = false
   /**
-   * The serving state as of the last input. 'fleet' means that the node has live peers, so the fence decides whether it
-   * serves.
+   * Whether the node serves commands, as of the last input. 'fleet' means that the node has live peers. It then serves
+   * unless it is fenced after a pause.
    */
   #servingState: 'yes' | 'joining' | 'fenced' | 'fleet' = 'joining'
 
@@ -355,8 +355,8 @@ export class Membership {
   }
 
   /**
-   * Resolves a possible suspend after a peer has replied. If peers saw an outage, advances this node's clock by its
-   * duration and checks whether the local entries are outdated.
+   * Decides, after a peer has replied, whether this machine was really suspended. If peers saw this node as down, its
+   * clock is advanced by the length of the outage. The node then checks whether its cache entries are outdated.
    */
   #resolveSuspend(): void {
     const { partition, effects, now } = this.#core

@@ -66,8 +66,9 @@ export class MessageBuilder {
   }
 
   /**
-   * Builds a push/pull request. It carries the records after the name `send` (none if undefined), and requests the
-   * peer's records after the name `ask`.
+   * Builds one page of a push/pull (full state exchange) request. `send` and `ask` are cursors into the sorted member
+   * names. The request carries this node's records after `send`, or none if `send` is undefined. It requests the peer's
+   * records after `ask`.
    */
   page(send: string | undefined, ask: string | undefined): Page {
     const draft = new MessageDraft(this.#emptyBytes() + pageBytes(ask))
@@ -75,7 +76,10 @@ export class MessageBuilder {
     return { message: { ...this.#message(draft), page: pageAfter(ask) }, next }
   }
 
-  /** Builds the push/pull response for the member `to`, with the records after the name `wanted`. */
+  /**
+   * Builds one page of a push/pull (full state exchange) response for the member `to`. The page holds the records whose
+   * names sort after `wanted`.
+   */
   answerPage(to: string, wanted: string | undefined): Gossip {
     const draft = new MessageDraft(this.#emptyBytes() + pageBytes(undefined))
     this.#addFalseDeathNotice(draft, to)

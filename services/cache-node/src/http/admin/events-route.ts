@@ -17,7 +17,10 @@ export interface EventsRouteOptions {
 
 /** The most concurrent event subscribers. Further requests get RINGHOLD_OVERLOADED. */
 export const followersMax = 64
-/** A subscriber with more unread bytes is disconnected, and can resume with Last-Event-ID. All retained events fit. */
+/**
+ * The most unread bytes that an event subscriber may have. Beyond that it is disconnected, and can resume with
+ * Last-Event-ID. The limit is large enough for a replay of the node's whole event history.
+ */
 const unreadBytesMax = 524_288
 /** The keep-alive interval. It is shorter than the idle timeout of the listener and of most proxies. */
 const pingEveryMs = 15_000

@@ -153,8 +153,9 @@ interface BatchOptions {
 type Result = Outcome | { readonly type: 'error'; readonly error: unknown }
 
 /**
- * Executes the commands of one batch request, and keeps the returned values within `batchBytesMax`. A take or
- * get-and-touch is given its limit beforehand, so that it either returns the value or leaves the entry unchanged.
+ * Executes the commands of one batch request, and keeps the returned values within `batchBytesMax`. Commands that both
+ * read and modify an entry (take and get-and-touch) get a size limit before they run. If the value exceeds that limit,
+ * the entry stays unchanged.
  */
 class BatchExecution {
   readonly #options: BatchOptions
@@ -165,8 +166,9 @@ class BatchExecution {
   }
 
   /**
-   * Executes commands on different keys concurrently. Takes and get-and-touches get equal shares of the remaining
-   * bytes. One whose value exceeds its share is executed again afterwards, with all bytes that remain by then.
+   * Executes commands on different keys concurrently. The space left in the reply is divided equally among the take and
+   * get-and-touch commands. If a value exceeds its share, that command is retried afterwards with all the space that is
+   * still left.
    */
   async run(commands: readonly BatchCommand[]): Promise<BatchOutcome[]> {
     const share = Math.floor(this.#bytesLeft / Math.max(1, commands.filter(isReadAndWrite).length))
@@ -201,7 +203,8 @@ class BatchExecution {
     const { cache, ack, execute } = this.#options
     try {
       const view = CommandView.of(commandOf(command, cache, ack))
-      // A coordinator of an older version ignores the limit. Its values are returned, but no further ones are taken.
+      // A coordinator of an older version ignores the value size limit, so the reply may already be over its limit. The
+      // values received so far are returned, but further take and get-and-touch commands are rejected.
       if (valueBytesMax < 0 && isReadAndWrite(command)) return tooMuch()
       view.valueBytesMax = valueBytesMax
       view.neverExpires = command.ttlMs === null

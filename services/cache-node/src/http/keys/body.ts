@@ -70,7 +70,8 @@ class BodyReader implements PoolUser {
       this.#isEnded = true
       this.#resolveIfComplete()
     })
-    // The client has gone and will not see this error. It is a client error so that it is not logged as a bug.
+    // The client has disconnected and will not see this error. A 4xx error code keeps the disconnect from being logged
+    // as a bug in the node.
     const onDisconnect = () =>
       this.#fail(
         new RingholdError('RINGHOLD_BAD_REQUEST', {
@@ -116,7 +117,8 @@ class BodyReader implements PoolUser {
   }
 
   /**
-   * Makes space for `length` bytes, or returns false if the pool is full. A large first chunk skips the small buffer.
+   * Grows the body buffer to hold `length` bytes. Returns false if the buffer pool is exhausted. A body starts in a
+   * small unpooled buffer, unless its first chunk is already too large for that.
    */
   #grow(length: number): boolean {
     const small = Math.min(this.#expected, smallBytes)

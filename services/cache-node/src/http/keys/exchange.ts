@@ -84,8 +84,8 @@ export type RestExecute = (
 ) => CommandResult | Promise<CommandResult> | undefined
 
 /**
- * Returns 'direct' if the client does its own routing. The wrong node then rejects the request instead of forwarding
- * it.
+ * Returns 'direct' if the client does its own routing. A node that is not the key's coordinator rejects such a request
+ * instead of forwarding it.
  */
 export function originOf(headers: IncomingHttpHeaders): Origin {
   return headers[headerNames.route] === 'direct' ? 'direct' : 'plain'
@@ -158,7 +158,10 @@ export function replyHeaders({ self, rings }: ReplyingNode, by: string, found?: 
 
 const statuses = { hit: 200, created: 201, replaced: 204, deleted: 204, accepted: 202, held: 202 } as const
 
-/** Returns the number in the `min-copies` header, or undefined if there is none that can apply with this `ack`. */
+/**
+ * Returns the number in the `min-copies` header. Returns undefined if the header is missing or malformed, or if `ack`
+ * is not `all`.
+ */
 export function minCopiesIn(headers: IncomingHttpHeaders, { ack = 'all' }: { readonly ack?: Ack }): number | undefined {
   const field = headers[headerNames.minCopies]
   return typeof field === 'string' && /^[1-9]\d?$/.test(field) && ack === 'all' ? Number(field) : undefined

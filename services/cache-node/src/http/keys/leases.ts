@@ -15,7 +15,7 @@ import { conditionOf } from './preconditions.ts'
 /** The longest lease that a client may request. A request waits up to `timeoutMs` for another client's lease. */
 const leaseMsMax = 60_000
 const timeoutMs = 10_000
-/** How long the coordinator may hold each attempt while another client has the lease. */
+/** How long the coordinator may delay its reply to a lease request while another client holds the lease. */
 const waitMs = 500
 /** The backoff between attempts when the coordinator answers without waiting. */
 const backoffMs = 50
@@ -39,8 +39,8 @@ export function leaseMsOf(headers: IncomingHttpHeaders): number | undefined {
 }
 
 /**
- * Returns the condition that the lease in a write's header is still held, or undefined without that header. Throws
- * RINGHOLD_BAD_REQUEST if the header is invalid or is combined with other preconditions.
+ * Returns a write condition that requires the lease in the request's lease header to be still held. Returns undefined
+ * without that header. Throws RINGHOLD_BAD_REQUEST if the header is invalid or is combined with other preconditions.
  */
 export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { readonly type: 'lease' }) | undefined {
   const lease = leaseIn(headers)
@@ -52,8 +52,8 @@ export function leaseConditionOf(headers: IncomingHttpHeaders): (Condition & { r
 }
 
 /**
- * Returns the condition of an increment, touch or take: its entity tags, or else its lease. These routes accept any
- * text in the lease header, and one that is not a number matches no lease.
+ * Returns the write condition of an increment, touch or take request. If-Match and If-None-Match take precedence over
+ * the lease header. A non-numeric lease header is not an error on these routes, but it matches no lease.
  */
 export function changeConditionOf(headers: IncomingHttpHeaders): Condition | undefined {
   const field = headers[headerNames.lease]

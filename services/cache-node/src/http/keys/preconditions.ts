@@ -15,7 +15,10 @@ import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import { conditionHolds } from '../../replication/commands/write.ts'
 
-/** How often a write with a very long list of entity tags is attempted while other writes keep changing its key. */
+/**
+ * The maximum number of compare-and-set attempts for a write whose condition lists too many entity tags for one frame.
+ * An attempt fails if another write changes the key first.
+ */
 export const longConditionAttemptsMax = 16
 
 /** The raw precondition headers of a request. */
@@ -48,9 +51,9 @@ export function conditionOf(headers: ConditionHeaders): Condition | undefined {
 }
 
 /**
- * Executes a command whose condition may list more versions than a frame carries, which only a batch has space for.
- * Such a list is evaluated here, and the command becomes a compare-and-set on the version that the key was found to
- * have.
+ * Executes a conditional command, however many versions its condition lists. Only a batch request can list more
+ * versions than fit in a protocol frame. This node then checks the key's current version against the list, and runs the
+ * command as a compare-and-set on that version.
  */
 export async function executeWithAnyCondition(
   command: CommandView,
@@ -60,7 +63,7 @@ export async function executeWithAnyCondition(
   if (condition === undefined || !('versions' in condition) || condition.versions.length <= conditionVersionsMax) {
     return (await execute(command)).outcome
   }
-  // An empty list never holds, so the first attempt only finds out the present version.
+  // The first attempt uses an empty version list, which never matches. Its failure reveals the key's current version.
   let expected: Condition = { type: 'version', versions: [] }
   for (let attempt = 0; attempt < longConditionAttemptsMax; attempt++) {
     const narrowed = command.kept()

@@ -135,7 +135,8 @@ export class KeyReads implements FastPath {
     const { order, backlog } = this.#options
     const keyId = `${cache}/${key}`
     const { socket } = request
-    // After a long wait in the accept backlog, the client may have given up. Check first, to avoid wasted work.
+    // After a long wait in the TCP accept backlog, the client may have given up. Check for a closed connection before
+    // executing the read, to avoid wasted work.
     const mayBeGone = backlog?.isLong && socket.bytesWritten === 0
     const before = order.before('read', socket, keyId) ?? (mayBeGone ? detectHangUp(socket) : undefined)
     const later = before === undefined ? this.#execute(read) : before.then(() => this.#executeLater(read))

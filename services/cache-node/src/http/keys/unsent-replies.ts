@@ -1,16 +1,20 @@
 /**
- * Bounds the memory of large HTTP replies that are built in one piece instead of in the buffer pool: batches, listings
- * and get-and-touch. Without it, clients that request such replies and do not read them would exhaust the heap.
+ * Limits the memory of large HTTP replies that do not use the buffer pool: batches, listings and get-and-touch.
+ * Otherwise, clients that never read these replies could exhaust the heap.
  *
- * Such a request starts only when the earlier replies on its connection have been sent, and when the unsent replies of
- * all connections are within the limit. Beyond the limit, connections whose reply is overdue are closed.
+ * A request for such a reply first waits until the earlier replies on its connection have been sent. It also waits
+ * while the unsent replies of all connections exceed the limit. While the limit is exceeded, the node closes
+ * connections that are too slow to read their reply.
  */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, onRequestHookHandler, onSendHookHandler } from 'fastify'
 import { abortResponse, isAborted, whenClosed } from '../../net/connection-end.ts'
 
 export const unsentBytesMax = 64 * 2 ** 20
-/** The time that a client has to read its reply while the limit is exceeded. */
+/**
+ * How long a client may take to read its reply before it is disconnected. It applies only while unsent replies exceed
+ * their memory limit.
+ */
 const graceMs = 1_000
 /** Smaller replies fit into the socket buffer of the operating system, and are not counted. */
 const countedBytesMin = 65_536
@@ -22,11 +26,15 @@ export class UnsentReplies {
   #bytes = 0
   #timer: NodeJS.Timeout | undefined
 
-  /** Applies the limit to those routes that are registered later and match `hasLargeReply`. */
+  /**
+   * Applies the memory limit for unsent replies to the routes that match `hasLargeReply`. Only routes registered after
+   * this call are affected.
+   */
   guard(app: FastifyInstance, hasLargeReply: (route: string) => boolean): void {
     app.addHook('onRoute', (route) => {
       if (!hasLargeReply(`${route.method} ${route.url}`)) return
-      // Waiting before the body is read keeps the body out of memory. The limit may be exceeded again once it is read.
+      // Check the limit on unsent replies twice. The first check keeps the body of a waiting request out of memory. The
+      // second is needed because the limit may have been exceeded while the body was read.
       route.onRequest = [route.onRequest ?? [], this.#admit].flat()
       route.preHandler = [route.preHandler ?? [], this.#admit].flat()
       route.onSend = [route.onSend ?? [], this.#count].flat()
@@ -59,8 +67,8 @@ export class UnsentReplies {
   }
 
   /**
-   * Starts one waiting request per event-loop iteration, newest first, because its client is the least likely to have
-   * given up.
+   * Starts one waiting request per event-loop iteration. The newest request goes first, because its client is the least
+   * likely to have given up.
    */
   #resume(): void {
     if (this.#waiting.length === 0 || this.#bytes > unsentBytesMax) return

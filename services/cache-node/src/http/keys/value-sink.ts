@@ -13,7 +13,10 @@ import { type HitSink, ttlMsLeft } from '../../replication/hit-sink.ts'
 import type { ReadAnswer } from './preconditions.ts'
 
 const unpooledBytesMax = 16_384
-/** A pooled value is written in chunks of this size. Each completed write counts as progress and postpones eviction. */
+/**
+ * A value in a pooled buffer is sent in chunks of this size. Each sent chunk shows that the client is still reading, so
+ * the pool waits longer before it takes the buffer back.
+ */
 const stepBytes = 131_072
 const nothing = new Uint8Array(0)
 

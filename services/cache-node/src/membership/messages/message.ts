@@ -22,8 +22,8 @@ export const recordBytesMax = 2_048
 export const fleetBytesMax = 256
 
 /**
- * The maximum number of accusers sent with a suspect's record: the first one, plus the three whose confirmations can
- * shorten the timeout.
+ * The maximum number of accusers (nodes that suspect a member) listed in a gossiped record. That covers the first
+ * accuser and three more, whose confirmations can shorten the suspicion timeout.
  */
 export const accusersMax = 4
 
