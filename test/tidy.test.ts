@@ -62,7 +62,10 @@ function specifierOf(statement: ts.Statement): string | undefined {
   return isTypeOnly ? undefined : statement.moduleSpecifier.text
 }
 
-/** These files assemble the folders next to them, which may in turn use the other files of the same folder. */
+/**
+ * These files wire together the subfolders of their folder, and each counts as a separate layer in the cycle check. The
+ * subfolders can then import the parent folder's other files without forming a cycle.
+ */
 const assemblers = new Set([
   ...['index', 'client', 'cache', 'engine'].map((name) => `sdk/src/${name}.ts`),
   ...['engine', 'context'].map((name) => `services/cache-node/src/replication/${name}.ts`),

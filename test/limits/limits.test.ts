@@ -46,13 +46,16 @@ function evaluate(node: ts.Expression, known: ReadonlyMap<string, number>): numb
   return operators[node.operatorToken.kind]?.(evaluate(node.left, known), evaluate(node.right, known)) ?? Number.NaN
 }
 
-/** Returns the numeric constants, settings and default values of a source file. The first one of each name counts. */
+/**
+ * Returns the numeric constants, settings and default values of a source file. If a name occurs more than once, its
+ * first value is used.
+ */
 function constantsIn(text: string): Map<string, number> {
   const constants = new Map<string, number>()
   walk(parse(text), (node) => {
     if (!ts.isVariableDeclaration(node) && !ts.isPropertyAssignment(node) && !ts.isBindingElement(node)) return
     if (!ts.isIdentifier(node.name) || node.initializer === undefined || constants.has(node.name.text)) return
-    // A property that is set to a constant passes that constant on, and is not a new one.
+    // Skip a property such as `limit: someConstant`. It reuses an existing constant and does not define a new one.
     if (ts.isPropertyAssignment(node) && ts.isIdentifier(node.initializer)) return
     const value = evaluate(node.initializer, constants)
     if (!Number.isNaN(value)) constants.set(node.name.text, value)

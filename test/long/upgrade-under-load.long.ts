@@ -17,10 +17,15 @@ import { releasedBuild, releases } from './released-build.ts'
 /** The first half of the keys keeps changing. The second half is written, and partly removed, before the upgrade. */
 const keyCount = 4_000
 const changingCount = keyCount / 2
-/** The old version remembers 32,768 tags and every tombstone for ten minutes, which these rates stay well within. */
+/**
+ * The old version remembers up to 32,768 invalidated tags, and keeps every tombstone for ten minutes. The test's
+ * invalidation and delete rates stay well within those limits.
+ */
 const tagsPerSecond = 30
 const deletesPerSecond = 300
-/** The deletes that must complete with each mix of versions: about three seconds of load. */
+/**
+ * The number of deletes that must complete in each stage of the rolling upgrade. This is about three seconds of load.
+ */
 const deletesPerStage = 3 * deletesPerSecond
 /** The test does not measure latency, and cores may be shared. */
 const timeoutMs = 30_000

@@ -7,8 +7,9 @@ import ts from 'typescript'
 const packages = ['sdk', 'services/cache-node']
 
 /**
- * Entry points whose type members are public API, and whether that covers all class members or only the documented
- * ones. The other entry points are shared between Ringhold's own packages, so only their export names are recorded.
+ * The package entry points whose type members are public API. The value says whether all class members are public, or
+ * only the documented ones. Other entry points serve only Ringhold's own packages, so only their export names are
+ * recorded.
  */
 const publicEntries = new Map([
   ['@ringhold/sdk', 'all'],

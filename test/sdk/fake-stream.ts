@@ -93,7 +93,7 @@ export function answerOf(connection: Pick<Connection, 'submit'>, key: string): P
   })
 }
 
-/** Returns an attempt for a get that the test never answers. It throws if it succeeds. */
+/** Returns an `Attempt` (one try of a command) for a get that the test never answers. Its success callback throws. */
 export function attemptOf(key: string): Attempt {
   return {
     command: { type: 'get', cache: 'c', key },

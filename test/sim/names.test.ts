@@ -13,8 +13,12 @@ test('pods that start one after another, each once the previous one is ready, fo
   const times: number[] = []
   underSeeds(t, 15, (seed, say) => {
     const fleet = new SimFleet({ seed })
-    // The random seed selects one of four setups: a shared name that lists a pod before it is ready, a shared name that
-    // lists it afterwards, the names of all pods, or the names of the other pods.
+    // The random seed selects one of four sets of seed addresses:
+    //
+    //   - one shared DNS name, which lists a pod before the pod is ready
+    //   - one shared DNS name, which lists a pod only once the pod is ready
+    //   - the DNS names of all pods
+    //   - the DNS names of all other pods
     const seedsOf = (pod: string): string[] =>
       [seeds, seeds, pods.map(urlOf), pods.filter((other) => other !== pod).map(urlOf)][seed % 4] ?? []
     const knowsUnready = seed % 4 === 0

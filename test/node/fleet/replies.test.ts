@@ -95,7 +95,10 @@ test('boundary values get the same reply from the coordinator and through other 
   const [huge, most, least] = ['9999999999999999999', '9223372036854775807', '-9223372036854775808']
   const tags = (count: number) => Array.from({ length: count }, (_, at) => `"${at}"`).join()
   const many = tags(conditionVersionsMax + 1)
-  /** The stored number, the command (VERSION is its entity tag), and the expected status and number afterwards. */
+  /**
+   * Each case lists a counter's initial value, a command, the expected HTTP status and the expected final value.
+   * VERSION in a command is a placeholder for the counter's ETag.
+   */
   const cases: [before: string | undefined, command: object, status: number, after: string | undefined][] = [
     [undefined, { by: huge }, 409, undefined],
     [undefined, { by: `-${huge}` }, 409, undefined],

@@ -164,7 +164,8 @@ test('an indirect probe goes only to a known member at its known address, and ge
 test('hints trigger at most one probe or push/pull per second', async (t) => {
   const a = memberOf('a')
   const membership = runningWith(a)
-  // The first tick sends the urgent broadcasts from the start, so that they are not counted below.
+  // Starting the node queues urgent gossip broadcasts. Tick once to send them now, so that the assertions below do not
+  // count them.
   membership.tick(99)
   const hint = (now: number): number => only(membership.disconnected(a.urls.peer, now), 'exchange').length
   t.equal(hint(100), 1)
@@ -281,7 +282,8 @@ test('requests in flight stay within their limit, and no member is suspected wit
   membership.start(0)
   for (const [index, member] of members.entries()) membership.receive(index, gossipFrom(member), 0)
   let sent = 0
-  // The test never completes a request, so the first two occupy both slots until they are discarded.
+  // This test allows only two gossip requests in flight. They are never answered, so the first two requests block
+  // further ones until the node discards them.
   for (let now = 100; now <= defaultSettings.probeTimeoutMs; now += 100)
     sent += only(membership.tick(now), 'exchange').length
   t.ok(sent <= 2, `${sent} exchanges`)

@@ -3,8 +3,8 @@ import { test } from 'tap'
 import { AcceptBacklog, iterationsToRead, waitedMsMin } from '#node/net/load-shedding.js'
 
 /**
- * Simulates one event-loop iteration per character, each a tenth of `waitedMsMin` long, and returns whether the backlog
- * then counts as long. A `+` accepts a connection.
+ * Simulates one event-loop iteration for each character of `iterations`, where `+` accepts a connection. Each iteration
+ * lasts a tenth of `waitedMsMin`. Returns whether the node then considers its TCP accept backlog long.
  */
 async function isLongAfter(iterations: string): Promise<boolean> {
   let now = 0

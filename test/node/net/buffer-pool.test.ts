@@ -7,7 +7,9 @@ const kib = 1_024
 
 /** A pool user that records the notifications it receives. */
 class FakeUser implements PoolUser {
-  /** The number of bytes that the user requests. `piece` is the buffer that it holds. */
+  /**
+   * The number of bytes that this user requests from the buffer pool. `piece` is the buffer that the user has borrowed.
+   */
   wanted = 0
   piece: Uint8Array | undefined
   isNotified = false
@@ -36,7 +38,8 @@ test('buffers stay within the pool and never overlap, and the newest waiting use
         user.wanted = bytes
         if (!borrow(pool, user)) queue.push(user)
       }
-      // A notified user borrows at once. Only the newest waiting user may be notified.
+      // When the pool reports a free buffer, the notified user borrows it immediately. The pool must notify only the
+      // user that began waiting most recently.
       for (
         let notified = users.find(({ isNotified }) => isNotified);
         notified !== undefined;

@@ -20,8 +20,8 @@ const created: CommandResult = { outcome: { type: 'created', version: 1, copies:
 const nextIteration = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 /**
- * Returns a fake session handler. A get hits with as many bytes as the number in its key, and a set records the sum of
- * its value's bytes.
+ * Returns a fake session handler. Every get is a hit, and the key gives the value's length in bytes. Every set records
+ * the sum of the value's bytes.
  */
 function fakeHandler(pools: BufferPools) {
   const sums = new Map<string, number>()

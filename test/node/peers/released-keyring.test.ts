@@ -1,6 +1,6 @@
 /**
- * Tests the current handshake against an independent implementation of the one in nodes older than version 0.1.0, which
- * use GMAC for all writes.
+ * Tests that the current peer handshake is compatible with nodes older than version 0.1.0. Those nodes authenticate all
+ * socket writes with GMAC. The test contains an independent implementation of their handshake.
  */
 import { createCipheriv, createHmac, hkdfSync, randomBytes } from 'node:crypto'
 import { test } from 'tap'

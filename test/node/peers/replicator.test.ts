@@ -7,8 +7,8 @@ import { defaultLimits } from '#sdk/protocol/index.js'
 import { keyringOf } from './peer-listener.ts'
 
 /**
- * Creates a replicator with a stub engine. Also returns the last timeout that it set, and the shared timer that ticks
- * it while idle.
+ * Creates a replicator with a stub replication engine. Also returns two fake timers: the replicator's latest
+ * `setTimeout`, and the shared timer that ticks an idle replicator.
  */
 function replicatorOf(t: Test) {
   const tick = () => {

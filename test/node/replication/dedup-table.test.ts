@@ -160,9 +160,9 @@ test('a recorded write is either found or covered by a floor, even after a short
 })
 
 /**
- * An extra write outcome for the deduplication table. It ensures that a list of outcomes that is halved for handover to
- * another node always has a real outcome to drop, not only the per-client markers for outcomes that were already
- * forgotten.
+ * An extra write outcome for the deduplication table. A node may halve the list of outcomes that it hands over to
+ * another node. That list also holds per-client markers for forgotten outcomes. This entry ensures that there is always
+ * a real outcome to drop.
  */
 const spare: DedupEntry = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
 

@@ -143,8 +143,8 @@ test('a syncing node makes its source drop a value that was superseded by a now 
   peers.put('b', key, { version: 10 })
   peers.run(100)
   t.equal(peers.version('a', key), undefined)
-  // Make node a compare digests with node b before a pulls the ring token's entries. That pull must then remove b's old
-  // value, because anti-entropy repair does not examine the same digest mismatch twice.
+  // Make node a compare digests with node b first, and pull the ring token's entries afterwards. Anti-entropy repair
+  // does not examine the same digest mismatch twice. The pull itself must therefore remove node b's old value.
   const { token } = peers.place(key)
   const digests = [{ token, ...peers.node('b').store.digest(token) }]
   t.match(peers.node('a').parts.peerRequests.serve({ type: 'compare', digests }, 'b'), { differing: [{ token }] })

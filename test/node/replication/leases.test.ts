@@ -7,8 +7,8 @@ const place = (key: string, cache = 'default', token = 1) => ({ token, cache, ke
 const a = place('a')
 
 /**
- * Returns a function that requests a 1,000 ms lease and by default waits up to 300 ms for it. That function returns an
- * array that receives the result, immediately or later.
+ * Returns a helper that requests a 1,000 ms lease. By default a request waits up to 300 ms. The helper returns an
+ * array, and the result is pushed to that array immediately or later.
  */
 function leaseRequester(leases: Leases) {
   return (lease: number, { now = 0, key = a, waitMs = 300 } = {}): LeaseResult[] => {

@@ -215,8 +215,8 @@ test('a failback request sent before a token was released does not trigger a sec
   const c = net.add('c')
   const sentBefore = net.sent.length
   const recalledAt: number[] = []
-  // Delay the messages in which the old coordinators remind node c to take over its ring tokens, so that they arrive
-  // after node c has already done so.
+  // The old coordinators remind node c to take over its ring tokens. Delay those reminders until node c has completed
+  // the takeover.
   net.fate = ({ to, request, isReply }) => {
     if (request.type === 'claim') return 260
     if (isReply || to !== 'c' || request.type !== 'reclaim') return 1

@@ -296,7 +296,8 @@ test('property: two nodes converge on the highest version of each key, and send 
       const expected = contents.map(([a, b], index) => {
         const key = names[index] as string
         const put = (name: string, side: typeof a): void => {
-          // A version identifies one write, so it must be the same kind on both nodes: even versions are deletes.
+          // Even versions are deletes and odd versions are sets. This ensures that one version means the same write on
+          // both nodes.
           if (side === undefined) return
           if (side.version % 2 === 0) peers.putTombstone(name, key, side.version)
           else peers.put(name, key, { version: side.version })

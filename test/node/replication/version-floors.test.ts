@@ -27,9 +27,9 @@ function fleet(): SmallNet {
 }
 
 /**
- * Deletes some test keys and invalidates the tags of others, through node a. It then sends enough further deletes and
- * invalidations to exceed the nodes' limits, so that the tombstones and tag invalidations for the test keys are
- * dropped.
+ * Deletes some test keys through node a, and invalidates the tags of other test keys. Then floods the nodes with
+ * further deletes and invalidations. The flood exceeds the nodes' limits, so they drop the tombstones and tag
+ * invalidations for the test keys.
  */
 function overflow(net: SmallNet): void {
   const node = net.node('a')

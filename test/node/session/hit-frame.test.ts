@@ -1,4 +1,7 @@
-/** Tests that a hit written directly from the store is byte for byte the frame that its outcome would encode to. */
+/**
+ * A node can write the reply frame for a cache hit directly from the store. Tests that this fast path produces the same
+ * bytes as the general reply encoder.
+ */
 import { FrameWriter, writeOutcome } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'

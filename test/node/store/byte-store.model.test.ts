@@ -168,8 +168,8 @@ class Machine {
   checkShares(written: KeyLocation, size: number, write: () => void): void {
     const { bytesMax, shares } = this.limits
     const shareOf = (cache: string) => (shares.get(cache) ?? 0) * bytesMax
-    // Reading the statistics frees expired entries. Runs without memory shares skip that, so that writes still
-    // encounter expired entries.
+    // Reading the store's statistics frees expired entries as a side effect. Skip this check if no cache has a memory
+    // share, so that some test runs still write over expired entries.
     if (caches.every((cache) => shareOf(cache) === 0)) {
       write()
       return
@@ -229,8 +229,8 @@ class Machine {
   }
 
   /**
-   * Prefetches the keys of upcoming operations, each given as a range within a larger buffer. The operations that run
-   * before a key is read may make its prefetched location stale.
+   * Prefetches the keys of upcoming operations. Each key is passed as a range within a larger buffer. Other operations
+   * may run between a key's prefetch and its read, which can make the prefetched location stale.
    */
   prepare(operations: readonly Operation[]): void {
     this.#expected.clear()
@@ -335,7 +335,8 @@ class Machine {
     const contentType = `text/${size % 1_500}`
     const tags = size % 4 === 0 ? undefined : packTags([tagOf(size), `a longer tag ${size}`])
     const entry: Change = { type: 'entry', value, contentType, version, expiresAt, tags }
-    // Skip a tagged write that a dropped invalidation may cover, because the replication engine would reject it.
+    // The store may have dropped a tag invalidation that is newer than this tagged write. The replication engine
+    // rejects such writes, so skip it.
     if (tags !== undefined && this.store.floors.mayBeInvalidated(place.cache, version)) return
     const held = this.store.version(place, this.now)
     if (held === undefined && known?.type === 'entry') this.lose(place)

@@ -72,8 +72,8 @@ test('invalidations that overflow the tag log delete the entries with their tags
   for (let row = 0; row < count; row++) store.write(place(row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
   store.write(at('session', 1, 'sessions'), entry(1, { tags: packTags(['row:0']) }), 0)
   store.floors.removeCeiling(1)
-  // This test never runs the background sweep, so `invalidate` itself must free the covered entries before it drops a
-  // record.
+  // This test never runs the background sweep. Before `invalidate` drops an old tag invalidation to make space, it must
+  // therefore free the invalidated entries itself.
   for (let row = 0; row < count; row += 2) {
     store.invalidate({ cache: 'default', tag: hashOf(`row:${row}`), version: 2 + row, keptUntil: graceMs }, 0)
   }

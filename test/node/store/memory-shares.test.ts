@@ -8,7 +8,8 @@ const mebibyte = 2 ** 20
 const bytesMax = 2 * mebibyte
 const zeros = new Uint8Array(8 * mebibyte)
 /**
- * The lowest token bit for each role. In these tests the store coordinates even tokens and holds replicas of odd ones.
+ * Maps each role to the parity of its ring tokens. In these tests the store coordinates even tokens and holds replicas
+ * of odd tokens.
  */
 const tokenBits = { coordinator: 0, replica: 1 } as const
 type Role = keyof typeof tokenBits

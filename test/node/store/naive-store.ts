@@ -36,7 +36,10 @@ export class NaiveStore {
     for (const invalidate of this.#invalidations) if (isInvalidated(place, change, invalidate)) this.delete(place)
   }
 
-  /** Deletes the entries that have a tag and are at or below a version, including those written later. */
+  /**
+   * Deletes the entries that have the given tag and a version no higher than the invalidation's version. The
+   * invalidation also applies to such entries that arrive later.
+   */
   invalidate(invalidate: TagInvalidation): void {
     this.#invalidations.push(invalidate)
     for (const { place, change } of this.#known.values())

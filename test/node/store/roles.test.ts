@@ -74,7 +74,8 @@ test('role changes in a full store are incremental, even if compaction must free
     before = compactedBytes
   }
   t.ok(slices > 50, `${slices} slices`)
-  // One cleanup slice makes compaction move about twelve times 40 kB, plus 1 MiB if there is no free segment.
+  // In one step of background cleanup, compaction moves about 480 kB (12 × 40 kB). It moves another 1 MiB if the store
+  // has no free segment.
   t.ok(most > 0 && most < 1_500_000, `compaction moves ${most} bytes in a slice at most`)
 })
 

@@ -196,7 +196,8 @@ test('clearing a prefix invalidates a near-cached value that the node has evicte
     for (let batch = 0; batch < 64; batch++) {
       await other.set(`filler:${++fillers}`, filler)
       for (let reads = 0; reads < 3; reads++) await other.has(`filler:${fillers}`)
-      // An idle near cache would revalidate its values anyway.
+      // Keep reading through the near cache. An idle near cache revalidates its values with the node, which would
+      // defeat this test.
       await near.get('user:1')
     }
     return (await other.count({ prefix: 'user:' })) === 0

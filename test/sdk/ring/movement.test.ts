@@ -4,7 +4,10 @@ import { commonSchemes, namesBy, randomSchemes } from './names.ts'
 
 const ringOf = (names: readonly string[]): Ring => new Ring({ members: names.map((name) => ({ name })), seed: 7 })
 
-/** The number of tokens that a join moves, relative to two definitions of the unavoidable minimum. */
+/**
+ * How many ring tokens change coordinator when a node joins. Each field divides that number by a different estimate of
+ * the minimum possible.
+ */
 interface Cost {
   /** Tokens moved, divided by the number of tokens that the new member coordinates. */
   readonly byShare: number

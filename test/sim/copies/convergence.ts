@@ -90,8 +90,8 @@ export function findLostWrite({ oracle, running, now }: World): string | undefin
     const { acknowledged: promise, holders, key } = history
     if (promise === undefined || history.isGone(promise.version, now + expiryToleranceMs)) continue
     const owners = running[0]?.ring.owners(key.token) ?? []
-    // While evictions leave a key's owners with different entries, nodes that no longer own the key may still keep
-    // copies of it. Ignore those copies, because no read reaches them.
+    // Evictions can leave a key's owners with different entries. While the owners differ, former owners may keep their
+    // copies of the key. Ignore those copies, because no read reaches them.
     const isRead = ([{ name }]: [SimNode, HeldCopy]) => owners.includes(name) || !isKnownToDiffer(history, now)
     const tops = [...holders].filter(isRead).flatMap(([, held]) => (held.expiresAt > now ? [held] : []))
     const top = Math.max(0, ...tops.map(({ version }) => version))

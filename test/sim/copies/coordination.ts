@@ -1,10 +1,10 @@
 /**
- * Checks after every event that no ring token of the workload has two coordinators. Two are tolerated if the nodes
- * recently had a reason to consider each other dead: a faulty link, a pause, or a false failure detection.
+ * Checks after every event that no ring token of the workload has two coordinators. There are two exceptions:
  *
- * One of those two nodes may hand the token to a third node that saw no fault. The third node and the remaining
- * coordinator then both coordinate the token until the remaining one is also asked to give it up, so this is tolerated
- * too.
+ *   - The two nodes recently had a reason to consider each other dead: a faulty link, a pause, or a false failure
+ *     detection.
+ *   - Nodes A and B both coordinate a token for such a reason, and A hands the token to a node C that saw no fault.
+ *     B and C may then both coordinate the token until B is also asked to release it.
  */
 import type { SimNode } from './sim-node.ts'
 
@@ -26,8 +26,8 @@ export class Coordination {
   readonly #tokens: readonly number[]
   readonly #coordinators: Set<SimNode>[]
   /**
-   * For each ring token, the nodes that became its coordinators at the same time because of a fault. Each maps to the
-   * time until which a further coordinator beside that node is not reported as a violation.
+   * For each ring token, the nodes that coordinated it simultaneously because of a fault. Each node maps to the end of
+   * its grace period. Until then, a second coordinator alongside that node is not a violation.
    */
   readonly #excusedUntil: Map<SimNode, number>[]
   readonly #events: CoordinationEvents
@@ -88,8 +88,8 @@ export class Coordination {
   }
 
   /**
-   * Records a failover. A node that has only just become a replica may still lack entries when it takes over, so in
-   * that case the checks that assume no data loss, such as linearizability, are suspended.
+   * Records a failover. A node that has only just become a replica may still lack entries when it takes over. In that
+   * case, the checks that assume no data loss, such as linearizability, are suspended.
    */
   #failedOver(node: SimNode): void {
     const { now, unsettled } = this.#events
@@ -100,8 +100,8 @@ export class Coordination {
   #both(a: SimNode, b: SimNode, index: number): void {
     const { now, breach, isBroken } = this.#events
     const pair = a.name < b.name ? `${a.name} ${b.name}` : `${b.name} ${a.name}`
-    // While the two nodes cannot reach each other or wrongly consider each other dead, each may take back a ring token
-    // that it has just handed to the other.
+    // The two nodes may be partitioned, or may wrongly consider each other dead. While that lasts, either node may take
+    // back a ring token that it has just handed over.
     if (isBroken(a, b)) this.#faultAt.set(pair, now())
     const troubleAt = this.#faultAt.get(pair) ?? Number.NEGATIVE_INFINITY
     const excusedUntil = this.#excusedUntil[index] as Map<SimNode, number>

@@ -35,8 +35,8 @@ export interface AcknowledgedWrite {
    */
   copies: number
   /**
-   * The number of nodes that have crashed while holding this write. It is reset when the write is again held by as many
-   * nodes as its acknowledgement reported.
+   * The number of nodes that have crashed while holding this write. The count is reset once the acknowledged number of
+   * copies exists again.
    */
   crashes: number
 }

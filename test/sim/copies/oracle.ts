@@ -51,8 +51,8 @@ export interface ClientRequest {
   readonly operation: number
   readonly at: number
   /**
-   * The highest version of the key that any client had seen when this request started, and how many times that value
-   * had been reset by then.
+   * `shown` is the highest version of the key that any client had seen when this request started. `hidings` counts how
+   * often the oracle had reset `shown` by then, for example after data loss.
    */
   readonly shown: number
   readonly hidings: number
@@ -64,14 +64,14 @@ export interface OracleOptions {
   readonly copies: number
   readonly note: (text: string) => void
   /**
-   * Returns the highest version floor that any running node has for a ring token. The floor stands in for dropped
-   * tombstones: an older entry that the node does not hold counts as deleted.
+   * Returns the highest version floor that any running node has for a ring token. A version floor replaces dropped
+   * tombstones. If a node lacks an entry whose version is below the floor, the node treats that entry as deleted.
    */
   readonly highestFloor: (token: number) => number
   /**
    * Returns the highest version up to which any running node has dropped tombstones of a ring token. Unlike
-   * `highestFloor`, it includes nodes that do not enforce that version yet, because they are still receiving the
-   * token's entries.
+   * `highestFloor`, this includes nodes that are still receiving the token's entries. Such nodes do not yet treat older
+   * missing entries as deleted.
    */
   readonly highestDropped: (token: number) => number
   /** Returns another node that also coordinates the token, if there is one. */
@@ -224,9 +224,9 @@ export class Oracle {
   }
 
   /**
-   * Checks a tombstone that a node generated for a key that it does not hold. Such a tombstone may remove only an entry
-   * that was deleted, overwritten or evicted, or, after a partition or crash, an entry that is older than tombstones
-   * that were dropped to save memory.
+   * Checks a tombstone that a node generated for a key that the node does not hold. Normally such a tombstone may
+   * remove only an entry that was deleted, overwritten or evicted. After a partition or crash, it may also remove an
+   * entry that is older than the tombstones dropped to save memory.
    */
   #replacedBySyntheticTombstone(node: SimNode, history: History, version: number): void {
     const { acknowledged: promise, key } = history
@@ -307,8 +307,8 @@ export class Oracle {
     if (cause === 'told' && history.wasEvicted) history.excusedUpTo = Math.max(history.excusedUpTo, held.version)
     if (node.isDroppingAll) return this.#lost(node, history, held.version)
     if (cause === 'evicted' || held.version <= history.excusedUpTo || history.holdersOf(held.version, now) > 0) return
-    // This node may have dropped its copy because other nodes reported that they hold the version, and those nodes may
-    // have crashed while their reports were in flight.
+    // A node drops its copy once other nodes report that they hold the version. Those nodes may have crashed while
+    // their reports were in flight, which excuses the loss.
     if (history.hasCrashed(held.version)) return this.#excuse(history, held.version)
     if (!history.isGone(held.version, now + expiryToleranceMs)) {
       this.breach(`${node.name} let the last copy of ${name} at ${held.version} go (${cause})`)
@@ -316,9 +316,9 @@ export class Oracle {
   }
 
   /**
-   * Returns true if the tombstone may be dropped early, because a version floor (the version below which missing
-   * entries count as deleted) replaces it. Normally the node's own floor must cover the tombstone. If the node is
-   * dropping a key that it no longer owns, the owners' floor counts instead.
+   * Returns true if the tombstone may be dropped early because a version floor covers it. A version floor is the
+   * version below which missing entries count as deleted. Normally the node's own floor must cover the tombstone. If
+   * the node no longer owns the key, the floor of the key's owners counts instead.
    */
   #isUnderFloor({ store }: SimNode, { key }: History, cause: Cause, version: number): boolean {
     if (cause === 'dropped') return this.#highestDropped(key.token) >= version
@@ -389,8 +389,8 @@ export class Oracle {
     if (version === undefined || copies === undefined) return
     const ever = history.everHolding(version)
     const { name, token } = history.key
-    // Check only writes that this node executed itself. It may instead have forwarded the write for a peer that could
-    // not reach the coordinator.
+    // Check only writes that this node executed itself. The node may merely have forwarded the write for a peer that
+    // could not reach the coordinator.
     const isJudged = this.isStrict && isAckAll(command) && node.hasIssued(version)
     const other = isJudged ? this.#coordinatorBeside(node, token) : undefined
     if (other !== undefined) {
@@ -421,8 +421,8 @@ export class Oracle {
   /** Called when a client's operation has completed with an outcome. */
   answered(asked: ClientRequest, outcome: Outcome) {
     const history = this.history(asked.key.name)
-    // If all copies of the version that clients had seen were lost during this operation, the operation need not see
-    // that version.
+    // An operation must normally see the highest version that clients had seen when it started. Waive that rule if all
+    // copies of that version were lost while the operation ran.
     const shown = asked.hidings === history.hidings ? asked.shown : 0
     switch (outcome.type) {
       case 'hit':
@@ -476,8 +476,8 @@ export class Oracle {
   }
 
   /**
-   * Checks that a conditional write did not overwrite an acknowledged version newer than the one it expected, unless
-   * that version was already gone.
+   * Checks that a conditional write did not overwrite an acknowledged version that is newer than the version in its
+   * condition. Versions that were already evicted, expired or lost are exempt.
    */
   #wrote(history: History, { command }: ClientRequest, version: number): void {
     const condition = conditionOf(command)

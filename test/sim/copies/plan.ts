@@ -102,8 +102,8 @@ export const crowdedFrom = 1_000_000
 export const tinyFrom = 20_000_000
 
 /**
- * The time at which the long network partition ends. By then the two sides have declared each other dead, and have
- * stopped notifying the supposedly dead nodes of that.
+ * The time at which the long network partition ends. By then the two sides have declared each other dead. Each side has
+ * also stopped sending death notices to the other side.
  */
 const partitionedUntilMs = 16_000
 

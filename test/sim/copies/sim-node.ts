@@ -80,8 +80,9 @@ export class SimNode implements Server {
   #isZombie = false
   #frozenAt = 0
   /**
-   * When the node last resumed from a pause so long that it must stop serving until a peer replies. Only replies to
-   * requests sent after this time count as such contact. Shorter pauses do not change this time.
+   * The time at which the node last resumed from a long pause. After a long pause, the node stops serving until a peer
+   * answers a request sent after this time. Short pauses do not stop the node from serving and do not update this
+   * field.
    */
   #wokeAt = 0
   #requests = 0
@@ -447,8 +448,8 @@ export class SimNode implements Server {
     const world = this.#world
     const target = world.at(this.member(to)?.urls.peer ?? '')
     const sent = copyOfRequest(request)
-    // Skip records with an idempotency key. They are client writes in flight, so although this node's store does not
-    // hold them yet, they are not tombstones that the node generated for missing keys.
+    // Report only the tombstones that this node generated for keys that it does not hold. Records with an idempotency
+    // key are client writes in flight, which the store does not hold yet either, so skip them.
     if (request.type === 'apply')
       this.#noteSyntheticTombstones(request.copies.filter(({ identity }) => identity === undefined))
     world.asked(this, to, request)

@@ -29,18 +29,16 @@ import { Traffic } from './traffic.ts'
 const wallMs = 1_790_000_000_000
 const linesMax = Number(process.env.SIM_LINES ?? 120)
 const gossipKept = 100
-/**
- * The number of events that the simulated nodes process between two checks that a node does not queue more commands
- * than its limit.
- */
+/** How often the simulator checks that a node's command queue is within its limit: once per this many node events. */
 const eventsPerStatusCheck = 2_000
 const waitingMax = 4_096
 
 /**
  * Returns true if a gossiped member record wrongly reports a running node as suspect, dead or departed. The record may
- * describe the running process itself. It may also describe an earlier process of the same name, in two cases: the
- * peers had forgotten the earlier process, so the new one did not take a higher incarnation number; or the earlier
- * process was declared gone only after the new one had joined.
+ * describe the running process itself. A record about an earlier process of the same name also counts in two cases:
+ *
+ *   - The peers had forgotten the earlier process, so the new process did not take a higher incarnation number.
+ *   - The earlier process was declared dead or departed only after the new process had joined.
  */
 function isAccused({ instance, membership: { self } }: SimNode, said: Member, isNews: boolean): boolean {
   const isDoubted = said.status === 'suspect' || said.status === 'dead'
@@ -77,8 +75,8 @@ export class World {
   readonly #gossip = new Map<string, PeerMessage[]>()
   readonly #wrong = new Map<SimNode, Set<string>>()
   /**
-   * For each node process, the members that it did not consider dead or departed when its membership view last changed,
-   * whether correctly or not.
+   * For each node process, the members that the process believes are still in the fleet (neither dead nor departed).
+   * The belief may be wrong. The set is updated whenever the process's membership view changes.
    */
   readonly #present = new Map<SimNode, ReadonlySet<string>>()
   #hash = 0x811c9dc5
@@ -332,8 +330,9 @@ export class World {
   }
 
   /**
-   * Returns true if the first node wrongly suspects, or considers gone, the second node or any member of the second
-   * node's ring. The first node may then have taken over ring tokens without asking that member to release them.
+   * Returns true if the first node wrongly believes that a member is suspect, dead or departed. Only the second node
+   * and the members of its ring count. The first node may have taken over such a member's ring tokens without asking
+   * the member to release them.
    */
   #isPartitioned(node: SimNode, { name, ring }: SimNode): boolean {
     const wrong = this.#wrong.get(node)
@@ -341,9 +340,9 @@ export class World {
   }
 
   /**
-   * Returns true if the node wrongly considers any running node gone. A node that starts just after a partition heals
-   * may learn from each side that the other side is dead, and so know no live peers. Two such nodes are unaware of each
-   * other.
+   * Returns true if the node wrongly considers any running node gone. This can happen to a node that starts just after
+   * a partition heals. Each side may tell the new node that the other side is dead, which leaves it with no live peers.
+   * Two new nodes in that state are unaware of each other.
    */
   #misjudges(node: SimNode): boolean {
     return (this.#wrong.get(node)?.size ?? 0) > 0

@@ -14,7 +14,7 @@ const cache = 'tagged'
 const contentType = 'text/plain'
 const names = Array.from({ length: 12 }, (_, at) => `tagged-${at}`)
 const tags = ['list', 'shop', 'home']
-/** This workload runs one operation, on average, for every this many operations of the main get/set/delete workload. */
+/** The average number of operations of the main get/set/delete workload per operation of the invalidation workload. */
 const operationsPerOne = 3
 
 /** A tagged write. Its `endedAt` is a position in the order of events, not a clock time. */

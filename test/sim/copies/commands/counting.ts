@@ -10,7 +10,7 @@ import { oneOf, type Random, streamOf } from '../streams.ts'
 import type { World } from '../world.ts'
 
 const names = ['count-1', 'count-2', 'count-3', 'count-4']
-/** A counter is incremented once, on average, for every this many operations of the main get/set/delete workload. */
+/** The average number of operations of the main get/set/delete workload per counter increment. */
 const operationsPerIncrement = 5
 /** The kinds of fault that never lose an acknowledged write. */
 const gentle: ReadonlySet<Fault['type']> = new Set(['leave', 'join', 'reset', 'old-ring', 'replay-gossip'])
@@ -49,8 +49,8 @@ export class Counting {
 
   /**
    * Called when a node announces that it has left, and again when its process ends. If no node remained to take over
-   * its data, a counter that only this node held may restart from zero. Acknowledgements still in flight then do not
-   * count toward the restarted counter.
+   * the data, a counter held only by this node may restart from zero. This method resets the acknowledged count of such
+   * counters. Acknowledgements that are still in flight do not count toward the restarted counter.
    */
   ended(node: SimNode): void {
     if (!node.isLeaving || node.ring.members.length > 0) return

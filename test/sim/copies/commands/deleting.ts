@@ -25,8 +25,8 @@ const keyCount = 400
 const gapMs = 25
 
 /**
- * An acknowledged write or delete: the number of copies in its acknowledgement, and how many nodes had ended without
- * handing over their data before it started.
+ * An acknowledged write or delete. `copies` is the number of copies reported in the acknowledgement. `lossesBefore` is
+ * the number of nodes that had already been lost with their data when the operation started.
  */
 interface Promised {
   readonly copies: number
@@ -136,8 +136,8 @@ export class Deleting {
   }
 
   /**
-   * Invalidates tags through a random node. On success, `done` receives that node's logical clock from before the
-   * request and its number of ring members after it.
+   * Invalidates tags through a random node, and calls `done` on success. `clock` is that node's logical clock before
+   * the request. `members` is the number of members in that node's ring after the request.
    */
   #invalidate(tags: readonly string[], done: (at: { clock: number; members: number }) => void): void {
     const { running, network, clients } = this.#world
@@ -174,13 +174,13 @@ export class Deleting {
   }
 
   /**
-   * Returns true if an acknowledged operation must have survived, because fewer nodes have been lost since then than it
-   * had copies.
+   * Returns true if an acknowledged write or delete must have survived. That is the case if its number of copies
+   * exceeds the number of nodes lost since it started.
    */
   #isOwed({ copies, lossesBefore }: Promised): boolean {
     const { running, plan } = this.#world
-    // A leaving node drops its entries before it exits. If the remaining nodes are fewer than the replication factor,
-    // those entries already have one copy less, so count the node as lost.
+    // A leaving node drops its entries before it exits. If the number of remaining nodes is below the replication
+    // factor, no other node can take that copy. Count such a node as lost already.
     const leaving = running.filter(({ isLeaving, ring }) => isLeaving && ring.members.length < plan.copies).length
     return this.#losses + leaving - lossesBefore < Math.min(copies, this.#world.plan.copies)
   }
