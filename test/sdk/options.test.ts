@@ -93,14 +93,14 @@ test('an invalid option is rejected immediately, and the error names it', async 
     ['transport', { nodes, transport: 'pigeon' }],
     ['streams', { nodes, streams: 0 }],
     ['failOpen', { nodes, failOpen: 'yes' }],
-    ['time to live', { nodes, ttlMs: 0 }],
+    ['TTL', { nodes, ttlMs: 0 }],
     ['addressMap', { nodes, addressMap: 'http://a' }],
     ['addressMap', { nodes, addressMap: { 'node-1': 'nowhere' } }],
     ['timeout', { nodes, timeout: 5 }],
   ]
   for (const [name, options] of rows) {
     const make = () => new Ringhold(options as RingholdOptions)
-    const code = name === 'time to live' ? 'RINGHOLD_BAD_TTL' : 'RINGHOLD_BAD_OPTION'
+    const code = name === 'TTL' ? 'RINGHOLD_BAD_TTL' : 'RINGHOLD_BAD_OPTION'
     t.throws(make, { code, message: new RegExp(name.replace(/[[\]]/g, '\\$&')) }, name)
   }
   const cache = new Ringhold({ nodes })

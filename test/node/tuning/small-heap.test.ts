@@ -67,6 +67,6 @@ test('V8 recognizes every flag, and the node also loads without them', async (t)
     return spawnSync(process.execPath, flags, { env: {}, encoding: 'utf8' })
   }
   t.equal(load(path).stderr, '')
-  const runNode = new URL('../node-process.js', path).href
+  const runNode = new URL('../../node-process.js', path).href
   t.match(load(runNode), { status: 0, stderr: '' })
 })
