@@ -35,8 +35,8 @@ export interface AcknowledgedWrite {
    */
   copies: number
   /**
-   * The number of nodes that have crashed while holding this write. The count is reset once the acknowledged number of
-   * copies exists again.
+   * The number of nodes that have crashed while holding this write. The count is reset when the write again has as many
+   * copies as it had when it was acknowledged.
    */
   crashes: number
 }

@@ -55,7 +55,7 @@ export class MembershipCore {
   sender = ''
   /** The real time of the input being processed, in milliseconds. */
   now = 0
-  /** The time of the input being processed on the awake clock, which excludes pauses of this process. */
+  /** The current time in milliseconds. This clock does not advance while the process is paused (see `AwakeClock`). */
   awake = 0
 
   constructor({ self, fleet, settings, random }: MembershipCoreOptions) {

@@ -36,7 +36,10 @@ const largeRead = 16_384
 /** The MAC keys for one direction of a connection. */
 export interface MacKeys {
   readonly long: KeyObject
-  /** The key for short segments. Undefined if the peer is older than version 0.1.0 and uses GMAC for all segments. */
+  /**
+   * The secret key that authenticates small messages, for which a hash is faster than GMAC. Undefined if the peer is
+   * older than version 0.1.0 and always uses GMAC.
+   */
   readonly short?: Uint8Array | undefined
 }
 
