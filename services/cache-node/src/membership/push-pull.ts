@@ -26,8 +26,8 @@ export class PushPull {
   readonly #builder: MessageBuilder
   #running = false
   /**
-   * When the next periodic push/pull is due, when the last one started, and when the member list last changed, all in
-   * awake time.
+   * When the next periodic push/pull is due, when the last one started, and when the member list last changed. These
+   * times exclude pauses of this process (see `AwakeClock`).
    */
   #dueAt = 0
   #startedAt = Number.NEGATIVE_INFINITY

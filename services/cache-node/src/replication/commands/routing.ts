@@ -216,8 +216,8 @@ export class Routing {
     const isSuspect = this.#isSuspect(owner)
     const leftMs = Math.max(1, Math.min(pending.dueAt - now, settings.commandTimeoutMs))
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : leftMs
-    // A forwarded command is flagged as a failover when it skips an unreachable coordinator. A node that received a
-    // flagged command never sets the flag itself, so a command passes through at most two nodes before it is executed.
+    // A forwarded command is flagged as a failover when it skips an unreachable coordinator. If such a command
+    // has to be forwarded again, it goes without the flag. That limits a command to two forwarding nodes.
     const failover = rank > 0 && origin !== 'failover'
     if (command.isWrite) this.#prepareWrite(pending, leftMs)
     const request = failover
