@@ -67,7 +67,7 @@ export interface ClientStats extends Readonly<Counters> {
 
 /** Converts the outcome of a command into the result that the caller receives. */
 export interface ResultDecoder<C extends Command, R> {
-  /** Returns the call's result for a command's outcome. If it throws, the call rejects with that error. */
+  /** Converts the node's reply to the value that the application gets. An error thrown here rejects the call. */
   readonly read: (outcome: OutcomeOf<C>, command: C) => R
   /** The result to return if the fleet is unreachable and the call fails open. */
   readonly whenUnreachable: R

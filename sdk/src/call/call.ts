@@ -227,8 +227,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     const { counters, lateDeletes } = this.#dependencies
     const { command, settings } = this
     counters.failures++
-    // Do not queue a failed background retry of a delete again. The retry queue may have overflowed and dropped that
-    // delete while it was in flight.
+    // Only the application's own deletes enter the retry queue here. A background retry is either still in the queue, or
+    // was dropped because the queue is full. Adding it back would push out another delete.
     const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
     if (isSwallowed && command.type === 'delete' && command.condition === undefined && isRetryable(error))
       lateDeletes.add(command)

@@ -118,8 +118,8 @@ export class VersionFloors {
   }
 
   /**
-   * Returns whether a tagged entry with this version may have been deleted by a tag invalidation. This concerns only
-   * invalidations that the store dropped early, whose tags it can no longer check.
+   * Returns whether a tagged entry with this version may have been deleted by a tag invalidation that the store has
+   * forgotten. The store forgets old invalidations when its tag log is full, and keeps only their highest version.
    */
   mayBeInvalidated(cache: string, version: Version): boolean {
     return this.isActive && version < this.#allInvalidations.get(cache)

@@ -9,9 +9,10 @@
  * Later writes are kept, because a node that has the invalidation issues higher versions.
  *
  * If every member acknowledged the invalidation, it can be dropped once each store has swept its entries. Otherwise it
- * is marked as missed, and a node that was unreachable fetches it before coordinating any ring token (catch-up.ts). If
- * a missed invalidation has to be dropped before its grace period ends, a version floor replaces it: a version below
- * which entries that the store does not hold count as deleted.
+ * is marked as missed, and a node that was unreachable fetches it before coordinating any ring token (catch-up.ts).
+ *
+ * A full tag log may drop a missed invalidation early. The store then raises its version floor, and from then on
+ * refuses any entry from a peer that is older than that floor.
  */
 import { type CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'

@@ -223,8 +223,8 @@ export class Claims {
   }
 
   /**
-   * Handles a report that peer `by` is also coordinating some of this node's ring tokens. This node requests ownership
-   * of the tokens again, even if it was only unreachable and never gave them up.
+   * Handles a report that peer `by` is also coordinating some of this node's ring tokens. That happens when the
+   * peer could not reach this node and failed over. This node claims the tokens again, so that the peer releases them.
    *
    * Tokens acquired a moment ago are skipped. The report may predate the peer's release of those tokens, and another
    * request would delay commands again. Skipping is safe because the peer repeats its report for as long as it
