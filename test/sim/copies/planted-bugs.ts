@@ -34,7 +34,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a token is released without waiting for its in-flight writes',
-    seed: 15,
+    seed: 3,
     file: '/replication/ownership/ownership.js',
     find: 'if (busy.size === 0)',
     replace: 'if (true)',
@@ -173,14 +173,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a replica does not record the idempotency keys of replicated writes',
-    seed: 238,
+    seed: 3,
     file: '/replication/engine.js',
     find: 'if (isNew)',
     replace: 'if (false)',
   },
   {
     name: 'a new coordinator does not import the deduplication entries of the tokens that it claims',
-    seed: 125,
+    seed: 67,
     file: '/replication/ownership/claims.js',
     find: 'this.#context.dedup.importEntries(reply.outcomes ?? []);',
     replace: 'void 0;',
