@@ -66,6 +66,19 @@ test('entries that reach the coordinator after a replica was repaired are also s
   t.ok(peers.runUntil(isRepaired(peers), 5_000))
 })
 
+test('a difference that was repaired once is repaired again when it reappears', async (t) => {
+  const peers = new Peers({ names: ['a', 'b'] })
+  const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string
+  const agree = () => peers.version('a', key) === peers.version('b', key) && underReplicated(peers) === 0
+  peers.claim()
+  t.ok(peers.runUntil(agree, 3_000))
+  peers.put('b', key, { version: 4 })
+  t.ok(peers.runUntil(agree, 90_000))
+  peers.run(15_000)
+  t.ok(peers.node('a').store.discard(peers.place(key), 4, peers.now), 'the coordinator had pulled the entry')
+  t.ok(peers.runUntil(agree, 90_000))
+})
+
 test('the next comparison repairs a write that an owner missed', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   peers.claim()
