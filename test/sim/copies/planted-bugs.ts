@@ -194,7 +194,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'the deduplication entries handed to a new coordinator omit writes with a saved reply, such as increments',
-    seed: 125,
+    seed: 67,
     file: '/replication/dedup/dedup-table.js',
     find: "if (sequence === 0 || type === 'in-flight')",
     replace: "if (sequence === 0 || type === 'in-flight' || this.savedReplyOf(number) !== undefined)",
