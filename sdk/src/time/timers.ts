@@ -6,7 +6,9 @@
 import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
 
-export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
+// The annotation keeps the default import out of the declaration file, where it would require `esModuleInterop`.
+export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout }: typeof import('node:timers') =
+  timers
 
 /** Returns `performance.now()`, even if a test has replaced that function. */
 export const now: () => number = performance.now.bind(performance)
