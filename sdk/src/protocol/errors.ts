@@ -139,7 +139,7 @@ export const errorTable = {
   RINGHOLD_TOO_FEW_COPIES: entry(
     503,
     'The write reached fewer nodes than required',
-    'The value was stored. Write it again when more nodes are up, or require fewer copies.',
+    'The change took effect. Wait until more nodes are up, or require fewer copies.',
     false,
     'unknown',
   ),
