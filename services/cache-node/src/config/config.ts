@@ -38,6 +38,12 @@ export const variables = Type.Object({
     default: 7101,
     description: 'Port for traffic between nodes; 0 picks a free port',
   }),
+  RINGHOLD_RESP_PORT: Type.Optional(
+    Type.Integer({
+      ...port,
+      description: 'Port for Redis clients (RESP); 0 picks a free port (default: none, so the listener is off)',
+    }),
+  ),
   RINGHOLD_URL: Type.Optional(
     Type.String({ description: 'URL that the node advertises to clients (default: http://HOST:PORT)' }),
   ),
@@ -190,6 +196,8 @@ export interface NodeConfig {
   readonly host: string
   readonly port: number
   readonly peerPort: number
+  /** The port for Redis clients. If undefined, the node does not listen for them. */
+  readonly respPort: number | undefined
   /** The URL advertised to clients. If undefined, it is derived from `host` and `port`. */
   readonly url: string | undefined
   /** The URL advertised to other nodes. If undefined, it is derived from `host` and `peerPort`. */
@@ -237,6 +245,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
     host: values.RINGHOLD_HOST,
     port: values.RINGHOLD_PORT,
     peerPort: values.RINGHOLD_PEER_PORT,
+    respPort: values.RINGHOLD_RESP_PORT,
     url: baseUrl('RINGHOLD_URL', values.RINGHOLD_URL),
     peerUrl: baseUrl('RINGHOLD_PEER_URL', values.RINGHOLD_PEER_URL),
     seeds: seedsOf(values.RINGHOLD_SEEDS, tls?.isOptional === false ? 'https' : 'http'),
