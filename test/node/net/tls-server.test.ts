@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, Server } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -11,6 +11,7 @@ import { pino } from 'pino'
 import tap, { type Test, test } from 'tap'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { Certificates } from '#node/config/certificates.js'
+import { healthRoutes } from '#node/http/admin/health-routes.js'
 import { newListener } from '#node/net/listener.js'
 import type { TlsOptions } from '#node/net/tls-server.js'
 import { upgradeTo } from '#node/session/upgrade.js'
@@ -24,24 +25,29 @@ const file = (name: string) => join(folder, name)
 await makeCertificates(folder, [['n1'], ['n2'], ['client']])
 tap.teardown(() => rmSync(folder, { recursive: true, force: true }))
 
-const timeouts = { headMs: 300, requestMs: 2_000, silenceMs: 5_000, checkMs: 20 }
+const timeouts = { headMs: 8_000, requestMs: 30_000, silenceMs: 60_000, checkMs: 20 }
 
 async function listen(
   t: Test,
   options: Partial<TlsOptions> = {},
-): Promise<{ port: number; certificates: Certificates }> {
+  { headMs } = { headMs: timeouts.headMs },
+): Promise<{ port: number; certificates: Certificates; server: Server; routed: string[] }> {
   const certificates =
     options.certificates ?? new Certificates({ cert: file('n1.pem'), key: file('n1-key.pem'), ca: file('ca.pem') })
   const tls = { certificates, isMutual: false, isOptional: false, ...options }
-  const app = newListener({ self: 'n1', logger: silent, timeouts, tls })
-  upgradeTo(app.server, [], 'n1')
+  const app = newListener({ self: 'n1', logger: silent, timeouts: { ...timeouts, headMs }, tls })
+  const offer = { protocol: 'test', path: '/livez', accept: () => ({ open: (socket: Socket) => socket.end() }) }
+  upgradeTo(app.server, [offer], 'n1')
+  const routed: string[] = []
+  app.addHook('onRequest', async ({ url }) => void routed.push(url))
+  app.register(healthRoutes, { unreadiness: () => 'joining' })
   app.get('/', async () => 'here')
   await app.listen({ host: '127.0.0.1', port: 0 })
   t.teardown(async () => {
     app.server.closeAllConnections()
     await app.close()
   })
-  return { port: (app.server.address() as AddressInfo).port, certificates }
+  return { port: (app.server.address() as AddressInfo).port, certificates, server: app.server, routed }
 }
 
 async function get(port: number, options: RequestOptions = {}): Promise<{ body: string; by: string | undefined }> {
@@ -72,9 +78,52 @@ test('a plaintext client gets an explanation, or is served if TLS is optional', 
   t.match(await get(both.port), { body: 'here' })
 })
 
+const head = (start: string, fields = '') => `${start} HTTP/1.1\r\nHost: x\r\n${fields}\r\n`
+
+/** Sends plaintext, and returns the status of every reply until the server closes the connection. */
+async function statusesOf(port: number, bytes: string): Promise<number[]> {
+  const socket = connect(port, '127.0.0.1')
+  socket.write(bytes)
+  return [...(await text(socket)).matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status))
+}
+
+test('the health probes are served in plaintext, with TLS and with mutual TLS', async (t) => {
+  const probes = { 'GET /livez': 200, 'HEAD /livez': 200, 'GET /livez?a=1': 200, 'GET /readyz': 503 }
+  for (const isMutual of [false, true]) {
+    const { port } = await listen(t, { isMutual })
+    for (const [start, status] of Object.entries(probes))
+      t.strictSame(await statusesOf(port, head(start)), [status], start)
+    t.strictSame(await statusesOf(port, 'GET /livez HTTP/1.0\r\n\r\n'), [200])
+  }
+})
+
+test('a plaintext probe may arrive one byte at a time', async (t) => {
+  const { port, server } = await listen(t, {}, { headMs: 30_000 })
+  const socket = connect({ port, host: '127.0.0.1', noDelay: true })
+  const [accepted] = (await once(server, 'connection')) as [Socket]
+  const request = head('GET /livez')
+  for (let sent = 1; sent <= 'GET /livez '.length; sent++) {
+    socket.write(request.charAt(sent - 1))
+    await until(() => accepted.bytesRead >= sent, 'the server has read the byte')
+  }
+  socket.write(request.slice('GET /livez '.length))
+  t.match(await text(socket), /^HTTP\/1.1 200 /)
+})
+
+test('nothing but one probe is served on a plaintext connection', async (t) => {
+  const { port, routed } = await listen(t, { isMutual: true })
+  for (const start of ['GET /', 'POST /livez', 'GET /livez/../', 'GET /livezz', 'GET http://x/livez', 'CONNECT x:1'])
+    t.strictSame(await statusesOf(port, head(start)), [400], start)
+  const upgrade = head('GET /livez', 'Connection: Upgrade\r\nUpgrade: test\r\n')
+  t.strictSame(await statusesOf(port, upgrade), [200], 'an upgrade is ignored')
+  for (const next of [head('GET /'), 'GET / HTTP/1.0\r\n\r\n', upgrade])
+    t.strictSame(await statusesOf(port, head('GET /livez') + next), [200], 'a pipelined request is ignored')
+  t.strictSame(routed, ['/livez', '/livez', '/livez', '/livez'])
+})
+
 test('a client that sends nothing, or stalls in the TLS handshake, is disconnected', async (t) => {
-  const { port } = await listen(t)
-  for (const bytes of ['', '\x16\x03\x01'])
+  const { port } = await listen(t, {}, { headMs: 300 })
+  for (const bytes of ['', '\x16\x03\x01', 'GET /liv', 'GET /livez HTTP/1.1\r\n'])
     t.equal(await sendBytes(`http://127.0.0.1:${port}`, Buffer.from(bytes, 'latin1')), '', JSON.stringify(bytes))
 })
 

@@ -1,17 +1,16 @@
 /**
  * An HTTPS server that detects plaintext clients by the first byte of each connection. They are served while a fleet
- * migrates to TLS, and otherwise get a readable HTTP error.
+ * migrates to TLS, and otherwise may only send a health probe.
  *
  *      connection ─► first byte ─┬─► 0x16: TLS handshake ─► HTTP
- *                                └─► any other: plain HTTP, or an error reply
+ *                                └─► any other: plain HTTP, or plaintext.ts
  */
 import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer, type Server as SecureServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Certificates } from '../config/certificates.ts'
-import { rawProblem } from './problems.ts'
+import { PlaintextConnections } from './plaintext.ts'
 
 export interface TlsOptions {
   readonly certificates: Certificates
@@ -40,6 +39,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
   certificates.onChange(() => server.setSecureContext(certificates.options))
   // By default, a failed handshake would get an HTTP error reply, which the client could not read.
   server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket: TLSSocket) => socket.destroy())
+  const plaintext = new PlaintextConnections({ self, lifetimeMs: handshakeMs }, listener)
   const handshakeListeners = server.listeners('connection') as ((socket: Socket) => void)[]
   /**
    * Connections that have not finished the handshake, by remote address and port. On shutdown, Node.js closes only
@@ -62,7 +62,7 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
     socket.once('readable', () => {
       const first: Buffer | null = socket.read()
       if (first === null) return socket.destroy()
-      if (first[0] !== handshakeByte && !isOptional) return socket.resume().end(rawProblem(noTls(), self))
+      if (first[0] !== handshakeByte && !isOptional) return plaintext.add(socket, first)
       socket.setTimeout(0, giveUp).off('timeout', giveUp).off('error', giveUp)
       socket.unshift(first)
       if (first[0] !== handshakeByte) serve(server, socket)
@@ -84,10 +84,4 @@ export function servingEvent(server: Server | SecureServer): 'connection' | 'sec
 /** Hands a socket to the server's HTTP layer, which parses from the next unread byte. */
 export function serve(server: Server | SecureServer, socket: Socket): void {
   server.emit(servingEvent(server), socket)
-}
-
-function noTls(): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_REQUEST', {
-    detail: 'this port requires TLS; use a URL that starts with https://',
-  })
 }
