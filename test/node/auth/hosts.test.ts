@@ -16,6 +16,14 @@ test('a node accepts IP addresses, private names and configured names as Host', 
   for (const host of [...foreign, '', 'evil.example:7001:', '[evil.example]']) t.notOk(isServed(host, names), host)
 })
 
+test('a node accepts the names of Kubernetes Services, unless they could be public names', async (t) => {
+  const services = ['ringhold.shop.svc', 'Ringhold.Shop.SVC.:7001', 'ringhold-0.ringhold-peers.shop.svc:7001']
+  for (const host of [...services, 'ringhold.shop.svc.cluster.local:7001', 'ringhold.shop.svc.cluster.local.'])
+    t.ok(isServed(host, new Set()), host)
+  for (const host of ['ringhold.shop', 'tasks.node', 'ringhold.shop.svc.example', 'ringhold.mysvc'])
+    t.notOk(isServed(host, new Set()), host)
+})
+
 test('an Origin is foreign unless it matches the Host header', async (t) => {
   const host = '127.0.0.1:7001'
   t.notOk(isForeign('http://127.0.0.1:7001', host))

@@ -6,9 +6,10 @@ import { isIP } from 'node:net'
 
 /**
  * Names that cannot be registered in public DNS (RFC 6761, RFC 6762, ICANN's .internal), as used by containers and
- * clusters.
+ * clusters. Kubernetes' `SERVICE.NAMESPACE.svc` is among them, because `svc` is not a top-level domain. The shorter
+ * `SERVICE.NAMESPACE` is not, because a namespace such as `shop` or `dev` can be one.
  */
-const privateDomain = /(^[^.]+|\.(localhost|local|internal))$/
+const privateDomain = /(^[^.]+|\.(localhost|local|internal|svc))$/
 
 /** Normalizes a Host header: lower case, without the port, IPv6 brackets or a trailing dot. */
 function nameIn(host: string): string {
