@@ -20,9 +20,12 @@ async function emptyFolder(t: Test): Promise<string> {
   return folder
 }
 
-/** Installs packages in a folder. NODE_OPTIONS is unset because tap's loader hooks break the TypeScript compiler. */
+/**
+ * Installs packages in a folder, and fails if a dependency does not support this version of Node.js. NODE_OPTIONS is
+ * unset because tap's loader hooks break the TypeScript compiler.
+ */
 async function install(folder: string, packages: readonly string[]): Promise<void> {
-  const options = ['--no-audit', '--no-fund', '--prefer-offline']
+  const options = ['--no-audit', '--no-fund', '--prefer-offline', '--engine-strict']
   await run('env', ['-u', 'NODE_OPTIONS', 'npm', 'install', ...options, ...packages], { cwd: folder })
 }
 
@@ -56,13 +59,8 @@ const programs = {
 }
 
 /** Starts a fleet with the CLI installed in a folder, and checks that each program there prints "hello". */
-async function tryAll(
-  t: Test,
-  folder: string,
-  programs: Readonly<Record<string, string>>,
-  command = 'ringhold',
-): Promise<void> {
-  const fleet = await RunningFleet.start(join(folder, 'node_modules/.bin', command))
+async function tryAll(t: Test, folder: string, programs: Readonly<Record<string, string>>): Promise<void> {
+  const fleet = await RunningFleet.start(join(folder, 'node_modules/.bin/ringhold'))
   t.teardown(() => fleet.stop())
   const { nodes: [node] = [] } = await fleet.until('ready')
   for (const [file, program] of Object.entries(programs)) {
@@ -80,8 +78,10 @@ test('installing the repository by its git URL provides the SDK, the node and th
   const folder = await emptyFolder(t)
   await install(folder, [`git+${pathToFileURL(root).href}`])
   const own = { 'own.mjs': `import { Ringhold } from 'ringhold'\n${use}` }
-  // The root package has no `ringhold` bin, because npx would then reinstall the repository when run inside it.
-  const { stdout } = await run('npx', ['--no', 'ringhold', '--version'], { cwd: folder })
-  t.match(stdout, /^\d+\.\d+\.\d+$/m)
-  await tryAll(t, folder, { ...programs, ...own }, 'ringhold-cli')
+  for (const command of ['ringhold', 'ringhold-cli']) {
+    await run('npm', ['pkg', 'set', `scripts.cli=${command} --version`], { cwd: folder })
+    const { stdout } = await run('npm', ['run', '--silent', 'cli'], { cwd: folder })
+    t.match(stdout, /^\d+\.\d+\.\d+$/m, `${command} works in an npm script`)
+  }
+  await tryAll(t, folder, { ...programs, ...own })
 })
