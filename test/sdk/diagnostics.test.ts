@@ -102,7 +102,8 @@ testEachTransport('a traceparent that is not well-formed is left out', async (t,
   const inject = (message: unknown) => Object.assign(message as object, { traceparent })
   subscribe('tracing:ringhold:command:start', inject)
   t.teardown(() => unsubscribe('tracing:ringhold:command:start', inject))
-  for (traceparent of [null, 7, {}, Symbol('trace'), '', 'two\r\nlines', '跟踪']) {
+  const forbidden = [`ff-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, `00-${'0'.repeat(32)}-${'2'.repeat(16)}-01`]
+  for (traceparent of [...forbidden, null, 7, {}, Symbol('trace'), '', 'two\r\nlines', '跟踪']) {
     t.strictSame([await cache.get('a'), await cache.count()], [1, 3])
   }
   t.notOk(node.seen.some(({ headers }) => 'traceparent' in headers))

@@ -9,6 +9,7 @@
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Command } from '../protocol/index.ts'
+import { parseTraceparent } from '../protocol/traceparent.ts'
 
 /** The cache and key that a diagnostics message refers to. */
 export interface KeyTrace {
@@ -31,7 +32,7 @@ export interface CommandTrace {
   readonly tags?: readonly string[]
   /**
    * A W3C Trace Context header. If a subscriber sets it during the `start` event, nodes log their part of the call with
-   * it. A value that is not a well-formed header is ignored.
+   * it. An invalid value is ignored, and a future version is sent as version 00.
    */
   traceparent?: string
 }
@@ -45,7 +46,6 @@ export interface RetryTrace extends KeyTrace {
 /** The `traceparent` of each traced command in flight. */
 const traceparents = new WeakMap<object, string>()
 let isInjected = false
-const traceparentPattern = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/
 
 /** Returns a command's `traceparent`, if it has one. The map lookup is skipped until a tracer has set the first one. */
 export function traceparentOf(command: object): string | undefined {
@@ -96,10 +96,7 @@ async function published<R>(trace: CommandTrace, run: (traceparent: string | und
   let result: R | undefined
   // The traced function returns nothing, because the channel would publish its result.
   await commands.tracePromise(async () => {
-    const { traceparent } = trace
-    result = await run(
-      typeof traceparent === 'string' && traceparentPattern.test(traceparent) ? traceparent : undefined,
-    )
+    result = await run(parseTraceparent(trace.traceparent))
   }, trace)
   return result as R
 }
