@@ -1,6 +1,8 @@
+import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import Fastify from 'fastify'
 import { type Test, test } from 'tap'
+import { EventSource } from 'undici'
 import { eventsRoute, followersMax } from '#node/http/admin/events-route.js'
 import type { CacheNode } from '#node/node.js'
 import type { EventLog, LoggedEvent } from '#node/observability/event-log.js'
@@ -62,29 +64,58 @@ test('the event stream reports changes, and resumes after Last-Event-ID', async 
   await ended
 })
 
+const retained: LoggedEvent = { id: 'a-1', time: '', node: 'n', type: 'cut', cache: 'pages' }
+
 /** Starts a server for the events route, with a fake event log whose subscribers the test calls directly. */
 async function listening(t: Test) {
   const followers = new Set<(event: LoggedEvent) => void>()
   const events: Pick<EventLog, 'since' | 'follow'> = {
-    since: () => [],
+    since: (id) => (id === retained.id ? [] : [retained]),
     follow: (follower) => {
       followers.add(follower)
       return () => followers.delete(follower)
     },
   }
-  const app = Fastify().register(eventsRoute, { events, whenRevoked: () => () => {} })
+  const app = Fastify({ return503OnClosing: false }).register(eventsRoute, { events, whenRevoked: () => () => {} })
   t.teardown(() => app.close())
-  return { followers, url: await app.listen({ host: '127.0.0.1', port: 0 }) }
+  const hooks = { whileClosing: async () => {} }
+  app.register(async (later) => later.addHook('preClose', () => hooks.whileClosing()))
+  return { app, hooks, followers, url: await app.listen({ host: '127.0.0.1', port: 0 }) }
+}
+
+/** Connects an EventSource, and returns the IDs that it receives and its state after the first stream has ended. */
+async function pollOnce(url: string): Promise<{ ids: string[]; willReconnect: boolean }> {
+  const source = new EventSource(`${url}/v1/events`)
+  const ids: string[] = []
+  source.addEventListener('cut', (event) => ids.push((event as MessageEvent).lastEventId))
+  await once(source, 'error')
+  const willReconnect = source.readyState === EventSource.CONNECTING
+  source.close()
+  return { ids, willReconnect }
 }
 
 test('event subscribers are limited, and a disconnect frees a slot', async (t) => {
   const { followers, url } = await listening(t)
   const replies: IncomingMessage[] = []
   for (let at = 0; at < followersMax; at++) replies.push(await open(t, url))
-  t.equal((await open(t, url)).statusCode, 503)
+  t.strictSame(await pollOnce(url), { ids: [retained.id], willReconnect: true })
+  const { body } = await send(url, { path: '/v1/events', headers: { 'last-event-id': retained.id } })
+  t.match(body.toString(), /^retry: 5000\n\n: this node has the maximum of 64 event subscribers.*\n\n$/)
+  t.equal(followers.size, followersMax)
   replies[0]?.destroy()
   await until(() => followers.size < followersMax, 'the node has noticed the disconnect')
-  t.equal((await open(t, url)).statusCode, 200)
+  await open(t, url)
+  t.equal(followers.size, followersMax)
+})
+
+test('an EventSource that connects during shutdown keeps reconnecting', async (t) => {
+  const { app, hooks, url } = await listening(t)
+  let polled: unknown
+  hooks.whileClosing = async () => {
+    polled = await pollOnce(url)
+  }
+  await app.close()
+  t.strictSame(polled, { ids: [retained.id], willReconnect: true })
 })
 
 test('a subscriber that does not read is disconnected', async (t) => {

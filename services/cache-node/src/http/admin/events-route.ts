@@ -1,11 +1,13 @@
 /**
  * GET /v1/events streams fleet and cache events as server-sent events. A reconnecting client resumes with
  * Last-Event-ID, which browsers send automatically. A new client first receives all retained events.
+ *
+ * An EventSource gives up for good after any status other than 200, but reconnects after a stream ends. A node that
+ * cannot keep a stream open therefore sends the missed events and ends the stream, which turns the client into a poller.
  */
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { RingholdError } from '@ringhold/sdk/protocol'
 import type { EventLog, LoggedEvent } from '../../observability/event-log.ts'
 import { NoQuery } from '../schema.ts'
 
@@ -15,7 +17,7 @@ export interface EventsRouteOptions {
   readonly whenRevoked: (request: IncomingMessage, end: () => void) => () => void
 }
 
-/** The most concurrent event subscribers. Further requests get RINGHOLD_OVERLOADED. */
+/** The most concurrent event subscribers. Further clients get the events that they missed, and must reconnect. */
 export const followersMax = 64
 /**
  * The most unread bytes that an event subscriber may have. Beyond that it is disconnected, and can resume with
@@ -26,6 +28,8 @@ const unreadBytesMax = 524_288
 const pingEveryMs = 15_000
 /** How long a browser waits before it reconnects. */
 const retryMs = 1_000
+/** How long a browser waits before it reconnects to a node that has the maximum number of subscribers. */
+const pollMs = 5_000
 
 const schema = {
   summary: 'Stream fleet events as server-sent events',
@@ -47,10 +51,14 @@ export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (ap
   })
 
   app.get('/v1/events', { schema, exposeHeadRoute: false }, async (request, reply) => {
-    if (isClosing) throw new RingholdError('RINGHOLD_NOT_READY', { retryAfterMs: retryMs })
+    const missed = events.since(request.headers['last-event-id']?.toString()).map(textOf).join('')
+    // Tell proxies not to buffer events.
+    reply.type('text/event-stream').headers({ 'cache-control': 'no-store', 'x-accel-buffering': 'no' })
+    if (isClosing)
+      return `retry: ${retryMs}\n\n${missed}: this node is shutting down; reconnect or use another node\n\n`
     if (open.size >= followersMax) {
-      const detail = `this node already has the maximum of ${followersMax} event subscribers; retry later or use another node`
-      throw new RingholdError('RINGHOLD_OVERLOADED', { detail, retryAfterMs: 10 * retryMs })
+      const reason = `this node has the maximum of ${followersMax} event subscribers; reconnect later or use another node`
+      return `retry: ${pollMs}\n\n${missed}: ${reason}\n\n`
     }
     const stream = new Readable({ read: () => {} })
     const write = (text: string): void => {
@@ -68,11 +76,9 @@ export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (ap
       clearInterval(pings)
       open.delete(stream)
     })
-    const past = events.since(request.headers['last-event-id']?.toString())
-    write(`retry: ${retryMs}\n\n${past.map(textOf).join('')}`)
-    // Close the connection when the stream ends, and tell proxies not to buffer events.
-    reply.headers({ 'cache-control': 'no-store', connection: 'close', 'x-accel-buffering': 'no' })
-    return reply.type('text/event-stream').send(stream)
+    write(`retry: ${retryMs}\n\n${missed}`)
+    // Close the connection when the stream ends.
+    return reply.header('connection', 'close').send(stream)
   })
   done()
 }
