@@ -36,38 +36,6 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         ],
       },
     },
-  'a coordinator drops a tombstone, then crashes and restarts while its only replica is still being filled': {
-    breach: /was read although it was deleted/,
-    plan: {
-      seed: 20011460,
-      nodes: 3,
-      seedsKnown: 3,
-      copies: 2,
-      keys: 200,
-      clients: 3,
-      gapMs: 20,
-      latencyMs: [0.5, 3],
-      ordered: true,
-      duplicates: 0,
-      expiring: 0.1,
-      tombstoneGraceMs: 24000,
-      clears: true,
-      limits: {
-        bytesMax: 524288,
-        budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
-        settings: { hintMs: 1000, writesMax: 8, waitingBytesMax: 200, dedupWritesMax: 16, dedupValueBytesMax: 4000 },
-      },
-      chaosMs: 10731,
-      faults: [
-        { type: 'unplug', at: 1250, node: 3, ms: 6830 },
-        { type: 'unplug', at: 1310, node: 1, ms: 1856 },
-        { type: 'unplug', at: 2622, node: 2, ms: 189 },
-        { type: 'lose', at: 5740, ms: 1925, share: 0.2868884395807981 },
-        { type: 'lose', at: 8511, ms: 344, share: 0.1370347246341407 },
-        { type: 'unplug', at: 9731, node: 1, ms: 92 },
-      ],
-    },
-  },
   'a replica misses an increment, receives the next one, which includes it, and takes over before the first is answered':
     {
       breach: /count-\d is \d+ after \d+ increments/,

@@ -25,7 +25,7 @@ import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.
  * The lowest possible version floor. A version floor is a threshold that replaces dropped tombstones. This value is
  * below every entry's version, so it deletes nothing. It only makes a ring token's digest leave out tombstones.
  */
-const lowestFloor = 1
+export const lowestFloor = 1
 
 export class FloorExchange {
   readonly #context: ReplicationContext

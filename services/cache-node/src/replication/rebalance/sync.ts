@@ -13,6 +13,7 @@
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
+import { lowestFloor } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceBytes } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
@@ -143,7 +144,8 @@ export class TokenSync implements PullListener {
       const before = this.#syncing.get(token)?.sources ?? []
       this.#abandon(token)
       const older = before.filter(({ peers }) => !peers.some((peer) => digests.has(peer)))
-      const sources = [...(held.get(token) ?? []), ...older]
+      const reported = [...(held.get(token) ?? []), ...older]
+      const sources = holder === undefined ? this.#withoutOutdated(token, reported) : reported
       if (sources.length === 0 && !floors.wasComplete(token)) floors.startEmpty(token)
       this.#context.floors.claimed(
         token,
@@ -166,6 +168,25 @@ export class TokenSync implements PullListener {
     }
     this.#pulls.pump()
     this.onClaimed(tokens)
+  }
+
+  /**
+   * Leaves out the former owners of a ring token if they may hold deleted entries that no other node can recognize.
+   *
+   * That happens when this node has crashed and restarted while the token's replicas were still being filled. The
+   * replicas saw the deletes, but have dropped the tombstones, and an incomplete copy has no version floor that could
+   * replace them. The cost is that live entries are lost too, if only former owners hold them.
+   */
+  #withoutOutdated(token: number, sources: SyncSource[]): SyncSource[] {
+    const { ring, store, incarnation } = this.#context
+    // A node starts with incarnation 1, and raises it if the fleet remembers an earlier process of the same name.
+    if (incarnation === 1 || store.floors.wasComplete(token) || sources.length < 2) return sources
+    const owners = ring.owners(token)
+    const replicas = sources.filter(({ peers }) => peers.some((peer) => owners.includes(peer)))
+    if (replicas.length === 0 || replicas.some(({ digest }) => digest.floor?.version !== 0)) return sources
+    const dropped = Math.max(...replicas.map(({ digest }) => digest.floor?.dropped ?? 0))
+    const isAnyCurrent = sources.some(({ digest }) => (digest.floor?.version ?? 0) >= dropped)
+    return dropped <= lowestFloor || isAnyCurrent ? sources : replicas
   }
 
   /**
