@@ -48,6 +48,17 @@ test('after a node has joined, every entry and tombstone is on exactly its owner
   t.ok(isPlaced(peers, five))
 })
 
+test('strays that were invalidated are dropped without waiting for the background sweep', async (t) => {
+  const peers = filled(['a', 'b', 'c'])
+  peers.start('d')
+  for (const { store } of peers.nodes.values())
+    store.invalidate({ cache: peers.place('').cache, version: 6 }, peers.now)
+  peers.ring(['a', 'b', 'c', 'd'])
+  peers.claim()
+  t.ok(strays(peers) > 50)
+  t.ok(peers.runUntil(hasNone(peers), 10_000))
+})
+
 test('a stray is not dropped before every owner has it, or while an owner is unreachable', async (t) => {
   const peers = filled(['a', 'b'], 1)
   peers.start('c')

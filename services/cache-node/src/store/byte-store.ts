@@ -16,6 +16,7 @@ import { neverInvalidated } from './cache-names.ts'
 import { cleanUp } from './deferred-cleanup.ts'
 import { StoreEngine } from './engine.ts'
 import type { BytesByKind, MissCounts } from './entry-table.ts'
+import { tableOf } from './hash-index.ts'
 import { tombstones } from './memory/entry.ts'
 import { keysOfToken, pageOf } from './pages.ts'
 import { StoreReader } from './reader.ts'
@@ -296,6 +297,10 @@ export class ByteStore implements ReplicatedStore {
     // Run one step of background cleanup now. If only a few entries were dropped, that step frees all of them.
     cleanUp(this.#engine)
     return dropped
+  }
+
+  freeInvalidated(tokens: Iterable<number>): void {
+    for (const table of new Set(Array.from(tokens, tableOf))) this.#engine.freeInvalidated(table)
   }
 
   sweep(now: number, budget: number): number {

@@ -79,7 +79,7 @@ export class StoreEngine {
       floors: this.floors,
       tagRecordsMax,
       secret: options.secret[0] ^ options.secret[1],
-      sweepTable: (table) => this.#freeInvalidated(table),
+      sweepTable: (table) => this.freeInvalidated(table),
     })
     this.evictionFloors = new ExpiredVersions(bytesMax * evictionFloorsShare)
   }
@@ -245,7 +245,8 @@ export class StoreEngine {
     return length <= room ? bytes.subarray(at, at + length) : (this.prefixAt(address).tags as Uint8Array)
   }
 
-  #freeInvalidated(table: number): number {
+  /** Frees the invalidated entries in one table of the index, and returns their number. */
+  freeInvalidated(table: number): number {
     const found: number[] = []
     this.entryTable.index.each(table, (_tag, address) => {
       if (this.isInvalidated(address)) found.push(address)

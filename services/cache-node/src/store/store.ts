@@ -243,6 +243,11 @@ export interface Store {
    * per-cache statistics incrementally.
    */
   drop(tokens: Iterable<number>): number
+  /**
+   * Frees the invalidated entries of the given ring tokens without waiting for the background sweep. Until they are
+   * freed, such entries are invisible but still count in the tokens' digests.
+   */
+  freeInvalidated(tokens: Iterable<number>): void
   /** Drops all entries and tombstones at once, and returns their number. */
   clear(): number
   /** Frees up to `budget` expired entries and returns their number. A lower number means that none are left. */

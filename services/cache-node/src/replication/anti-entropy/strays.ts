@@ -247,6 +247,9 @@ export class StrayRound {
     this.#options = options
     this.#context = options.context
     this.#ringChanges = options.context.ringChanges
+    // Invalidated entries are never listed, so they would keep their tokens here until the next background sweep. That
+    // can be a minute away, and a leaving node would wait for it.
+    this.#context.store.freeInvalidated(options.tokens)
     this.#digests = options.tokens.map((token) => this.#context.floors.digest(token, true))
   }
 
