@@ -30,6 +30,8 @@ export class Findings {
   misses = 0
   /** Writes that were acknowledged with one copy, which a crash may lose. */
   singleCopyWrites = 0
+  /** Values that `getOrSet` returned but did not store, because their keys changed coordinator during the load. */
+  unstoredLoads = 0
   /** Number of plain HTTP requests that were retried after a retryable error. */
   httpRetries = 0
   slowestCall = { name: 'none', ms: 0 }

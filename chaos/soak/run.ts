@@ -156,8 +156,13 @@ export class SoakRun {
     const nodes = this.#fleet.urls
     // Busy-waiting for replies (`awakeUs`) would take CPU time from the nodes.
     const client = await Ringhold.connect({ nodes, timeoutMs, awakeUs: 0, connectTimeoutMs: timeoutMs, valueBytesMax })
-    // `getOrSet` does not reject when a cache call fails. It emits an 'error' event instead.
-    client.on('error', (error) => this.#result.findings.addFailure('error event', error))
+    const { findings } = this.#result
+    // `getOrSet` does not reject when a cache call fails. It emits an 'error' event instead. It also emits one when it
+    // rightly declines to store a value because the key's coordinator changed during the load.
+    client.on('error', (error) => {
+      if (error.code === 'RINGHOLD_LOAD_NOT_STORED') findings.unstoredLoads++
+      else findings.addFailure('error event', error)
+    })
     this.#clients.push(client)
     return client
   }

@@ -60,6 +60,7 @@ export function rowsOf(result: SoakResult, options: SoakOptions, isStrict: boole
     { name: 'misses checked', value: String(findings.misses) },
     { ...some('evictions', result.evictions), status: ifStrict(result.evictions > 0) },
     { name: 'writes with one copy', value: String(findings.singleCopyWrites) },
+    { name: 'loads not stored', value: String(findings.unstoredLoads) },
     { name: 'slowest call, s', value: `${seconds([findings.slowestCall.ms])} (${findings.slowestCall.name})` },
     none('crashes', result.crashes),
     none('failed calls', failed),
