@@ -7,7 +7,7 @@
  */
 import { sleep } from 'k6'
 import { Counter, Trend } from 'k6/metrics'
-import { constantRate, fill, optionsOf, readOrWrite, type Send, summarize } from './load.ts'
+import { constantRate, fill, optionsOf, rate, readOrWrite, type Send, summarize } from './load.ts'
 import type { Plan } from './route.ts'
 import type { SummaryData } from './summary.ts'
 
@@ -22,6 +22,8 @@ export const options = optionsOf(constantRate(), {
   ringhold_failures: ['count==0'],
   ringhold_hits: ['rate>0.999'],
   ringhold_outage_ms: [`max<${waitMsMax}`],
+  // Retries can occupy all virtual users during the outage, but the load must resume after it.
+  dropped_iterations: [`count<${(rate * waitMsMax) / 1_000}`],
 })
 
 /** Tries the key's coordinator first, then retries round-robin on all nodes, which forward the request. */
@@ -41,7 +43,7 @@ function isUnanswered(status: number): boolean {
   return status === 0 || status >= 502
 }
 
-export const setup = () => fill(send)
+export const setup = () => fill({ send })
 
 export default function failover(plan: Plan): void {
   readOrWrite(plan, undefined, send)

@@ -4,6 +4,8 @@
  *
  *       RATE 500 requests per second   DURATION 30s      KEYS 10000      VALUE_BYTES 100
  *       MODE owner | any               P99_MS 100        VUS_MAX 200     SUMMARY k6-NAME.json
+ *
+ * The default of VUS_MAX is higher if 200 virtual users cannot sustain the peak rate at a latency of P99_MS.
  */
 import http from 'k6/http'
 import { Counter, Rate, Trend } from 'k6/metrics'
@@ -18,7 +20,6 @@ export const rate = positiveInteger('RATE', 500)
 const keys = positiveInteger('KEYS', 10_000)
 const valueBytes = positiveInteger('VALUE_BYTES', 100)
 const p99Ms = positiveInteger('P99_MS', 100)
-const vusMax = positiveInteger('VUS_MAX', 200)
 const mode = oneOf('MODE', ['owner', 'any'])
 
 const readShare = 0.8
@@ -26,17 +27,23 @@ const readShare = 0.8
 const getMs = new Trend('ringhold_get_ms', true)
 const setMs = new Trend('ringhold_set_ms', true)
 const hits = new Rate('ringhold_hits')
+const writes = new Counter('ringhold_writes')
 const failures = new Counter('ringhold_failures')
 
 http.setResponseCallback(http.expectedStatuses(200, 201, 204, 304, 404))
 
-/** The initial and maximum number of k6 virtual users. */
-export const virtualUsers = { preAllocatedVUs: Math.min(50, vusMax), maxVUs: vusMax }
+/**
+ * Returns the number of k6 virtual users for a peak rate. All are allocated at the start, because k6 drops requests
+ * while it allocates more.
+ */
+export function virtualUsers(peakRate: number): { preAllocatedVUs: number } {
+  return { preAllocatedVUs: positiveInteger('VUS_MAX', Math.max(200, Math.ceil((peakRate * p99Ms) / 1_000))) }
+}
 
 /** Returns a k6 scenario with a constant rate of RATE requests per second. */
 export function constantRate(defaultValue = '30s'): Scenario {
   const duration = text('DURATION', defaultValue)
-  return { executor: 'constant-arrival-rate', rate, timeUnit: '1s', duration, ...virtualUsers }
+  return { executor: 'constant-arrival-rate', rate, timeUnit: '1s', duration, ...virtualUsers(rate) }
 }
 
 /** The latency, error and hit-ratio thresholds that a healthy fleet must meet. */
@@ -47,6 +54,8 @@ export const healthyThresholds = {
   'http_req_duration{op:set}': [`p(99)<${p99Ms}`],
   ringhold_hits: ['rate>0.999'],
   ringhold_wrong_owner: ['count==0'],
+  // k6 drops a request when no virtual user is free. Such a request has no latency, so a stall would go unnoticed.
+  dropped_iterations: ['count==0'],
 }
 
 /** Returns the k6 options for a script with a single scenario. */
@@ -72,12 +81,19 @@ const sendOnce: Send = (route, call) => route.send(call, mode)
 const value = 'v'.repeat(valueBytes)
 const rankOf = zipf(keys)
 
+export interface FillOptions {
+  readonly send?: Send
+  /** The longest TTL. The TTLs are spread evenly up to it, so that keys expire from the start. Default: no expiry. */
+  readonly ttlMs?: number
+}
+
 /** Writes every key once so that later reads hit, and returns the routing table. */
-export function fill(send: Send = (route, call) => route.send(call, 'owner')): Plan {
+export function fill({ send = (route, call) => route.send(call, 'owner'), ttlMs }: FillOptions = {}): Plan {
   const plan = planOf(fetchTopology())
   const route = new Route(plan)
   for (let rank = 0; rank < keys; rank++) {
-    send(route, { method: 'PUT', key: keyOf(rank), body: value, op: 'fill', responseType: 'none' })
+    const headers = ttlMs === undefined ? {} : { 'ttl-ms': String(Math.ceil((ttlMs * (rank + 1)) / keys)) }
+    send(route, { method: 'PUT', key: keyOf(rank), body: value, headers, op: 'fill', responseType: 'none' })
   }
   return plan
 }
@@ -109,7 +125,8 @@ function get(route: Route, key: string, send: Send): number {
 function set(route: Route, key: string, send: Send, headers: Record<string, string> = {}): void {
   const { status, timings } = send(route, { method: 'PUT', key, body: value, headers, responseType: 'none' })
   setMs.add(timings.duration)
-  if (status !== 201 && status !== 204) failures.add(1, { op: 'set', status: String(status) })
+  if (status === 201 || status === 204) writes.add(1)
+  else failures.add(1, { op: 'set', status: String(status) })
 }
 
 /** Returns the key for a popularity rank. Rank 0 is the most popular. */

@@ -25,10 +25,10 @@ const ttlMs = positiveInteger('TTL_MS', 60_000)
 const growthBytesMax = 67_108_864
 
 const { ringhold_hits: _misses, ...quick } = healthyThresholds
-export const options = optionsOf(constantRate('1h'), { ...quick, checks: ['rate==1'] })
+export const options = optionsOf(constantRate('1h'), { ...quick, ringhold_writes: ['count>0'], checks: ['rate==1'] })
 
 export function setup(): SoakPlan {
-  const plan = fill()
+  const plan = fill({ ttlMs })
   return { ...plan, memory: plan.urls.map(memoryOf) }
 }
 

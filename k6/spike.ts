@@ -26,7 +26,7 @@ export const options = optionsOf(
       { target: rate, duration: '1s' },
       { target: rate, duration: hold },
     ],
-    ...virtualUsers,
+    ...virtualUsers(high),
   },
   healthyThresholds,
 )
