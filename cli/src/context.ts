@@ -1,4 +1,5 @@
 /** The context that every command receives: the global options, the environment and the output streams. */
+import { unquoted, unquotedEnvironment } from '@ringhold/cache-node/settings'
 import type { TlsOptions } from '@ringhold/sdk'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
@@ -82,13 +83,21 @@ export class Context {
    * Throws RINGHOLD_BAD_OPTION if the address map is invalid.
    */
   get requestOptions(): RequestOptions {
-    const token = this.#options.token ?? this.env.RINGHOLD_TOKEN
     const [map, source] =
       this.#options.addressMap === undefined
         ? [this.env.RINGHOLD_ADDRESS_MAP, 'RINGHOLD_ADDRESS_MAP']
         : [this.#options.addressMap, '--address-map']
-    const addressMap = map ? parseAddressMap(map, source) : undefined
-    return { timeoutMs: this.requestTimeoutMs, token: token || undefined, addressMap }
+    const addressMap = map ? parseAddressMap(unquoted(map), source) : undefined
+    return { timeoutMs: this.requestTimeoutMs, token: this.token, addressMap }
+  }
+
+  /** The access token from `--token` or RINGHOLD_TOKEN. Throws RINGHOLD_BAD_OPTION if it cannot be sent in a header. */
+  get token(): string | undefined {
+    const token = unquoted(this.#options.token ?? this.env.RINGHOLD_TOKEN ?? '')
+    if (!/[\r\n\u0100-\uffff]/.test(token)) return token || undefined
+    const source = this.#options.token === undefined ? 'RINGHOLD_TOKEN' : '--token'
+    const detail = `${source} has several lines or invalid characters; expected only the access token, such as rh_…`
+    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
   }
 
   get convergenceTimeoutMs(): number {
@@ -104,7 +113,7 @@ export class Shell {
 
   constructor(terminal: Terminal, env: NodeJS.ProcessEnv) {
     this.#terminal = terminal
-    this.#env = env
+    this.#env = unquotedEnvironment(env)
   }
 
   /**
@@ -125,9 +134,17 @@ function withCauseNamed(error: unknown, context: Context): unknown {
   const code = errorCodeOf(error)
   if (code === 'RINGHOLD_UNAUTHORIZED') {
     const detail =
-      context.requestOptions.token === undefined
+      context.token === undefined
         ? 'the command has no access token, but the fleet requires one; set RINGHOLD_TOKEN or pass --token'
         : 'the fleet does not accept this access token; check the value of --token or RINGHOLD_TOKEN'
+    return new RingholdError(code, { detail, cause: error })
+  }
+  if (
+    code === 'RINGHOLD_NO_NODES' &&
+    tlsFilesOf(context.env) &&
+    context.seeds.every((url) => url.startsWith('http:'))
+  ) {
+    const detail = `${(error as RingholdError).facts.detail}. If the nodes use TLS, write their addresses with https://`
     return new RingholdError(code, { detail, cause: error })
   }
   // A port that requires a client certificate may close the connection without a TLS alert, so the cause is a guess.

@@ -70,7 +70,7 @@ function programFor(shell: Shell, terminal: Terminal): Command {
     .option('--json', 'print one JSON document on stdout; streaming commands print one JSON line per event')
     .option(
       '--seeds <urls>',
-      `comma-separated node URLs (default: $RINGHOLD_NODES, then the local fleet, then ${defaultSeed})`,
+      `node addresses, separated by commas or spaces (default: $RINGHOLD_NODES, then the local fleet, then ${defaultSeed})`,
     )
     .option('--nodes <urls>', 'alias of --seeds, except on `up`')
     .option(
@@ -153,7 +153,7 @@ Exit codes:
   ${exitCodes.degraded}  the fleet is degraded: a member is dead or unreachable, or the nodes disagree
 
 Environment:
-  RINGHOLD_NODES        comma-separated node URLs
+  RINGHOLD_NODES        node addresses, separated by commas or spaces
   RINGHOLD_ADDRESS_MAP  URL template to use instead of the URLs that nodes advertise
   RINGHOLD_TOKEN        access token; safer than --token, which other users can see in the process list
   RINGHOLD_TLS_CA       PEM file of the certificate authority (CA) that signed the nodes' certificates

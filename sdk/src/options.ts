@@ -9,13 +9,14 @@ import { type AddressMap, badOption, originOf } from './fleet/fleet.ts'
 import type { NearCacheOptions } from './near-cache/near-cache.ts'
 import { checkTtlMs, defaultLimits } from './protocol/index.ts'
 import type { TransportName } from './transport/connection.ts'
-import { type Token, tokenPattern } from './transport/credentials.ts'
+import { bearerTokenOf, type Token } from './transport/credentials.ts'
 import type { TlsOptions } from './transport/upgrade.ts'
 
 export interface RingholdOptions {
   /**
-   * The URLs of the seed nodes, such as `['http://127.0.0.1:7001']`, with only a scheme, host and port. The client
-   * discovers the other nodes from them, and can always fall back to them. Three are enough for any fleet.
+   * The addresses of the seed nodes, such as `['http://127.0.0.1:7001']`, or one string that separates them with commas
+   * or spaces. `host:port` without a scheme means https if `tls` is set, and http otherwise. The client discovers the
+   * other nodes from the seeds, and can always fall back to them. Three are enough for any fleet.
    */
   readonly nodes: string | readonly string[]
   /** The name of the cache that the client's own methods use. Default: 'default'. */
@@ -39,12 +40,12 @@ export interface RingholdOptions {
   readonly checkIntervalMs?: number | undefined
   /**
    * The access token, or a function that returns the current one. The function is called for each new connection, and
-   * at most every ten seconds for HTTP requests. Default: none.
+   * at most every ten seconds for HTTP requests. Surrounding whitespace is ignored. Default: none.
    */
   readonly token?: Token | undefined
   /**
    * Options of `tls.connect` for nodes with https URLs: `ca` for a private certificate authority, and `cert` and `key`
-   * for mutual TLS. Default: the CAs that Node.js trusts.
+   * for mutual TLS. They take the PEM text, not a path. Default: the CAs that Node.js trusts.
    */
   readonly tls?: TlsOptions | undefined
   /**
@@ -185,15 +186,11 @@ export function settingsOf(options: RingholdOptions): Settings {
   if (ttlMs !== undefined) checkTtlMs(ttlMs, Date.now)
   checkCodec(options.codec)
   if (transport !== 'stream' && transport !== 'post') throw badOption("`transport` must be 'stream' or 'post'")
-  const { token, tls } = options
-  if (token !== undefined && typeof token !== 'function' && !(typeof token === 'string' && tokenPattern.test(token)))
-    throw badOption('`token` must be an access token created by `ringhold token`, or a function that returns one')
-  if (tls !== undefined && (typeof tls !== 'object' || tls === null)) throw badOption('`tls` must be an object')
+  const tls = tlsOf(options.tls)
   return {
-    token,
-    // In `tls.connect`, a property that is undefined replaces Node's default.
-    tls: tls && Object.fromEntries(Object.entries(tls).filter(([, value]) => value !== undefined)),
-    seeds: seedsOf(options.nodes),
+    token: tokenOf(options.token),
+    tls,
+    seeds: seedsOf(options.nodes, tls === undefined ? 'http' : 'https'),
     cache: options.cache ?? 'default',
     addressMap,
     timeoutMs: numberOf(options, 'timeoutMs'),
@@ -213,12 +210,57 @@ export function settingsOf(options: RingholdOptions): Settings {
   }
 }
 
-function seedsOf(nodes: unknown): string[] {
-  const list = typeof nodes === 'string' ? [nodes] : nodes
-  if (!Array.isArray(list) || list.length === 0 || list.length > seedsMax) {
-    throw badOption(`\`nodes\` must be a URL or an array of 1 to ${seedsMax} URLs, such as ['http://127.0.0.1:7001']`)
+function seedsOf(nodes: unknown, scheme: 'http' | 'https'): string[] {
+  const given: unknown = typeof nodes === 'string' ? [nodes] : nodes
+  const list = Array.isArray(given) ? given.flatMap(addressesIn) : []
+  if (list.length === 0 || list.length > seedsMax) {
+    const found = Array.isArray(given) ? `${list.length} addresses` : typeof nodes
+    throw badOption(`\`nodes\` must list 1 to ${seedsMax} addresses, such as ['http://127.0.0.1:7001'], not ${found}`)
   }
-  return [...new Set(list.map((address, index) => originOf(address, `nodes[${index}]`)))]
+  const urls = list.map((address) => (isHostAndPort(address) ? `${scheme}://${address}` : address))
+  return [...new Set(urls.map((url, index) => originOf(url, `nodes[${index}]`)))]
+}
+
+/** Splits a string at commas and whitespace, and drops the quotes that an env file can leave in a variable. */
+function addressesIn(item: unknown): unknown[] {
+  // Credentials are rejected, and must stay in one piece so that the error message can leave them out.
+  if (typeof item !== 'string' || item.includes('@')) return [item]
+  return item.split(/[\s,"']+/).filter((address) => address !== '')
+}
+
+function isHostAndPort(address: unknown): boolean {
+  return typeof address === 'string' && /^[^/@]+:\d+\/?$/.test(address)
+}
+
+function tokenOf(token: Token | undefined): Token | undefined {
+  if (token === undefined || typeof token === 'function') return token
+  const bearer = bearerTokenOf(token)
+  if (bearer !== undefined) return bearer
+  const flaw = token === '' ? 'is empty' : 'has quotes, spaces or other invalid characters'
+  throw badOption(
+    `\`token\` must be an access token created by \`ringhold token\`, such as 'rh_…', or a function that returns one, but it ${typeof token === 'string' ? flaw : 'is not a string'}`,
+  )
+}
+
+function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
+  if (tls === undefined) return undefined
+  if (typeof tls !== 'object' || tls === null)
+    throw badOption("`tls` must be an object, such as { ca: readFileSync('ca.pem') }")
+  for (const name of ['ca', 'cert', 'key'] as const) checkPem(name, [tls[name]].flat())
+  // In `tls.connect`, a property that is undefined replaces Node's default.
+  return Object.fromEntries(Object.entries(tls).filter(([, value]) => value !== undefined))
+}
+
+/** Throws if a TLS option has strings but no PEM. Node.js would ignore such a CA, and then distrust every node. */
+function checkPem(name: string, items: readonly unknown[]): void {
+  const isNotPem = (item: unknown) => typeof item === 'string' && !item.includes('-----BEGIN ')
+  const [text] = items
+  if (typeof text !== 'string' || text === '' || !items.every(isNotPem)) return
+  // Any other text may be a private key in another encoding, so it stays out of the message.
+  const path = /^[^\n]{1,255}\.[a-z]{2,4}\s*$|^[./~][^\n+=]{1,100}\s*$/i.test(text) ? text.trim() : undefined
+  const found = path === undefined ? 'a path or other text' : `the path ${JSON.stringify(path)}`
+  const example = `readFileSync(${JSON.stringify(path ?? `${name}.pem`)})`
+  throw badOption(`\`tls.${name}\` must be the contents of a PEM file, not ${found}; use ${example}`)
 }
 
 function numberOf(options: RingholdOptions, name: NumberName): number {

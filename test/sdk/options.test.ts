@@ -74,7 +74,7 @@ test('an invalid option is rejected immediately, and the error names it', async 
     ['nodes', { nodes: [] }],
     ['nodes', { nodes: 7 }],
     ['nodes', { nodes: Array(257).fill('http://a') }],
-    ['nodes[0]', { nodes: ['127.0.0.1:7001'] }],
+    ['nodes[0]', { nodes: ['127.0.0.1'] }],
     ['nodes[0]', { nodes: ['redis://a'] }],
     ['nodes[1]', { nodes: [...nodes, 'http://a/path'] }],
     ['nodes[0]', { nodes: ['http://a?x'] }],

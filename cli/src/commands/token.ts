@@ -1,6 +1,7 @@
 /** `ringhold token` creates an access token, and the line that registers it in the nodes' token file. */
 import { randomBytes } from 'node:crypto'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import { appendedLine, decodeText } from '@ringhold/cache-node/settings'
 import { lineOf, TokenList } from '@ringhold/cache-node/tokens'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
@@ -38,12 +39,21 @@ function newToken(name: string, rights: readonly string[], { file }: TokenOption
   const token = `rh_${randomBytes(32).toString('base64url')}`
   const line = usable(() => lineOf(name, token, rights))
   if (file === undefined) return { document: { name, token, line }, text: token, note: line }
-  const before = existsSync(file) ? readFileSync(file, 'utf8') : ''
-  const more = `${before === '' || before.endsWith('\n') ? '' : '\n'}${line}\n`
+  const before = withFile(file, () => (existsSync(file) ? readFileSync(file) : Buffer.alloc(0)))
+  const added = appendedLine(before, line)
   // Validate the file before appending to it, because one invalid line makes the nodes reject the whole file.
-  usable(() => new TokenList(before + more))
-  appendFileSync(file, more, { mode: 0o600 })
+  usable(() => new TokenList(decodeText(Buffer.concat([before, added]))))
+  withFile(file, () => appendFileSync(file, added, { mode: 0o600 }))
   return { document: { name, token, line, file }, text: token, note: `added "${name}" to ${file}` }
+}
+
+function withFile<T>(file: string, access: () => T): T {
+  try {
+    return access()
+  } catch (cause) {
+    const detail = `cannot update --file ${file} (${(cause as NodeJS.ErrnoException).code}); use a writable file in an existing directory`
+    throw new RingholdError('RINGHOLD_BAD_OPTION', { detail, cause })
+  }
 }
 
 function usable<T>(make: () => T): T {

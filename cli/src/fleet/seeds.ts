@@ -2,6 +2,7 @@
  * Determines which nodes a command contacts: those that the user names, otherwise the local fleet, otherwise the
  * default URL.
  */
+import { listOf, withoutCredentials } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { StateFolder } from '../local-fleet/state-folder.ts'
 
@@ -25,27 +26,24 @@ export function findSeeds(option: string | undefined, env: NodeJS.ProcessEnv): s
 }
 
 /**
- * Parses a comma-separated list of URLs. A bare `host:port` means http. Throws RINGHOLD_BAD_OPTION if the list is
- * invalid.
+ * Parses a list of URLs that are separated by commas or spaces. A bare `host:port` means http. Throws
+ * RINGHOLD_BAD_OPTION if the list is invalid.
  */
 export function parseSeeds(text: string, source: string): string[] {
-  const parts = text
-    .split(',')
-    .map((part) => part.trim())
-    .filter((part) => part !== '')
+  const parts = listOf(text)
   if (parts.length === 0) throw badSeeds(`${source} is empty`)
   if (parts.length > seedsMax) throw badSeeds(`${source} lists more than ${seedsMax} nodes`)
   return parts.map((part) => {
     const text = part.includes('://') ? part : `http://${part}`
     const url = URL.canParse(text) ? new URL(text) : undefined
     if (!url || !/^https?:$/.test(url.protocol))
-      throw badSeeds(`${source} contains ${JSON.stringify(part)}, which is not a valid http(s) URL`)
+      throw badSeeds(`${source} contains ${JSON.stringify(withoutCredentials(part))}, which is not a valid http(s) URL`)
     return url.origin
   })
 }
 
 function badSeeds(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_OPTION', {
-    detail: `${detail}; expected comma-separated URLs such as ${defaultSeed}`,
+    detail: `${detail}; expected addresses such as ${defaultSeed} or 127.0.0.1:7001, separated by commas or spaces`,
   })
 }

@@ -4,6 +4,7 @@
  */
 
 import { TextDecoder } from 'node:util'
+import { encodingOf } from '@ringhold/cache-node/settings'
 
 /** A line of text and its 1-based line number. `text` is undefined if the line exceeded the length limit. */
 export interface TextLine {
@@ -66,14 +67,4 @@ export async function* textLinesOf(bytes: AsyncIterable<Uint8Array>, charsMax: n
   add(decode())
   const line = take()
   if (line !== undefined) yield line
-}
-
-/**
- * Detects the encoding from the first two bytes. Even without a byte-order mark, ASCII text in UTF-16 has a zero in
- * every other byte.
- */
-function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be'
-  return 'utf-8'
 }

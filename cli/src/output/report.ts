@@ -3,7 +3,7 @@
  * stdout. Status messages and errors go to stderr, so that pipes carry only data.
  */
 import type { Writable } from 'node:stream'
-import { RingholdError } from '@ringhold/sdk/protocol'
+import { errorTable, RingholdError } from '@ringhold/sdk/protocol'
 import { type ExitCode, errorCodeOf, exitCodes } from '../exit-code.ts'
 import { escapedValue, isTerminal } from './escaping.ts'
 
@@ -55,12 +55,18 @@ export function jsonLine(document: unknown): string {
   return `${JSON.stringify(document)}\n`
 }
 
+/** Replaces the SDK's advice for RINGHOLD_NO_NODES, which names a client option. */
+const noNodesAdvice = 'Check the addresses in --seeds or RINGHOLD_NODES, and that the fleet is running.'
+
 /**
  * Formats an error for stderr: one line for an error with a Ringhold code, or the stack trace for an unexpected error.
  */
 export function errorLine(error: unknown): string {
   const code = errorCodeOf(error)
-  if (code !== undefined) return `ringhold: ${code}: ${(error as Error).message.replace(/\s*[\r\n]+\s*/g, ' ')}\n`
+  if (code !== undefined) {
+    const message = (error as Error).message.replace(errorTable.RINGHOLD_NO_NODES.advice, noNodesAdvice)
+    return `ringhold: ${code}: ${message.replace(/\s*[\r\n]+\s*/g, ' ')}\n`
+  }
   return `ringhold: unexpected error: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`
 }
 

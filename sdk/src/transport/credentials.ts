@@ -17,7 +17,13 @@ export const renewalsMax = 2
 const none: TokenHeaders = {}
 
 /** The syntax of a bearer token according to RFC 6750. */
-export const tokenPattern = /^[A-Za-z0-9\-._~+/]+=*$/
+const tokenPattern = /^[A-Za-z0-9\-._~+/]+=*$/
+
+/** Returns an access token without surrounding whitespace, such as a file's last newline, or undefined if it is invalid. */
+export function bearerTokenOf(token: unknown): string | undefined {
+  const trimmed = typeof token === 'string' ? token.trim() : ''
+  return tokenPattern.test(trimmed) ? trimmed : undefined
+}
 
 export class Credentials {
   readonly #token: Token | undefined
@@ -38,9 +44,8 @@ export class Credentials {
   async fresh(): Promise<TokenHeaders> {
     if (typeof this.#token !== 'function') return this.#headers
     try {
-      const token = await this.#token()
-      if (typeof token !== 'string' || !tokenPattern.test(token))
-        throw new Error('it did not return a valid access token')
+      const token = bearerTokenOf(await this.#token())
+      if (token === undefined) throw new Error('it did not return a valid access token')
       this.#headers = headersOf(token)
       this.#fetchedMs = now()
       return this.#headers

@@ -5,6 +5,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
 import { refuseSmallContainer, serviceVariables } from './config/container.ts'
+import { secretWarnings } from './config/values.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
@@ -34,6 +35,7 @@ export async function runNode(): Promise<void> {
       const ignored = serviceVariables(process.env)
       if (ignored.length > 0)
         newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')
+      for (const warning of secretWarnings(process.env)) newLogger(config).warn(warning)
       keepTicksFast()
       const node = newNode(config, { onFatal: fail })
       closeWithGrace({ delay: config.leaveTimeoutMs + stopMsMax, skip: faultSignals }, async ({ err }) => {

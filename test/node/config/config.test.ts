@@ -70,7 +70,7 @@ test('the error for an invalid variable gives its name, its value and the valid 
     [{ RINGHOLD_PORT: '1.5' }, /RINGHOLD_PORT=1.5/],
     [{ RINGHOLD_NAME: 'a b' }, /RINGHOLD_NAME=a b/],
     [{ RINGHOLD_NAME: 'x\r\ny' }, /RINGHOLD_NAME/],
-    [{ RINGHOLD_MEMORY: '256MB' }, /RINGHOLD_MEMORY=256MB/],
+    [{ RINGHOLD_MEMORY: '256 megs' }, /RINGHOLD_MEMORY=256 megs/],
     [{ RINGHOLD_MEMORY: '0' }, /RINGHOLD_MEMORY=0/],
     [{ RINGHOLD_MEMORY: '15MiB' }, /RINGHOLD_MEMORY=15MiB is too small/],
     [{ RINGHOLD_MEMORY: '900000GiB' }, /RINGHOLD_MEMORY=900000GiB exceeds the \d+MiB of memory/],
@@ -120,6 +120,10 @@ test('variables injected for Kubernetes Services and Docker links are ignored', 
     RINGHOLD_PORT_7001_TCP_PORT: '7001',
     RINGHOLD_PORT_7001_TCP_ADDR: '10.96.0.7',
     RINGHOLD_PEER_PORT: 'udp://10.96.0.8:7101',
+    RINGHOLD_RESP_PORT: 'tcp://10.96.0.9:7201',
+    RINGHOLD_RESP_PORT_7201_TCP_PORT: '7201',
+    RINGHOLD_RESP_SERVICE_PORT: '7201',
+    RINGHOLD_SERVICE_PORT_RESP: '7201',
     RINGHOLD_PEERS_SERVICE_HOST: '10.96.0.8',
     RINGHOLD_PEERS_PORT_7101_SCTP_ADDR: '10.96.0.8',
     RINGHOLD_NAME: '/shop/ringhold',
@@ -127,6 +131,7 @@ test('variables injected for Kubernetes Services and Docker links are ignored', 
   }
   const config = configOf(others)
   t.match(config, { port: 7001, peerPort: 7101 })
+  t.equal(config.respPort, undefined)
   t.equal(config.name, configOf({}).name)
   t.same(serviceVariables({ ...others, PATH: '/bin', RINGHOLD_ZONE: 'a' }), Object.keys(others))
   for (const typo of ['RINGHOLD_SERVICE', 'RINGHOLD_HOSTS', 'RINGHOLD_PEERS_PORT', 'RINGHOLD_PORT_CLIENT']) {

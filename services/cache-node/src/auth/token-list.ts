@@ -9,6 +9,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { checkCacheName, RingholdError } from '@ringhold/sdk/protocol'
+import { linesOf } from '../config/text-file.ts'
 import { type Principal, type Scope, scopes } from './principal.ts'
 
 /**
@@ -20,8 +21,10 @@ export const tokensMax = 1_000
 /** The name of the principal for clients without an access token. */
 const anonymous = 'anonymous'
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
-const hashPattern = /^sha256:([0-9a-f]{64})$/
-const quotaPattern = /^([1-9]\d{0,8})\/s$/
+const hashPattern = /^sha256:([0-9a-f]{64})$/i
+const quotaPattern = /^([1-9]\d{0,8})\/s$/i
+/** Matches an access token, which a user may paste into the file by mistake and which must not reach the log. */
+const tokenPattern = /rh_[\w-]{43}/g
 
 interface HashedToken {
   readonly hash: Buffer
@@ -42,21 +45,25 @@ export class TokenList {
   constructor(text: string, before?: TokenList) {
     const holders: HashedToken[] = []
     const names = new Set<string>()
-    for (const [at, line] of text.split('\n').entries()) {
+    for (const [at, line] of linesOf(text).entries()) {
       const words = line.replace(/#.*/, '').split(/\s+/).filter(Boolean)
       if (words.length === 0) continue
       const [name = '', ...rest] = words
       const bad = (what: string) =>
-        new RingholdError('RINGHOLD_BAD_CONFIG', { detail: `RINGHOLD_TOKENS: line ${at + 1}: ${what}` })
+        new RingholdError('RINGHOLD_BAD_CONFIG', {
+          detail: `RINGHOLD_TOKENS: line ${at + 1}: ${what.replace(tokenPattern, 'rh_…')}`,
+        })
       if (!namePattern.test(name))
         throw bad(
-          'the name must have 1 to 64 letters, digits, dots, underscores or hyphens, and start with a letter or digit',
+          `"${name}" is not a valid name; the name must have 1 to 64 letters, digits, dots, underscores or hyphens, and start with a letter or digit, such as "shop"`,
         )
       if (names.has(name)) throw bad(`the name "${name}" is used twice`)
       if (names.add(name).size > tokensMax) throw bad(`at most ${tokensMax} access tokens are allowed`)
       const [, hash] = name === anonymous ? [] : (hashPattern.exec(rest.shift() ?? '') ?? [])
       if (hash === undefined && name !== anonymous)
-        throw bad(`"${name}" must be followed by "sha256:" and 64 lower-case hexadecimal digits`)
+        throw bad(
+          `"${name}" must be followed by "sha256:" and the 64 hexadecimal digits of the access token's hash, as in "shop sha256:9f86d081… write"; \`ringhold token\` writes such a line`,
+        )
       const whole = words.join(' ')
       const known = before === undefined ? undefined : before.#principals.get(whole)
       const principal = known ?? passOf(name, rest, bad)
@@ -104,7 +111,7 @@ function passOf(name: string, rights: readonly string[], bad: (what: string) => 
   for (const right of rights) {
     const [, quota] = quotaPattern.exec(right) ?? []
     const [word = '', cache] = right.split(':').reverse()
-    const given = scopes.find((known) => known === word)
+    const given = scopes.find((known) => known === word.toLowerCase())
     if (quota !== undefined) perSecond = Number(quota)
     else if (given === undefined || right.split(':').length > 2)
       throw bad(
@@ -115,7 +122,7 @@ function passOf(name: string, rights: readonly string[], bad: (what: string) => 
       try {
         checkCacheName(cache)
       } catch {
-        throw bad(`"${cache}" is not a valid cache name`)
+        throw bad(`"${cache}" is not a valid cache name; use lowercase letters, digits, "_" or "-", as in stock:read`)
       }
       caches.set(cache, given)
     }

@@ -64,7 +64,7 @@ export function readCaches(json: string, wallMs: number): Caches {
   try {
     parsed = JSON.parse(json)
   } catch (error) {
-    throw invalidCaches(`invalid JSON: ${(error as Error).message}`)
+    throw invalidCaches(`invalid JSON: ${(error as Error).message}; write an object like {"pages":{"ttlMs":60000}}`)
   }
   if (!isObject(parsed)) throw invalidCaches('must be an object like {"pages":{"ttlMs":60000}}')
   let shares = 0

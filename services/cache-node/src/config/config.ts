@@ -1,7 +1,7 @@
 /**
  * Reads a node's configuration from RINGHOLD_* environment variables. One schema validates them and generates `--help`.
  */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { maxWeight } from '@ringhold/sdk/ring'
@@ -13,6 +13,8 @@ import { bytesMaxMin } from '../store/byte-store.ts'
 import { type Caches, readCaches } from './caches.ts'
 import type { CertificateFiles } from './certificates.ts'
 import { isServiceVariable } from './container.ts'
+import { decodeText } from './text-file.ts'
+import { booleanOf, bytesOf, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 
 const port = { minimum: 0, maximum: 65_535 }
 const namePattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
@@ -22,6 +24,7 @@ export const variables = Type.Object({
   RINGHOLD_NAME: Type.Optional(
     Type.String({
       pattern: namePattern,
+      examples: ['cache-1'],
       description:
         'Node name, unique within the fleet. May contain letters, digits, ".", "_" and "-" (default: the host name)',
     }),
@@ -41,6 +44,7 @@ export const variables = Type.Object({
   RINGHOLD_RESP_PORT: Type.Optional(
     Type.Integer({
       ...port,
+      examples: [7201],
       description: 'Port for Redis clients (RESP); 0 picks a free port (default: none, so the listener is off)',
     }),
   ),
@@ -53,7 +57,7 @@ export const variables = Type.Object({
   RINGHOLD_SEEDS: Type.String({
     default: '',
     description:
-      'Comma-separated peer addresses (host:port or URL) of nodes to join. A DNS name may resolve to several nodes. If empty, the node starts a new fleet',
+      'Peer addresses (host:port or URL) of nodes to join, separated by commas or spaces. A DNS name may resolve to several nodes. If empty, the node starts a new fleet',
   }),
   RINGHOLD_COPIES: Type.Integer({
     minimum: 1,
@@ -63,10 +67,9 @@ export const variables = Type.Object({
       'Replication factor: the number of nodes that store each key, from 1 to 16. Must be the same on all nodes',
   }),
   RINGHOLD_MEMORY: Type.String({
-    pattern: '^[1-9][0-9]{0,14}(KiB|MiB|GiB)?$',
     default: '256MiB',
     description:
-      'Memory limit for entries and their index, in bytes or with the suffix KiB, MiB or GiB; at least 16MiB',
+      'Memory limit for entries and their index, in bytes or with a unit, such as 512mb or 1.5GiB; at least 16MiB',
   }),
   RINGHOLD_CACHES: Type.String({
     default: '',
@@ -120,18 +123,20 @@ export const variables = Type.Object({
   RINGHOLD_ALLOWED_HOSTS: Type.String({
     default: '',
     description:
-      'Comma-separated host names that clients may use in the Host header, in addition to the one in RINGHOLD_URL',
+      'Host names that clients may use in the Host header, in addition to the one in RINGHOLD_URL, separated by commas or spaces',
   }),
   RINGHOLD_CONNECTIONS_PER_ADDRESS: Type.Optional(
     Type.Integer({
       minimum: 1,
       maximum: 10_240,
+      examples: [256],
       description:
         'Maximum number of concurrent client connections from one IP address (default: 10,240, the limit for the whole node)',
     }),
   ),
   RINGHOLD_ZONE: Type.String({
     maxLength: 64,
+    examples: ['eu-west-1a'],
     default: '',
     description: 'Availability zone of the node. Copies of a key are placed in different zones where possible',
   }),
@@ -233,11 +238,11 @@ export interface NodeConfig {
  * Parses the configuration from environment variables. Throws RINGHOLD_BAD_CONFIG, naming the first invalid variable.
  */
 export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
-  const values = validate(nodeVariables(environment))
+  const values = validate(nodeVariables(unquotedEnvironment(environment)))
   const tls = tlsOf(values)
   if (values.RINGHOLD_TOKENS && !values.RINGHOLD_SECRET && !values.RINGHOLD_SECRET_FILE)
     throw badConfig(
-      'RINGHOLD_TOKENS requires RINGHOLD_SECRET or RINGHOLD_SECRET_FILE, because without a secret anyone could join as a node and read all data',
+      'RINGHOLD_TOKENS requires RINGHOLD_SECRET or RINGHOLD_SECRET_FILE, because without a secret anyone could join as a node and read all data; generate one with `openssl rand -hex 32`',
     )
   return {
     name: values.RINGHOLD_NAME ?? nameOfHost(hostname()),
@@ -284,28 +289,66 @@ function nodeVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
     if (!name.startsWith('RINGHOLD_') || otherProgramsVariables.has(name)) continue
     if (isServiceVariable(name, value)) continue
     if (!Object.hasOwn(variables.properties, name)) throw badConfig(`unknown variable ${name}`)
-    if (value) own[name] = value
+    if (!value) continue
+    refuseCredentialAsPath(name, value)
+    own[name] = value
   }
   return own
 }
 
-/** Converts numeric variables to numbers, adds the defaults and validates the result against the schema. */
+/** What a credential looks like if it is given instead of its path, and an example of a path, by variable. */
+const credentials: Readonly<Record<string, { readonly pattern: RegExp; readonly path: string }>> = {
+  RINGHOLD_TLS_CERT: { pattern: /-----BEGIN /, path: 'tls/cache-1.pem' },
+  RINGHOLD_TLS_KEY: { pattern: /-----BEGIN /, path: 'tls/cache-1-key.pem' },
+  RINGHOLD_TLS_CA: { pattern: /-----BEGIN /, path: 'tls/ca.pem' },
+  RINGHOLD_SECRET_FILE: { pattern: /^([\da-f]{32,}|[a-z\d+/]{22,}=+)$/i, path: '/run/secrets/ringhold' },
+  RINGHOLD_TOKENS: { pattern: /^rh_[\w-]{43}/, path: '/etc/ringhold/tokens' },
+}
+
+/** Throws if a path variable holds the credential itself, which the error for a missing file would print. */
+function refuseCredentialAsPath(name: string, value: string): void {
+  const credential = credentials[name]
+  if (credential?.pattern.test(value) && !existsSync(value))
+    throw badConfig(`${name} must be the path of a file, such as ${credential.path}, but holds a credential itself`)
+}
+
+/** The parts of a variable's schema that parsing and error messages need. */
+interface Rule {
+  readonly description?: string
+  readonly default?: unknown
+  readonly examples?: readonly unknown[]
+  readonly enum?: readonly string[]
+  readonly minimum?: number
+}
+
+/** Converts the variables to the types of the schema, adds the defaults and validates the result. */
 function validate(strings: Record<string, string>): Static<typeof variables> {
-  const values = Object.entries(strings).map(([name, text]) => {
-    const isNumber = 'minimum' in variables.properties[name as VariableName] && !Number.isNaN(Number(text))
-    return [name, isNumber ? Number(text) : text]
-  })
+  const values = Object.entries(strings).map(([name, text]) => [name, typedValue(name as VariableName, text)])
   const withDefaults = { ...defaults, ...Object.fromEntries(values) }
   const [, [error]] = Errors(variables, withDefaults)
   if (error === undefined) return withDefaults as Static<typeof variables>
   const name = error.instancePath.slice(1) as VariableName
-  const { description } = variables.properties[name] as { description?: string }
-  throw badConfig(`${name}=${strings[name]} ${error.message} (${description})`)
+  const rule = variables.properties[name] as Rule
+  const problem = rule.enum?.includes('1') ? 'must be 1, true, yes or on, or 0, false, no or off' : error.message
+  const example = `${name}=${rule.examples?.[0] ?? rule.default}`
+  throw badConfig(`${name}=${strings[name]} ${problem}, for example ${example} (${rule.description})`)
 }
 
-function listOf(text: string): string[] {
-  const items = text.split(',').map((item) => item.trim())
-  return items.filter((item) => item !== '')
+/** Returns the value in the form that the schema expects, or the unchanged text if it has no such form. */
+function typedValue(name: VariableName, text: string): string | number {
+  const rule = variables.properties[name] as Rule
+  if (rule.minimum !== undefined) return Number.isNaN(Number(text)) ? text : Number(text)
+  if (rule.enum === undefined) return text
+  if (name === 'RINGHOLD_LOG_LEVEL') return logLevelOf(text.toLowerCase())
+  const isOn = booleanOf(text)
+  return isOn === undefined ? text : String(Number(isOn))
+}
+
+/** Translates `warning`, and the words that turn the log on or off. Digits are not accepted, because they look like levels. */
+function logLevelOf(word: string): string {
+  const isOn = /\d/.test(word) ? undefined : booleanOf(word)
+  if (isOn !== undefined) return isOn ? 'info' : 'silent'
+  return word === 'warning' ? 'warn' : word
 }
 
 function seedsOf(text: string, scheme: 'http' | 'https'): string[] {
@@ -321,7 +364,7 @@ function baseUrl(variable: string, text: string | undefined): string | undefined
   const isBase = isHttp && url.pathname === '/' && url.search === '' && url.hash === ''
   if (isBase && url.username === '' && url.password === '') return url.origin
   throw badConfig(
-    `${variable}: ${text} is not a valid address; use http://host:port or https://host:port, without a path, query or credentials`,
+    `${variable}: ${withoutCredentials(text)} is not a valid address; use a URL without a path, query or credentials, such as http://10.0.0.1:${variable.match(/SEEDS|PEER/) ? 7101 : 7001}`,
   )
 }
 
@@ -331,23 +374,30 @@ function secretsOf(text: string, file: string | undefined): string[] {
 }
 
 function memoryOf(text: string): number {
-  const [, count = '', unit = ''] = /^(\d+)(\D*)$/.exec(text) ?? []
-  const bytes = Number(count) * ({ '': 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }[unit] as number)
-  if (bytes < bytesMaxMin) throw badConfig(`RINGHOLD_MEMORY=${text} is too small; the minimum is 16MiB`)
+  const bytes = bytesOf(text)
+  if (bytes === undefined)
+    throw badConfig(`RINGHOLD_MEMORY=${text} is not a size; use a number and a unit, such as 512mb, 512MiB or 1.5GiB`)
+  if (bytes < bytesMaxMin)
+    throw badConfig(`RINGHOLD_MEMORY=${text} is too small (${bytes} bytes); the minimum is 16MiB`)
   const present = machineBytes()
   if (bytes <= present) return bytes
   const mebibytes = Math.floor(present / 2 ** 20)
-  throw badConfig(`RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process`)
+  throw badConfig(
+    `RINGHOLD_MEMORY=${text} exceeds the ${mebibytes}MiB of memory available to this process; use a lower value, such as 256MiB`,
+  )
 }
 
 function cachesOf(text: string): Caches {
   if (text === '') return new Map()
-  if (/^\s*[{[]/.test(text)) return readCaches(text, Date.now())
+  // In an env file, JSON between double quotes has its own quotes escaped.
+  if (/^[{[]/.test(text)) return readCaches(text.includes('{\\"') ? text.replaceAll('\\"', '"') : text, Date.now())
   try {
-    return readCaches(readFileSync(text, 'utf8').replace(/^\ufeff/, ''), Date.now())
+    return readCaches(decodeText(readFileSync(text)), Date.now())
   } catch (error) {
     if (error instanceof RingholdError) throw error
-    throw badConfig(`RINGHOLD_CACHES=${text} is neither JSON nor a readable file: ${(error as Error).message}`)
+    throw badConfig(
+      `RINGHOLD_CACHES=${text} is neither JSON nor a readable file (${(error as NodeJS.ErrnoException).code}); use a path, or JSON such as {"pages":{"ttlMs":60000}}`,
+    )
   }
 }
 

@@ -244,21 +244,31 @@ export const secretsMax = 4
 export const secretCharsMin = 16
 const secretCharsMax = 1_024
 
+/** Splits a list of fleet secrets at commas and whitespace. */
+export function splitSecrets(text: string): string[] {
+  return text.split(/[\s,]+/).filter((secret) => secret !== '')
+}
+
 /**
  * Parses a list of fleet secrets separated by commas or whitespace. Throws RINGHOLD_BAD_CONFIG with a message that
  * names the variable but never contains a secret.
  */
 export function readSecrets(variable: string, text: string): string[] {
-  const secrets = text.split(/[\s,]+/).filter((secret) => secret !== '')
-  const problem = problemOf(secrets)
+  const secrets = splitSecrets(text)
+  const problem = problemOfSecrets(secrets)
   if (problem === undefined) return secrets
   throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail: `${variable}: ${problem}` })
 }
 
-function problemOf(secrets: readonly string[]): string | undefined {
-  if (secrets.length === 0) return 'no secret found; generate one with `openssl rand -hex 32`'
-  if (secrets.length > secretsMax) return `at most ${secretsMax} secrets are allowed, got ${secrets.length}`
-  const hasValidLength = ({ length }: string) => length >= secretCharsMin && length <= secretCharsMax
-  if (secrets.every(hasValidLength)) return undefined
-  return `each secret must have ${secretCharsMin} to ${secretCharsMax} characters; generate one with \`openssl rand -hex 32\``
+/** Returns why a list of fleet secrets is invalid, or undefined if it is valid. */
+export function problemOfSecrets(secrets: readonly string[]): string | undefined {
+  const example = 'generate one with `openssl rand -hex 32`'
+  if (secrets.length === 0) return `no secret found; ${example}`
+  const separators = secrets.length === 1 ? '' : ' (spaces and commas separate secrets)'
+  if (secrets.length > secretsMax)
+    return `at most ${secretsMax} secrets are allowed, got ${secrets.length}${separators}; ${example}`
+  const at = secrets.findIndex(({ length }) => length < secretCharsMin || length > secretCharsMax)
+  if (at === -1) return undefined
+  const found = `secret ${at + 1} of ${secrets.length} has ${secrets[at]?.length}${separators}`
+  return `each secret must have ${secretCharsMin} to ${secretCharsMax} characters, but ${found}; ${example}`
 }

@@ -1,0 +1,93 @@
+/**
+ * Parses RINGHOLD_SECRET_FILE. A `#` at the start of a line or after whitespace begins a comment.
+ *
+ * Version 0.1.0 reads the file as UTF-8 and takes every word for a secret. If that version accepts a file, the result
+ * here has at least one secret in common with it, so that a fleet can upgrade node by node. A comment can be guessed,
+ * so a word that begins with `#` is a secret only if the node would otherwise lose contact with its fleet: if the file
+ * has no other secret, or during the rotation that replaces such a secret.
+ */
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { type Keyring, problemOfSecrets, secretsMax, splitSecrets } from '../peers/keyring.ts'
+import { decodeText, encodingOf, linesOf } from './text-file.ts'
+import { WatchedFiles } from './watched-files.ts'
+
+export interface SecretFile {
+  /** The secrets, newest first. */
+  readonly secrets: readonly string[]
+  /** The secrets that are written like a comment. */
+  readonly ambiguous: readonly string[]
+  /** Problems that do not prevent the use of the file. They never contain a secret. */
+  readonly warnings: readonly string[]
+}
+
+interface Line {
+  readonly secrets: readonly string[]
+  /** The words of the comment. The first one begins with `#`. */
+  readonly comment: readonly string[]
+}
+
+const hashAdvice = 'If a secret begins with "#", put a comma before it, as in ",#…"'
+
+/** Loads the secret file into a keyring, and returns the watcher that reloads it, or undefined if there is no file. */
+export function watchSecretFile(path: string | undefined, keyring: Pick<Keyring, 'replace'>): WatchedFiles | undefined {
+  if (path === undefined) return undefined
+  let file: SecretFile | undefined
+  return new WatchedFiles({
+    paths: { RINGHOLD_SECRET_FILE: path },
+    use: ({ RINGHOLD_SECRET_FILE: text = '' }) => {
+      file = readSecretFile(Buffer.from(text), file)
+      keyring.replace(file.secrets)
+    },
+  })
+}
+
+/** Parses a secret file. `before` is its previous content, if the node is reloading it. Throws RINGHOLD_BAD_CONFIG. */
+export function readSecretFile(bytes: Buffer, before?: SecretFile): SecretFile {
+  const lines = linesOf(decodeText(bytes)).map(lineOf)
+  const secrets = lines.flatMap((line) => line.secrets)
+  const hasComments = lines.some(({ comment }) => comment.length > 0)
+  const words = splitSecrets(bytes.toString('utf8'))
+  const wasValid = problemOfSecrets(words) === undefined
+  const problem = problemOfSecrets(secrets)
+  if (problem !== undefined) {
+    if (!wasValid) {
+      const advice = hasComments && secrets.length === 0 ? `. ${hashAdvice}` : ''
+      throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail: `RINGHOLD_SECRET_FILE: ${problem}${advice}` })
+    }
+    const warning = `RINGHOLD_SECRET_FILE has only lines that begin with "#", so the node uses them as secrets. If they are comments, add a secret and restart the node. ${hashAdvice}`
+    return { secrets: words, ambiguous: words.filter(isLikeComment), warnings: hasComments ? [warning] : [] }
+  }
+  const warnings = lines.flatMap((line, at) => warningsOf(line, at + 1, before))
+  if (wasValid && encodingOf(bytes) !== 'utf-8') {
+    // Version 0.1.0 takes the byte-order mark and the zero bytes of UTF-16 for a part of the secret.
+    const misread = words.filter((word) => !hasComments || secrets.includes(word.replace(/[\0\ufffd]/g, '')))
+    return { secrets: [...misread, ...secrets].slice(0, secretsMax), ambiguous: [], warnings }
+  }
+  const ambiguous = lines.flatMap((line) => keptOf(line, before))
+  return { secrets: [...secrets, ...ambiguous].slice(0, secretsMax), ambiguous, warnings }
+}
+
+function lineOf(text: string): Line {
+  const at = text.search(/(?<=^|\s)#|$/)
+  return { secrets: splitSecrets(text.slice(0, at)), comment: splitSecrets(text.slice(at)) }
+}
+
+function isLikeComment(word: string): boolean {
+  return word.startsWith('#')
+}
+
+/** Returns the comment of a line as a secret if the node is already using it as one. */
+function keptOf({ comment: [word = ''] }: Line, before: SecretFile | undefined): string[] {
+  return before?.ambiguous.includes(word) ? [word] : []
+}
+
+function warningsOf(line: Line, number: number, before: SecretFile | undefined): string[] {
+  const place = `RINGHOLD_SECRET_FILE: line ${number}`
+  const [word = ''] = line.comment
+  if (keptOf(line, before).length > 0)
+    return [`${place} begins with "#", and stays a secret only until the node restarts. ${hashAdvice}`]
+  if (/[a-z\d]/i.test(word) && problemOfSecrets([word]) === undefined)
+    return [`${place} has a comment that looks like a secret, and the node ignores it. ${hashAdvice}`]
+  const isQuoted = line.secrets.some((secret) => /^["']|["']$/.test(secret))
+  return isQuoted ? [`${place} begins or ends with a quote, which is part of the secret`] : []
+}
