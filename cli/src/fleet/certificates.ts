@@ -3,7 +3,8 @@
  * generate keys but cannot create certificates, so this module runs `openssl`, which most systems have.
  *
  *      DIR/ca.pem  ca-key.pem            the CA; created once, then reused
- *      DIR/NAME.pem  NAME-key.pem        for a node, or for a client under mutual TLS
+ *      DIR/NAME.pem  NAME-key.pem        for a node (server and client authentication), or for a client (client
+ *                                        authentication only)
  */
 import { execFile } from 'node:child_process'
 import { generateKeyPairSync, randomBytes } from 'node:crypto'
@@ -34,19 +35,29 @@ export interface CertificateFiles {
 
 /**
  * Creates one certificate for each list of hosts, named after the list's first host. Creates the CA if the directory
- * has none. Every certificate is also valid for localhost. Rejects with RINGHOLD_BAD_OPTION if a host is invalid, or if
+ * has none. A node's certificate is also valid for localhost. With `isClient`, the certificates allow only client
+ * authentication, so nodes do not accept them from a peer. Rejects with RINGHOLD_BAD_OPTION if a host is invalid, or if
  * `openssl` is missing or fails.
  */
 export async function makeCertificates(
   folder: string,
   lists: readonly (readonly string[])[],
+  { isClient = false }: { readonly isClient?: boolean } = {},
 ): Promise<{ readonly ca: string; readonly made: readonly CertificateFiles[] }> {
   for (const host of lists.flat()) {
     if (isIP(host) === 0 && !(hostPattern.test(host) && host.length <= 253))
-      throw badOption(`${JSON.stringify(host)} is not a valid host name or IP address`)
+      throw badOption(
+        isClient
+          ? `${JSON.stringify(host)} is not a valid client name; use letters, digits, dots and hyphens, such as shop-1`
+          : `${JSON.stringify(host)} is not a valid host name or IP address`,
+      )
   }
-  if (lists.some(([first]) => first === 'ca'))
-    throw badOption('a certificate cannot be named "ca", because it would overwrite the CA; list another host first')
+  for (const [first = ''] of lists) {
+    if (/^ca(-key)?$/i.test(first))
+      throw badOption(
+        `a certificate cannot be named "${first}", because it would overwrite the CA; list another name first`,
+      )
+  }
   mkdirSync(folder, { recursive: true })
   const ca = join(folder, 'ca.pem')
   const caKey = join(folder, 'ca-key.pem')
@@ -58,7 +69,7 @@ export async function makeCertificates(
   try {
     if (!existsSync(ca)) await makeAuthority(work, { ca, caKey })
     const made: CertificateFiles[] = []
-    for (const list of lists) made.push(await sign(work, { folder, ca, caKey, list }))
+    for (const list of lists) made.push(await sign(work, { folder, ca, caKey, list, isClient }))
     return { ca, made }
   } finally {
     rmSync(work, { recursive: true, force: true })
@@ -88,12 +99,13 @@ interface Signing {
   readonly ca: string
   readonly caKey: string
   readonly list: readonly string[]
+  readonly isClient: boolean
 }
 
-async function sign(work: string, { folder, ca, caKey, list }: Signing): Promise<CertificateFiles> {
+async function sign(work: string, { folder, ca, caKey, list, isClient }: Signing): Promise<CertificateFiles> {
   const [first = 'localhost'] = list
   const name = first.replace(/^\*/, 'any').replaceAll(':', '-').slice(0, nameMax)
-  const hosts = [...new Set([...list, 'localhost', '127.0.0.1', '::1'])]
+  const hosts = [...new Set(isClient ? list : [...list, 'localhost', '127.0.0.1', '::1'])]
   const alternatives = hosts.map((host) => `${isIP(host) === 0 ? 'DNS' : 'IP'}:${host}`)
   const key = newKey(join(work, 'key.pem'))
   const config = join(work, 'request.cnf')
@@ -103,7 +115,8 @@ async function sign(work: string, { folder, ca, caKey, list }: Signing): Promise
   writeFileSync(config, `[req]\ndistinguished_name=name\nprompt=no\n[name]\nCN=${name}\n`)
   writeFileSync(
     extensions,
-    'basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=serverAuth,clientAuth\n' +
+    'basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\n' +
+      `extendedKeyUsage=${isClient ? 'clientAuth' : 'serverAuth,clientAuth'}\n` +
       `authorityKeyIdentifier=keyid\nsubjectAltName=${alternatives.join(',')}\n`,
   )
   const serial = `0x${randomBytes(16).toString('hex').replace(/^./, '1')}`

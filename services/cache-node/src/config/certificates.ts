@@ -3,6 +3,8 @@
  * and all outgoing peer connections use them. Read `options` for each new connection instead of caching it.
  */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import { RingholdError } from '@ringhold/sdk/protocol'
+import { checkTlsFiles, type TlsFacts, validityProblemOf } from './tls-files.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 /** The paths of the PEM files for TLS. */
@@ -15,22 +17,30 @@ export interface CertificateFiles {
 
 export class Certificates {
   readonly files: WatchedFiles
+  readonly #paths: CertificateFiles
+  readonly #wallMs: () => number
   #options: SecureContextOptions = {}
+  #facts: TlsFacts | undefined
   readonly #listeners = new Set<() => void>()
 
-  /** Throws RINGHOLD_BAD_CONFIG if a file is unreadable or the key does not match the certificate. */
-  constructor({ cert, key, ca }: CertificateFiles) {
+  /** Throws RINGHOLD_BAD_CONFIG if a file is unreadable or unusable. `wallMs` returns the time of day. */
+  constructor(paths: CertificateFiles, wallMs = Date.now) {
+    const { cert, key, ca } = paths
+    this.#paths = paths
+    this.#wallMs = wallMs
     this.files = new WatchedFiles({
       paths: { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, ...(ca !== undefined && { RINGHOLD_TLS_CA: ca }) },
-      use: (pems) => {
-        const { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca } = pems
-        const options = { cert, key, ca, minVersion: 'TLSv1.2' } as const
-        // Throws if the key does not match the certificate, which happens when only one file has been renewed so far.
-        createSecureContext(options)
-        this.#options = options
-        for (const listener of this.#listeners) listener()
+      use: (pems) => this.#use(pems),
+      warnings: () => {
+        const problem = this.#validityProblemOf(this.facts)
+        return problem === undefined ? this.facts.warnings : [problem, ...this.facts.warnings]
       },
     })
+  }
+
+  /** The validity periods of the certificate and the CA that are in use. */
+  get facts(): TlsFacts {
+    return this.#facts as TlsFacts
   }
 
   /** The current TLS options for Node.js, usable for both servers and clients. */
@@ -41,5 +51,30 @@ export class Certificates {
   /** Registers a listener that is called after each certificate reload. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener)
+  }
+
+  #use(pems: Readonly<Record<string, string>>): void {
+    const paths = this.#paths
+    const file = (variable: string, path: string) => ({ variable, path, text: pems[variable] ?? '' })
+    const cert = file('RINGHOLD_TLS_CERT', paths.cert)
+    const key = file('RINGHOLD_TLS_KEY', paths.key)
+    const ca = paths.ca === undefined ? undefined : file('RINGHOLD_TLS_CA', paths.ca)
+    const facts = checkTlsFiles({ cert, key, ca })
+    // A certificate outside its validity period never replaces a valid one. The files are tried again at every poll, so
+    // a certificate that was issued by a machine with a faster clock takes over as soon as it becomes valid.
+    const problem = this.#validityProblemOf(facts)
+    if (problem !== undefined && this.#facts !== undefined && this.#validityProblemOf(this.#facts) === undefined)
+      throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail: problem })
+    const options = { cert: cert.text, key: key.text, ca: ca?.text, minVersion: 'TLSv1.2' } as const
+    // OpenSSL has requirements of its own, such as a minimum key size.
+    createSecureContext(options)
+    this.#options = options
+    this.#facts = facts
+    for (const listener of this.#listeners) listener()
+  }
+
+  #validityProblemOf(facts: TlsFacts): string | undefined {
+    const problem = validityProblemOf(facts, this.#wallMs())
+    return problem && `RINGHOLD_TLS_CERT=${this.#paths.cert} ${problem}`
   }
 }

@@ -17,11 +17,15 @@ export interface WatchedFilesOptions {
   readonly paths: Readonly<Record<string, string>>
   /** Applies the file contents, which are keyed like `paths`. Throws if they are invalid. */
   readonly use: (byVariable: Readonly<Record<string, string>>) => void
+  /** Returns the problems of the contents in use. They are logged when watching starts, and after each change. */
+  readonly warnings?: () => readonly string[]
 }
+
+type Logger = Pick<FastifyBaseLogger, 'info' | 'warn' | 'error'>
 
 export class WatchedFiles {
   readonly #options: WatchedFilesOptions
-  /** The file contents currently in use, and the contents that were last rejected as invalid. */
+  /** The file contents currently in use, and the contents and error of the last reload if it failed. */
   #used: string
   #rejected: string | undefined
 
@@ -46,33 +50,51 @@ export class WatchedFiles {
     this.#used = JSON.stringify(byVariable)
   }
 
+  /** Whether the last reload failed, so that the files on disk are not the ones in use. */
+  get isRejected(): boolean {
+    return this.#rejected !== undefined
+  }
+
   /** Starts polling the files, and returns a function that stops the polling. */
-  watch(timer: Pick<SharedTimer, 'every'>, logger: Pick<FastifyBaseLogger, 'info' | 'error'>): () => void {
+  watch(timer: Pick<SharedTimer, 'every'>, logger: Logger): () => void {
+    this.#warn(logger)
     return timer.every(filePollMs, () => void this.reload(logger))
   }
 
   /** Reads the files, and applies their contents if they have changed. */
-  async reload(logger: Pick<FastifyBaseLogger, 'info' | 'error'>): Promise<void> {
+  async reload(logger: Logger): Promise<void> {
     const { paths, use } = this.#options
     const files = namesOf(paths)
     let contents = ''
     try {
-      const entries = Object.entries(paths).map(async ([name, path]) => [name, await readFile(path, 'utf8')] as const)
-      const byVariable = Object.fromEntries(await Promise.all(entries))
+      const byVariable = await this.#read()
       contents = JSON.stringify(byVariable)
-      if (contents === this.#used) return
-      use(byVariable)
-      this.#used = contents
+      // Files that are replaced during the read can yield a mix of old and new contents. The next poll picks them up.
+      if (contents !== this.#used && contents !== JSON.stringify(await this.#read())) return
+      if (contents !== this.#used) {
+        use(byVariable)
+        this.#used = contents
+        logger.info({ files }, 'reloaded changed files')
+        this.#warn(logger)
+      }
       this.#rejected = undefined
-      logger.info({ files }, 'reloaded changed files')
     } catch (error) {
-      if (contents === this.#rejected) return
-      this.#rejected = contents
-      logger.error(
-        { files },
-        `failed to reload changed files, keeping the previous contents: ${(error as Error).message}`,
-      )
+      const reason = (error instanceof RingholdError && error.facts.detail) || (error as Error).message
+      if (contents + reason === this.#rejected) return
+      this.#rejected = contents + reason
+      logger.error({ files }, `failed to reload changed files, keeping the previous contents: ${reason}`)
     }
+  }
+
+  async #read(): Promise<Record<string, string>> {
+    const entries: [string, string][] = []
+    for (const [name, path] of Object.entries(this.#options.paths)) entries.push([name, await readFile(path, 'utf8')])
+    return Object.fromEntries(entries)
+  }
+
+  #warn(logger: Logger): void {
+    const { paths, warnings } = this.#options
+    for (const warning of warnings?.() ?? []) logger.warn({ files: namesOf(paths) }, warning)
   }
 }
 

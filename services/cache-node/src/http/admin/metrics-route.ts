@@ -1,5 +1,6 @@
 /** GET /metrics exposes the statistics of GET /v1/stats in the Prometheus text format. Keys never appear in labels. */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import type { Certificates } from '../../config/certificates.ts'
 import type { Histogram } from '../../observability/histogram.ts'
 import { NoQuery } from '../schema.ts'
 import type { NodeStats } from './stats-route.ts'
@@ -28,6 +29,8 @@ export interface MetricsOptions {
   readonly members: () => ReadonlyMap<string, number>
   readonly process: () => ProcessMetrics
   readonly durations: Durations
+  /** The node's TLS certificates, if TLS is on. */
+  readonly certificates?: Certificates | undefined
 }
 
 type Labels = Readonly<Record<string, string>>
@@ -38,6 +41,7 @@ type Type = 'counter' | 'gauge'
 const cachesMax = 100
 
 const schema = {
+  operationId: 'getMetrics',
   summary: 'Get the metrics of this node in Prometheus text format',
   querystring: NoQuery,
   replies: { 200: 'text/plain' },
@@ -51,7 +55,7 @@ export const metricsRoute: FastifyPluginCallbackTypebox<MetricsOptions> = (app, 
   done()
 }
 
-function textOf({ stats, members, process, durations }: MetricsOptions): string {
+function textOf({ stats, members, process, durations, certificates }: MetricsOptions): string {
   const lines: string[] = []
   const add = (name: string, type: Type, help: string, ...samples: Sample[]) => {
     if (samples.length === 0) return
@@ -59,6 +63,7 @@ function textOf({ stats, members, process, durations }: MetricsOptions): string 
     for (const [value, labels] of samples) lines.push(`${name}${labelsOf(labels ?? {})} ${value}`)
   }
   addNode(add, stats(), members())
+  if (certificates !== undefined) addTls(add, certificates)
   lines.push(
     ...histogram('ringhold_command_duration_seconds', 'Latency of commands inside this node, measured on a sample.', [
       [durations.reads, { command: 'read' }],
@@ -197,6 +202,26 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
     gossip.suspicions,
   ])
   add('ringhold_deaths_total', 'counter', 'Times that a member was declared dead.', [gossip.deaths])
+}
+
+function addTls(add: Add, { facts: { validToMs, caValidToMs }, files }: Certificates): void {
+  add(
+    'ringhold_tls_certificate_expiry_timestamp_seconds',
+    'gauge',
+    'When the TLS certificate in use expires, in seconds since the Unix epoch.',
+    [validToMs / 1_000],
+  )
+  if (caValidToMs !== undefined) {
+    add(
+      'ringhold_tls_ca_expiry_timestamp_seconds',
+      'gauge',
+      'When the CA that signed the TLS certificate expires, in seconds since the Unix epoch.',
+      [caValidToMs / 1_000],
+    )
+  }
+  add('ringhold_tls_files_rejected', 'gauge', '1 while the TLS files are unusable and the previous ones stay in use.', [
+    Number(files.isRejected),
+  ])
 }
 
 function labelsOf(labels: Labels): string {

@@ -1,0 +1,122 @@
+/**
+ * Validates the contents of a node's TLS files. `tls.createSecureContext` is not enough for that: it treats an empty
+ * file as an absent option, silently stops reading a CA bundle at a damaged certificate, and accepts a key of another
+ * type than the certificate's.
+ */
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { RingholdError } from '@ringhold/sdk/protocol'
+
+/** The path of a PEM file, with the variable that sets it and the file's contents. */
+export interface PemFile {
+  readonly variable: string
+  readonly path: string
+  readonly text: string
+}
+
+export interface TlsFiles {
+  readonly cert: PemFile
+  readonly key: PemFile
+  readonly ca: PemFile | undefined
+}
+
+/** What validation found out about usable TLS files. Times are in milliseconds since the Unix epoch. */
+export interface TlsFacts {
+  readonly validFromMs: number
+  readonly validToMs: number
+  /** When the CA that signed the certificate expires, or undefined if that CA is not in the CA file. */
+  readonly caValidToMs: number | undefined
+  /** Problems that affect only connections between nodes, so that a single node can still use the files. */
+  readonly warnings: readonly string[]
+}
+
+/** The object identifiers of the extended key usages for TLS (RFC 5280 §4.2.1.12). */
+const usageIds = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const
+
+/** Returns whether extended key usages allow one side of TLS. A certificate without that extension allows both. */
+export function allowsUsage(usages: readonly string[] | undefined, side: keyof typeof usageIds): boolean {
+  return usages === undefined || usages.includes(usageIds[side])
+}
+
+/** Throws RINGHOLD_BAD_CONFIG, naming the file and its problem, if a node cannot serve TLS with the files. */
+export function checkTlsFiles({ cert, key, ca }: TlsFiles): TlsFacts {
+  const chain = certificatesOf(cert)
+  const [own] = chain
+  if (!own.checkPrivateKey(privateKeyOf(key)))
+    throw unusable(`${nameOf(key)} is not the key of the first certificate in ${nameOf(cert)}; replace both together`)
+  // Node.js calls the extended key usages `keyUsage`.
+  if (!allowsUsage(own.keyUsage, 'server'))
+    throw unusable(
+      `${nameOf(cert)} does not allow server authentication; create a node's certificate with \`ringhold certs\`, without --client`,
+    )
+  const validity = { validFromMs: Date.parse(own.validFrom), validToMs: Date.parse(own.validTo) }
+  if (ca === undefined) return { ...validity, caValidToMs: undefined, warnings: [] }
+  const issuers = certificatesOf(ca).filter((authority) => chain.some((link) => isTrustedBy(link, authority)))
+  const problems = [
+    ...(issuers.length === 0 ? [`is not signed by a CA in ${nameOf(ca)}`] : []),
+    ...(allowsUsage(own.keyUsage, 'client') ? [] : ['does not allow client authentication']),
+  ]
+  return {
+    ...validity,
+    caValidToMs: issuers.length === 0 ? undefined : Math.max(...issuers.map(({ validTo }) => Date.parse(validTo))),
+    warnings: problems.map((problem) => `${nameOf(cert)} ${problem}, so other nodes with this CA file will refuse it`),
+  }
+}
+
+/** Returns why a certificate is not valid at the given time, or undefined if it is valid. */
+export function validityProblemOf({ validFromMs, validToMs }: TlsFacts, nowMs: number): string | undefined {
+  if (nowMs < validFromMs) return `is not valid before ${new Date(validFromMs).toISOString()}; check the clock`
+  if (nowMs > validToMs) return `expired at ${new Date(validToMs).toISOString()}; renew it`
+  return undefined
+}
+
+/** Returns the certificates in a file. Like OpenSSL, it skips comments and other kinds of PEM block. */
+function certificatesOf(file: PemFile): [X509Certificate, ...X509Certificate[]] {
+  const certificates: X509Certificate[] = []
+  let line = 1
+  // Each part is one PEM block with the comments that follow it. Only the first part can be without a block.
+  for (const part of file.text.split(/(?<=\n)(?=\uFEFF?-----BEGIN)/)) {
+    const damaged = (cause?: unknown) =>
+      unusable(`${nameOf(file)} has a damaged or incomplete PEM block at or after line ${line}; copy it again`, cause)
+    const label = /^\uFEFF?-----BEGIN ?([^-\r\n]*)/.exec(part)?.[1]
+    const ends = part.match(/^-----END /gm)?.length ?? 0
+    if (ends !== (label === undefined ? 0 : 1)) throw damaged()
+    try {
+      if (/^(X509 |TRUSTED )?CERTIFICATE$/.test(label ?? '')) certificates.push(new X509Certificate(part))
+    } catch (cause) {
+      throw damaged(cause)
+    }
+    line += part.split('\n').length - 1
+  }
+  const [first, ...others] = certificates
+  if (first === undefined) throw missing(file, 'certificate', 'CERTIFICATE')
+  return [first, ...others]
+}
+
+function privateKeyOf(file: PemFile): KeyObject {
+  try {
+    return createPrivateKey(file.text)
+  } catch (cause) {
+    if (/^(-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(file.text))
+      throw unusable(`${nameOf(file)} is encrypted; decrypt it with \`openssl pkey -in FILE -out NEW-FILE\``, cause)
+    throw missing(file, 'complete private key', 'PRIVATE KEY')
+  }
+}
+
+function isTrustedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
+  if (certificate.raw.equals(authority.raw)) return true
+  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey)
+}
+
+function missing(file: PemFile, what: string, label: string): RingholdError {
+  const problem = file.text.trim() === '' ? 'is empty' : `contains no ${what}`
+  return unusable(`${nameOf(file)} ${problem}; use a PEM file with a line such as "-----BEGIN ${label}-----"`)
+}
+
+/** Returns how messages refer to a file, such as `RINGHOLD_TLS_CA=tls/ca.pem`. */
+function nameOf({ variable, path }: PemFile): string {
+  return `${variable}=${path}`
+}
+
+function unusable(detail: string, cause?: unknown): RingholdError {
+  return new RingholdError('RINGHOLD_BAD_CONFIG', { detail, cause })
+}
