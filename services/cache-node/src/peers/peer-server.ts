@@ -7,6 +7,7 @@ import { OpenRequests } from '../replication/open-requests.ts'
 import type { AcceptedUpgrade, UpgradeOffer } from '../session/upgrade.ts'
 import { Connection } from './connection.ts'
 import type { Keyring, SessionKeys } from './keyring.ts'
+import { certificateRefusal } from './peer-certificate.ts'
 import type { MessageWriter, Protocol } from './protocol.ts'
 
 export interface PeerServerOptions<Request, Reply> {
@@ -92,6 +93,11 @@ export class PeerServer<Request, Reply> {
 
   #accept(request: IncomingMessage): AcceptedUpgrade | RingholdError {
     const { protocol, keyring, refusal } = this.#options
+    const notANode = keyring.tls?.ca === undefined ? undefined : certificateRefusal(request.socket)
+    if (notANode !== undefined) {
+      keyring.rejectUnauthenticated(request.socket.remoteAddress)
+      return notANode
+    }
     const knows = protocol.additions?.known ?? 0
     const accepted = keyring.acceptHandshake(protocol.name, request.headers, knows)
     if (accepted === undefined && !keyring.acceptsUnauthenticated)
