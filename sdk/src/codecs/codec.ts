@@ -155,7 +155,7 @@ function decodeStored(stored: Stored, codec: Codec | undefined): unknown {
     if (contentType === textType) return textOf(stored)
     if (contentType === jsonType) return parseJson(textOf(stored))
     if (contentType === bytesType) return copyOf(viewOf(stored))
-    if (contentType === bufferType) return Buffer.from(copyOf(viewOf(stored)).buffer)
+    if (contentType === bufferType) return bufferCopyOf(viewOf(stored))
     for (const { contentType: type, decode } of codec === undefined ? [typedJson] : [codec, typedJson])
       if (contentType === type) return decode(copyOf(viewOf(stored)))
     const semicolon = contentType.indexOf(';')
@@ -190,6 +190,16 @@ function viewOf({ bytes, at, end }: Stored): Uint8Array {
  */
 export function copyOf(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
+}
+
+/**
+ * Copies bytes into a Buffer that has its own memory. Wrapping the result of `copyOf` would be slower: V8 keeps arrays
+ * of up to 64 bytes on its heap, and reading `.buffer` moves them off it.
+ */
+function bufferCopyOf(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
 }
 
 /**
