@@ -17,7 +17,7 @@ import { createRequire } from 'node:module'
 import { optionsOf } from '../../chaos/dist/options.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
-import { start } from '../peers/servers.js'
+import { start } from '../peers/processes.js'
 import { cases } from './cases.js'
 
 if (process.platform !== 'linux') {

@@ -119,10 +119,6 @@ class Lane {
     })
   }
 
-  close() {
-    this.#socket.destroy()
-  }
-
   #flush() {
     this.#isScheduled = false
     if (this.#length === 0) return
@@ -137,14 +133,9 @@ export async function connectBare(ports) {
   const lanes = ports.map((port) => new Lane(port))
   await Promise.all(lanes.map(({ connected }) => connected))
   const laneOf = (key) => lanes[hashOf(key) % lanes.length]
-  const get = (key) => laneOf(key).send(frames.get, key)
   return {
-    get,
+    get: (key) => laneOf(key).send(frames.get, key),
     set: (key, value) => laneOf(key).send(frames.set, key, value),
-    getMany: (keys) => Promise.all(keys.map(get)),
-    close: () => {
-      for (const lane of lanes) lane.close()
-    },
   }
 }
 

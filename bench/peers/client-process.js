@@ -4,34 +4,37 @@
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
+import { killOnExit } from './processes.js'
 
 export class ClientProcess {
   #child
   #servers
 
-  constructor({ name, isForWrites }, child, servers) {
-    this.name = name
-    this.isForWrites = isForWrites
+  /** @param {import('./plan.js').Entrant} entrant */
+  constructor(entrant, child, servers) {
+    this.entrant = entrant
     this.#child = child
     this.#servers = servers
   }
 
-  static async start(contestant, servers) {
-    const child = fork(new URL('./client.js', import.meta.url), [contestant.name, servers.ports.join(',')])
-    process.on('exit', () => child.kill('SIGKILL'))
-    const client = new ClientProcess(contestant, child, servers)
+  static async start(entrant, servers) {
+    const { ports, ca } = servers
+    const target = { contestant: entrant.contestant.name, sdk: entrant.fleet.build.sdk, ports, ca }
+    const child = killOnExit(fork(new URL('./client.js', import.meta.url), [JSON.stringify(target)]))
+    const client = new ClientProcess(entrant, child, servers)
     await client.#reply()
     return client
   }
 
-  /**
-   * Warms up and measures one scenario. Latency is measured in the client, and CPU time in both the client and the
-   * servers.
-   */
-  async run(scenario, { warmMs, runMs }) {
-    await this.#ask({ ...scenario, runMs: warmMs })
+  /** Runs a scenario without measuring it. The first run with each kind of value also writes all keys. */
+  async warmUp(scenario, runMs) {
+    await this.#request({ ...scenario, runMs })
+  }
+
+  /** Measures a scenario: latency in the client, and CPU time in both the client and all of its servers. */
+  async measure(scenario, runMs) {
     const serverBeforeMs = this.#servers.cpuMs()
-    const result = await this.#ask({ ...scenario, runMs })
+    const result = await this.#request({ ...scenario, runMs })
     const serverMs = this.#servers.cpuMs() - serverBeforeMs
     return { ...result, serverUs: (serverMs * 1_000) / result.operations }
   }
@@ -42,14 +45,14 @@ export class ClientProcess {
     await once(this.#child, 'exit')
   }
 
-  #ask(message) {
+  #request(message) {
     this.#child.send(message)
     return this.#reply()
   }
 
   #reply() {
     return new Promise((resolve, reject) => {
-      const onExit = (code) => reject(new Error(`${this.name} exited with code ${code}`))
+      const onExit = (code) => reject(new Error(`${this.entrant.name} exited with code ${code}`))
       this.#child.once('exit', onExit)
       this.#child.once('message', (message) => {
         this.#child.off('exit', onExit)

@@ -2,54 +2,44 @@
  * The child process for one benchmarked client. It runs the scenarios that the parent sends and replies with the
  * measurements.
  */
+import { readFileSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
 import { contestants } from './contestants.js'
-import { keyCount } from './scenarios.js'
+import { closedLoop, openLoop } from './load.js'
+import { keyCount, sampleValues } from './scenarios.js'
 
-/** Size of the ring buffer for latency samples. */
-const samplesMax = 200_000
-
-const [, , name, ports] = process.argv
-const { connect } = contestants.find((contestant) => contestant.name === name)
-const client = await connect(ports.split(',').map(Number))
-/** The keys that have already been written, by value size. */
-const keysOfSize = new Map()
+const { contestant, ports, ca, sdk } = JSON.parse(process.argv[2])
+const { connect } = contestants.find(({ name }) => name === contestant)
+const client = await connect({ ports, sdk, tls: ca && { ca: readFileSync(ca) } })
+/** The keys that have already been written, by their prefix. Each type and size of value has its own prefix. */
+const keysByPrefix = new Map()
 
 process.on('disconnect', () => process.exit())
 process.on('message', async (scenario) => process.send(await run(scenario)))
 process.send('ready')
 
-async function run({ inFlight, valueBytes, keysPerCall, writeShare, runMs }) {
-  const value = 'x'.repeat(valueBytes)
-  const keys = keysOfSize.get(valueBytes) ?? (await fill(value))
-  const samples = new Float64Array(samplesMax)
-  let operations = 0
-  let sampled = 0
-  // Time every operation at concurrency 1, and every eighth operation otherwise.
-  const timed = inFlight === 1 ? 1 : 8
-  const begunMs = performance.now()
-  const endMs = begunMs + runMs
-  const cpu = process.cpuUsage()
+/** @param {import('./scenarios.js').Scenario & { runMs: number }} scenario */
+async function run(scenario) {
+  const { valueType, valueBytes, keysPerCall, writeShare, rate } = scenario
+  const { get, set, getMany } = client[valueType]
+  const value = sampleValues[valueType](valueBytes)
+  const prefix = `${valueType[0]}${valueBytes}`
+  const keys = keysByPrefix.get(prefix) ?? (await fill(client[valueType], prefix, value))
   const random = randomNumbers()
-  const worker = async (number) => {
-    for (let turn = number; ; turn++) {
-      const isTimed = turn % timed === 0
-      const startMs = isTimed ? performance.now() : 0
-      if (isTimed && startMs >= endMs) return
-      if (keysPerCall > 1)
-        await client.getMany(Array.from({ length: keysPerCall }, () => keys[Math.floor(random() * keyCount)]))
-      else {
-        const key = keys[Math.floor(random() * keyCount)]
-        await (random() < writeShare ? client.set(key, value) : client.get(key))
-      }
-      operations += keysPerCall
-      if (isTimed) samples[sampled++ % samplesMax] = performance.now() - startMs
-    }
+  const anyKey = () => keys[Math.floor(random() * keyCount)]
+  const call = () => {
+    if (keysPerCall > 1) return getMany(Array.from({ length: keysPerCall }, anyKey))
+    const key = anyKey()
+    return random() < writeShare ? set(key, value) : get(key)
   }
-  await Promise.all(Array.from({ length: inFlight }, (_, number) => worker(number)))
+  const begunMs = performance.now()
+  const cpu = process.cpuUsage()
+  const { calls, latenciesMs } = await (rate === undefined ? closedLoop : openLoop)(call, scenario)
   const tookMs = performance.now() - begunMs
   const { user, system } = process.cpuUsage(cpu)
-  const sorted = samples.subarray(0, Math.min(sampled, samplesMax)).sort()
-  const at = (share) => sorted[Math.floor((sorted.length - 1) * share)]
+  const operations = calls * keysPerCall
+  latenciesMs.sort()
+  const at = (share) => latenciesMs[Math.floor((latenciesMs.length - 1) * share)]
   return {
     operations,
     perSecond: (operations / tookMs) * 1_000,
@@ -59,13 +49,14 @@ async function run({ inFlight, valueBytes, keysPerCall, writeShare, runMs }) {
   }
 }
 
-async function fill(value) {
-  const keys = Array.from({ length: keyCount }, (_, index) => `${value.length}:${String(index).padStart(6, '0')}`)
-  for (let at = 0; at < keyCount; at += 500)
-    await Promise.all(keys.slice(at, at + 500).map((key) => client.set(key, value)))
-  if (String((await client.get(keys[0]))?.value ?? (await client.get(keys[0]))) !== value)
-    throw new Error('the client did not return the value that was stored')
-  keysOfSize.set(value.length, keys)
+async function fill({ get, set }, prefix, value) {
+  const keys = Array.from({ length: keyCount }, (_, index) => `${prefix}:${String(index).padStart(6, '0')}`)
+  for (let at = 0; at < keyCount; at += 500) await Promise.all(keys.slice(at, at + 500).map((key) => set(key, value)))
+  const read = await get(keys[0])
+  // The oldest SDK returns a Buffer as a Uint8Array.
+  if (!isDeepStrictEqual(read instanceof Uint8Array ? Buffer.from(read) : read, value))
+    throw new Error(`${contestant} did not return the value that was stored`)
+  keysByPrefix.set(prefix, keys)
   return keys
 }
 

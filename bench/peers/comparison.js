@@ -1,74 +1,82 @@
-/** Starts all servers with one replication factor, and runs each scenario with each client in alternation. */
+/** Starts the servers of one comparison, and runs each scenario with each client in alternation. */
 import { atRest, atRestTableOf } from './at-rest.js'
 import { ClientProcess } from './client-process.js'
-import { contestants } from './contestants.js'
-import { summarise, tablesOf } from './report.js'
-import { scenarios } from './scenarios.js'
+import { takesPart } from './plan.js'
+import { tablesOf } from './report.js'
 import { startServers } from './servers.js'
+import { ratiosOf, summarise } from './statistics.js'
 
-const rounds = 3
+/** How many times longer a measurement at a fixed rate runs, so that its p99 rests on enough samples. */
+const fixedRateFactor = 3
 
 /**
- * Runs the comparison for one replication factor, prints the results and returns them. Only scenarios whose names
- * contain `part` are run.
+ * Runs a comparison, prints the results and returns them.
  *
- * @param {1 | 2} copies
- * @param {{ serversEach: number, chosen: readonly string[], part: string, pace: object }} options
+ * @param {import('./plan.js').Comparison} comparison
+ * @param {import('./options.js').Options} options
  */
-export async function compare(copies, { serversEach, chosen, part, pace }) {
-  const taking = contestants.filter((each) => each.copies.includes(copies) && chosen.includes(each.name))
-  const running = scenarios[copies].filter(({ name }) => name.includes(part))
-  const isResting = copies === 2 && 'at rest'.includes(part)
-  if (taking.length === 0 || (running.length === 0 && !isResting)) return undefined
-  const servers = await startServers(new Set(taking.map(({ server }) => server)), { count: serversEach, copies })
+export async function compare({ copies, isSecurity, measuresIdle, entrants, scenarios }, options) {
+  const { serversEach, valueTypes, pace } = options
+  const fleets = entrants.map(({ fleet }) => fleet)
+  process.stderr.write('starting the servers\n')
+  const servers = await startServers(fleets, { count: serversEach, copies })
   const clients = []
   try {
-    for (const contestant of taking) {
-      const started = servers.get(contestant.server)
-      if (started === undefined) console.log(`skipping ${contestant.name}: ${contestant.server} is not installed`)
-      else clients.push(ClientProcess.start(contestant, started))
+    for (const entrant of entrants) {
+      const started = servers.get(entrant.fleet.name)
+      if (started === undefined) console.log(`skipping ${entrant.name}: ${missingFor(entrant.fleet)} is not installed`)
+      else clients.push(ClientProcess.start(entrant, started))
     }
-    const results = await inTurns(await Promise.all(clients), running, pace)
+    const results = await alternate(await Promise.all(clients), scenarios, pace)
     const summary = summarise(results)
-    console.log(`${copies === 1 ? 'One copy' : 'Two copies'} of each key, ${serversEach} servers of each kind\n`)
-    console.log(tablesOf(summary, results))
-    const resting = isResting ? await atRest(servers, pace.atRest) : []
+    const ratios = ratiosOf({ scenarios, entrants, summary, results })
+    const title = [
+      `${isSecurity ? 'Security: r' : 'R'}eplication factor ${copies}`,
+      `${serversEach} ${serversEach === 1 ? 'server' : 'servers'} of each kind`,
+      `${valueTypes[0] === 'json' ? 'JSON' : valueTypes[0]} values`,
+    ].join(', ')
+    console.log(`${title}; 80 % reads unless a row says "writes"\n\n${tablesOf(summary, ratios)}`)
+    const resting = measuresIdle ? await atRest(servers, pace.atRest) : []
     console.log(atRestTableOf(resting))
-    return { copies, summary, results, resting }
+    return { title, copies, isSecurity, scenarios, summary, ratios, results, resting }
   } finally {
     for (const client of await Promise.allSettled(clients)) await client.value?.stop()
     await Promise.all([...servers.values()].map((server) => server.stop()))
   }
 }
 
-async function inTurns(clients, running, { times, warmUps, lastRoundMs }) {
+function missingFor({ server, security }) {
+  if (security === 'tls') return server === 'redis' ? 'openssl, or a Valkey or Redis with TLS,' : 'openssl'
+  return server === 'redis' ? 'Valkey or Redis' : server
+}
+
+async function alternate(clients, scenarios, { rounds, times, warmUp, lastRoundMs }) {
+  const clientsOf = (scenario) => clients.filter(({ entrant }) => takesPart(entrant, scenario))
+  process.stderr.write('warming up\n')
   // Warm up the JIT compilers to measure steady-state performance. The clients alternate here too, so that each has
   // been idle equally long.
-  for (const scenario of running.filter(({ name }) => warmUps.names.some((each) => name.endsWith(each)))) {
-    for (const client of clientsOf(scenario, clients)) await client.run(scenario, { warmMs: 0, runMs: warmUps.runMs })
-  }
+  for (const scenario of scenarios.filter(({ inFlight = 1 }) => inFlight <= warmUp.inFlightMax))
+    for (const client of clientsOf(scenario)) await client.warmUp(scenario, warmUp.runMs)
   const begunMs = performance.now()
   const results = []
   for (let round = 1; round <= rounds; round++) {
     if (round === rounds && performance.now() - begunMs > lastRoundMs) {
-      console.log(`skipping round ${round} to keep --quick near two minutes on this slow machine`)
+      console.log(`skipping round ${round} to keep --quick short`)
       break
     }
     // Run all clients back to back for each scenario, because a shared machine's speed can double from one minute to
-    // the next.
-    for (const scenario of running) {
-      for (const client of clientsOf(scenario, clients)) {
-        const result = await client.run(scenario, times)
-        results.push({ round, client: client.name, scenario: scenario.name, ...result })
+    // the next. Every second round reverses the order, so that no client always follows the same one.
+    for (const scenario of scenarios) {
+      for (const client of round % 2 === 1 ? clientsOf(scenario) : clientsOf(scenario).reverse()) {
+        const { name } = client.entrant
+        await client.warmUp(scenario, times.warmMs)
+        const result = await client.measure(scenario, times.runMs * (scenario.rate === undefined ? 1 : fixedRateFactor))
+        results.push({ round, client: name, scenario: scenario.name, ...result })
         process.stderr.write(
-          `round ${round}  ${client.name.padEnd(22)} ${scenario.name.padEnd(23)} ${Math.round(result.perSecond)}/s\n`,
+          `round ${round}  ${name.padEnd(34)} ${scenario.name.padEnd(30)} ${Math.round(result.perSecond)}/s\n`,
         )
       }
     }
   }
   return results
-}
-
-function clientsOf({ writeShare }, clients) {
-  return clients.filter(({ isForWrites }) => !isForWrites || writeShare === 1)
 }

@@ -1,132 +1,151 @@
 /**
- * Wraps each benchmarked client in a common interface, configured as its documentation recommends. Values are strings,
- * except that memjs returns Buffers.
+ * Wraps each benchmarked client in a common interface, configured as its documentation recommends. A client that does
+ * not serialize objects itself is wrapped in `JSON.stringify` and `JSON.parse`, as it is in an application.
  *
- * @typedef {object} Client
+ * @typedef {object} Calls
  * @property {(key: string) => Promise<unknown>} get
- * @property {(key: string, value: string) => Promise<unknown>} set
+ * @property {(key: string, value: unknown) => Promise<unknown>} set
  * @property {(keys: string[]) => Promise<unknown>} getMany  uses the client's fastest way to read many keys
- * @property {() => unknown} close
+ *
+ * @typedef {{ json: Calls, text: Calls, bytes?: Calls }} Client   the calls for each type of value
+ *
+ * @typedef {object} Target
+ * @property {number[]} ports
+ * @property {{ ca: Buffer } | undefined} tls
+ * @property {string} sdk   the path of the Ringhold SDK that belongs to the nodes
  */
-
+import { pathToFileURL } from 'node:url'
 import { connectBare } from './bare-stream.js'
 
 const host = '127.0.0.1'
 /** A TTL long enough that no entry expires during the benchmark. */
-const lifetimeS = 3_600
+const ttlS = 3_600
 /** A timeout long enough that no call fails on a slow machine. */
-const patienceMs = 30_000
+const timeoutMs = 30_000
 
-async function ringhold(ports, options) {
-  const { Ringhold } = await import('@ringhold/sdk')
-  const cache = await Ringhold.connect({ nodes: ports.map((port) => `http://${host}:${port}`), timeoutMs: patienceMs })
-  return {
+async function ringhold({ ports, tls, sdk }, options) {
+  const { Ringhold } = await import(pathToFileURL(sdk))
+  const nodes = ports.map((port) => `${tls ? 'https' : 'http'}://${host}:${port}`)
+  const cache = await Ringhold.connect({ nodes, timeoutMs, connectTimeoutMs: timeoutMs, ...(tls && { tls }) })
+  const calls = {
     get: (key) => cache.get(key),
     set: (key, value) => cache.set(key, value, options),
     getMany: (keys) => cache.getMany(keys),
-    close: () => cache.close(),
   }
+  return { json: calls, text: calls, bytes: calls }
 }
 
-async function ioredis(ports, options) {
+/** With `waits`, each write waits for one replica (`WAIT 1`), which matches Ringhold's default guarantee. */
+async function ioredis({ ports, tls }, { waits = false, ...options } = {}) {
   const { Cluster } = await import('ioredis')
   const cluster = new Cluster(
     ports.map((port) => ({ host, port })),
-    { ...options, lazyConnect: true },
+    { ...options, lazyConnect: true, slotsRefreshTimeout: timeoutMs, ...(tls && { redisOptions: { tls } }) },
   )
   await cluster.connect()
-  return {
-    get: (key) => cluster.get(key),
-    set: (key, value) => cluster.set(key, value),
-    getMany: (keys) => Promise.all(keys.map((key) => cluster.get(key))),
-    close: () => cluster.disconnect(),
-  }
+  return clientOf({
+    getText: (key) => cluster.get(key),
+    getBytes: (key) => cluster.getBuffer(key),
+    set: waits
+      ? (key, value) => cluster.pipeline().set(key, value).wait(1, 0).exec()
+      : (key, value) => cluster.set(key, value),
+  })
 }
 
-/** An ioredis client whose writes wait for one replica (`WAIT 1`), which matches Ringhold's default guarantee. */
-async function ioredisWaiting(ports) {
-  const { Cluster } = await import('ioredis')
-  const cluster = new Cluster(
-    ports.map((port) => ({ host, port })),
-    { lazyConnect: true },
-  )
-  await cluster.connect()
-  return {
-    get: (key) => cluster.get(key),
-    set: (key, value) => cluster.pipeline().set(key, value).wait(1, 0).exec(),
-    getMany: (keys) => Promise.all(keys.map((key) => cluster.get(key))),
-    close: () => cluster.disconnect(),
-  }
-}
-
-async function nodeRedis(ports) {
-  const { createCluster } = await import('redis')
-  const rootNodes = ports.map((port) => ({ url: `redis://${host}:${port}` }))
-  const cluster = createCluster({ rootNodes, commandOptions: { timeout: patienceMs } })
+async function nodeRedis({ ports, tls }) {
+  const { createCluster, RESP_TYPES } = await import('redis')
+  const cluster = createCluster({
+    rootNodes: ports.map((port) => ({ socket: { host, port } })),
+    commandOptions: { timeout: timeoutMs },
+    ...(tls && { defaults: { socket: { ...tls, tls: true } } }),
+  })
   cluster.on('error', () => {})
   await cluster.connect()
-  return {
-    get: (key) => cluster.get(key),
+  const binary = cluster.withTypeMapping({ [RESP_TYPES.BLOB_STRING]: Buffer })
+  return clientOf({
+    getText: (key) => cluster.get(key),
+    getBytes: (key) => binary.get(key),
     set: (key, value) => cluster.set(key, value),
-    getMany: (keys) => Promise.all(keys.map((key) => cluster.get(key))),
-    close: () => cluster.destroy(),
-  }
+  })
 }
 
-async function memcached(ports) {
+async function memcached({ ports }) {
   const { default: Memcached } = await import('memcached')
   const client = new Memcached(ports.map((port) => `${host}:${port}`))
   const promised = (call) =>
     new Promise((resolve, reject) => call((error, value) => (error ? reject(error) : resolve(value))))
-  return {
+  const calls = {
     get: (key) => promised((done) => client.get(key, done)),
-    set: (key, value) => promised((done) => client.set(key, value, lifetimeS, done)),
+    set: (key, value) => promised((done) => client.set(key, value, ttlS, done)),
     getMany: (keys) => promised((done) => client.getMulti(keys, done)),
-    close: () => client.end(),
   }
+  return { json: calls, text: calls, bytes: calls }
 }
 
-async function memjs(ports) {
+async function memjs({ ports }) {
   const { default: library } = await import('memjs')
-  const client = library.Client.create(ports.map((port) => `${host}:${port}`).join(','), { expires: lifetimeS })
-  return {
-    get: (key) => client.get(key),
+  const client = library.Client.create(ports.map((port) => `${host}:${port}`).join(','), { expires: ttlS })
+  return clientOf({
+    getText: (key) => client.get(key).then(({ value }) => value?.toString()),
+    getBytes: (key) => client.get(key).then(({ value }) => value),
     set: (key, value) => client.set(key, value, {}),
-    getMany: (keys) => Promise.all(keys.map((key) => client.get(key))),
-    close: () => client.close(),
+  })
+}
+
+async function bare({ ports }) {
+  const { get, set } = await connectBare(ports)
+  return clientOf({ getText: get, set })
+}
+
+/** Builds a `Client` from a library that stores only strings and bytes, and reads one key per call. */
+function clientOf({ getText, getBytes, set }) {
+  const callsOf = (get, set) => ({ get, set, getMany: (keys) => Promise.all(keys.map((key) => get(key))) })
+  return {
+    json: callsOf(
+      (key) => getText(key).then(JSON.parse),
+      (key, value) => set(key, JSON.stringify(value)),
+    ),
+    text: callsOf(getText, set),
+    bytes: getBytes && callsOf(getBytes, set),
   }
 }
 
 /**
  * @typedef {object} Contestant
  * @property {string} name
- * @property {'ringhold' | 'redis' | 'memcached' | 'bare'} server
+ * @property {'ringhold' | 'redis' | 'memcached' | 'bare'} server   'bare' is an upper bound, not a competitor
  * @property {readonly (1 | 2)[]} copies       the replication factors at which the client is measured
- * @property {boolean} [isForWrites]           a variant that only differs in writes, so it runs only write scenarios
- * @property {boolean} [isYardstick]           a baseline that shows the upper bound, not a competitor
- * @property {(ports: number[]) => Promise<Client>} connect
+ * @property {boolean} [isForAcks]             a variant that only differs in when a write is acknowledged
+ * @property {boolean} [lacksBytes]            the client cannot store bytes
+ * @property {(target: Target) => Promise<Client>} connect
  */
 
 /** @type {readonly Contestant[]} */
 export const contestants = [
-  { name: 'ringhold', server: 'ringhold', copies: [1, 2], connect: (ports) => ringhold(ports) },
+  { name: 'ringhold', server: 'ringhold', copies: [1, 2], connect: ringhold },
   {
     name: 'ringhold, ack: one',
     server: 'ringhold',
     copies: [2],
-    isForWrites: true,
-    connect: (ports) => ringhold(ports, { ack: 'one' }),
+    isForAcks: true,
+    connect: (target) => ringhold(target, { ack: 'one' }),
   },
-  { name: 'ioredis', server: 'redis', copies: [1, 2], connect: (ports) => ioredis(ports, {}) },
+  { name: 'ioredis', server: 'redis', copies: [1, 2], connect: ioredis },
   {
     name: 'ioredis auto-pipelining',
     server: 'redis',
     copies: [1, 2],
-    connect: (ports) => ioredis(ports, { enableAutoPipelining: true }),
+    connect: (target) => ioredis(target, { enableAutoPipelining: true }),
   },
-  { name: 'ioredis, WAIT 1', server: 'redis', copies: [2], isForWrites: true, connect: ioredisWaiting },
+  {
+    name: 'ioredis, WAIT 1',
+    server: 'redis',
+    copies: [2],
+    isForAcks: true,
+    connect: (target) => ioredis(target, { waits: true }),
+  },
   { name: 'node-redis', server: 'redis', copies: [1, 2], connect: nodeRedis },
   { name: 'memcached', server: 'memcached', copies: [1], connect: memcached },
   { name: 'memjs', server: 'memcached', copies: [1], connect: memjs },
-  { name: 'bare streams', server: 'bare', copies: [1], isYardstick: true, connect: connectBare },
+  { name: 'bare streams', server: 'bare', copies: [1], lacksBytes: true, connect: bare },
 ]

@@ -1,77 +1,43 @@
 #!/usr/bin/env node
 /**
- * Compares Ringhold with Redis Cluster and memcached through their Node.js clients, one client process at a time. The
- * first pass uses two copies (the default) against Redis masters with one replica each. The second uses one copy
- * against Redis without replicas and memcached.
+ * `npm run bench` compares Ringhold with Valkey or Redis and with memcached, through their Node.js clients and one
+ * client process at a time. The first pass uses two copies (the default) against primaries with one replica each. The
+ * second uses one copy against primaries without replicas and memcached. `--help` lists the options, and
+ * docs/performance.md describes the method.
  *
- *       npm run bench [-- --quick] [--copies <1 or 2>] [--servers <number of each kind>] [--only <client,…>]
- *                     [--scenario <part of its name>] [--json <file>]
- *
- * The clients alternate in each scenario (A B C … A B C …, three rounds), so that background noise affects them
- * equally. Each result is the median of the rounds, and each ratio is the median of the per-round ratios.
- *
- * The benchmark starts and stops its own servers on free ports. It skips servers that are not installed (Debian
- * packages: redis-server, memcached). "bare streams" is a baseline that shows the upper bound for Node.js on this
- * machine. `--scenario 'at rest'` measures the CPU use of idle servers.
+ * The benchmark starts and stops its own servers on free ports, and skips servers that are not installed. "bare
+ * streams" is a baseline that shows the upper bound for Node.js on this machine.
  */
 import { writeFileSync } from 'node:fs'
-import { giveUp, optionsOf } from '../../chaos/dist/options.js'
+import { availableParallelism } from 'node:os'
+import { chartOf } from './chart.js'
 import { compare } from './comparison.js'
-import { contestants } from './contestants.js'
-import { median } from './report.js'
+import { readOptions } from './options.js'
+import { planOf } from './plan.js'
+import { redisVersion } from './redis-cluster.js'
 import { restBesideBare, restTableOf } from './rest.js'
-import { serversPossible, serversUsual } from './servers.js'
-
-const usage =
-  'npm run bench [-- --quick] [--copies <1 or 2>] [--servers <number of each kind>] [--only <client,…>] [--scenario <part of its name>] [--json <file>]'
-const values = optionsOf(usage, {
-  quick: { type: 'boolean', default: false },
-  copies: { type: 'string' },
-  servers: { type: 'string', default: String(serversUsual) },
-  only: { type: 'string' },
-  scenario: { type: 'string', default: '' },
-  json: { type: 'string', default: 'bench/peers/last.json' },
-})
-const serversEach = Number(values.servers)
-if (!serversPossible.includes(serversEach)) giveUp(usage, `--servers must be one of ${serversPossible.join(', ')}`)
-if (![undefined, '1', '2'].includes(values.copies)) giveUp(usage, '--copies must be 1 or 2')
-// A single server cannot hold two copies, and Redis Cluster needs three masters before it creates replicas.
-const isAlone = serversEach === 1
-const configurations = values.copies ? [Number(values.copies)] : isAlone ? [1] : [2, 1]
-if (isAlone && configurations.includes(2)) giveUp(usage, 'two copies need --servers 3 or more')
-
-/**
- * The durations of the measurements and warm-ups. There are several warm-up scenarios, because large values and high
- * concurrency use different code paths in the node. V8 needs about 4 s to optimize the code for each scenario. --quick
- * skips the warm-up at concurrency 1,024, because a shortened run of that warm-up would distort the other results.
- */
-const pace = values.quick
-  ? {
-      times: { warmMs: 50, runMs: 300 },
-      warmUps: { names: ['1 KiB, 64 in flight', '64 in flight', '1 in flight'], runMs: 800 },
-      lastRoundMs: 40_000,
-      atRest: { settleMs: 1_000, runMs: 4_000 },
-      rest: { rounds: 3, warmS: 1, runS: 1 },
-    }
-  : {
-      times: { warmMs: 500, runMs: 2_000 },
-      warmUps: {
-        names: ['1,024 in flight', '1 KiB, 64 in flight', '64 in flight', '1 in flight'],
-        runMs: 4_000,
-      },
-      lastRoundMs: Number.POSITIVE_INFINITY,
-      atRest: { settleMs: 10_000, runMs: 20_000 },
-      rest: { rounds: 15, warmS: 4, runS: 1 },
-    }
-const chosen = values.only?.split(',') ?? contestants.map(({ name }) => name)
+import { median } from './statistics.js'
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+
+const options = readOptions()
+const { serversEach, valueTypes, against, pace } = options
+const plan = planOf(options)
+const measuresHttp = options.parts.includes('http') && options.matches('REST')
+if (plan.length === 0 && !measuresHttp) console.log('no row matches --parts, --scenario and --only together')
+
+const setup = { node: process.version, cores: availableParallelism(), redis: redisVersion(), against: against?.label }
+console.log(`Node ${setup.node}, ${setup.cores} CPU cores, ${setup.redis ?? 'neither Valkey nor Redis'}\n`)
 const compared = []
-for (const copies of configurations) {
-  compared.push(await compare(copies, { serversEach, chosen, part: values.scenario, pace }))
-}
-const rest = 'REST'.includes(values.scenario) ? await restBesideBare(pace.rest) : []
+for (const comparison of plan) compared.push(await compare(comparison, options))
+const rest = measuresHttp ? await restBesideBare(pace.rest) : []
 console.log(restTableOf(rest, median))
-const document = { node: process.version, at: new Date().toISOString(), serversEach, compared, rest }
-writeFileSync(values.json, `${JSON.stringify(document, null, 2)}\n`)
-console.log(`written to ${values.json}`)
+
+const document = { ...setup, at: new Date().toISOString(), serversEach, valueTypes, compared, rest }
+writeFileSync(options.json, `${JSON.stringify(document, null, 2)}\n`)
+console.log(`written to ${options.json}`)
+if (options.chart !== undefined) {
+  const chart = chartOf(document)
+  if (chart !== undefined) writeFileSync(options.chart, chart)
+  console.log(chart === undefined ? 'no chart drawn: no throughput was measured' : `chart drawn in ${options.chart}`)
+}

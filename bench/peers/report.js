@@ -1,34 +1,22 @@
-/**
- * Formats the benchmark report: medians over the rounds, and Ringhold's ratios to the fastest other client and to the
- * baseline.
- */
-import { contestants } from './contestants.js'
+/** Formats the results of a comparison as text tables. */
 
-const yardstick = contestants.find(({ isYardstick }) => isYardstick).name
-
-const ours = new Set(contestants.filter(({ server }) => server === 'ringhold').map(({ name }) => name))
-
-const figures = ['perSecond', 'clientUs', 'serverUs', 'p50Ms', 'p99Ms']
-
-/** Returns the median of each measurement, by scenario and client. */
-export function summarise(results) {
-  const summary = {}
-  for (const { scenario, client } of results) {
-    const rounds = results.filter((result) => result.scenario === scenario && result.client === client)
-    summary[scenario] ??= {}
-    summary[scenario][client] = Object.fromEntries(
-      figures.map((figure) => [figure, median(rounds.map((round) => round[figure]))]),
-    )
-  }
-  return summary
+const ratioTitles = {
+  peers: 'ratio to the best other client',
+  bare: 'ratio to the baseline',
+  open: 'ratio to the open fleet',
+  against: 'ratio to the other build',
 }
 
-/** Formats a table of all measurements, followed by a table of ratios. */
-export function tablesOf(summary, results) {
-  return `${figureTable(summary)}\n\n${ratioTable(summary, results)}\n`
+/** Formats a table of all measurements, followed by one table for each kind of ratio. */
+export function tablesOf(summary, ratios) {
+  const tables = [measurementRows(summary), ...Object.keys(ratioTitles).map((kind) => ratioRows(kind, ratios))]
+  return tables
+    .filter((rows) => rows.length > 1)
+    .map((rows) => `${aligned(rows)}\n`)
+    .join('\n')
 }
 
-function figureTable(summary) {
+function measurementRows(summary) {
   const rows = [['', 'client', 'op/s', 'client µs/op', 'server µs/op', 'p50 ms', 'p99 ms']]
   for (const [scenario, clients] of Object.entries(summary)) {
     let label = scenario
@@ -38,32 +26,20 @@ function figureTable(summary) {
       label = ''
     }
   }
-  return aligned(rows)
+  return rows
 }
 
-function ratioTable(summary, results) {
-  const rows = [
-    ['ratio to the fastest other client', '', 'op/s', 'fastest other', 'client CPU', 'p99', `op/s vs. ${yardstick}`],
-  ]
-  for (const [scenario, clients] of Object.entries(summary)) {
-    const rivals = Object.entries(clients).filter(([name]) => name !== yardstick && !ours.has(name))
-    if (rivals.length === 0) continue
-    const [best] = rivals.reduce((a, b) => (b[1].perSecond > a[1].perSecond ? b : a))
-    for (const our of Object.keys(clients).filter((name) => ours.has(name))) {
-      const over = (client, figure) => `${ratioOf(results, { scenario, our, client, figure }).toFixed(2)} ×`
-      const ofMost = yardstick in clients ? over(yardstick, 'perSecond') : ''
-      rows.push([scenario, our, over(best, 'perSecond'), best, over(best, 'clientUs'), over(best, 'p99Ms'), ofMost])
-    }
+function ratioRows(kind, ratios) {
+  const rows = [[ratioTitles[kind], 'client', 'op/s', 'client CPU', 'server CPU', 'p50', 'p99', 'compared with']]
+  for (const ratio of ratios.filter((each) => each.kind === kind)) {
+    const { scenario, client, other, perSecond, clientUs, serverUs, p50Ms, p99Ms } = ratio
+    // A very short measurement can take less server CPU time than the kernel's clock resolves.
+    const factors = [perSecond, clientUs, serverUs, p50Ms, p99Ms].map((factor) =>
+      Number.isFinite(factor) ? `${factor.toFixed(2)} ×` : '',
+    )
+    rows.push([scenario, client, ...factors, other])
   }
-  return aligned(rows)
-}
-
-/** Returns the median of the per-round ratios, so that only measurements taken close together are compared. */
-function ratioOf(results, { scenario, our, client, figure }) {
-  const figureIn = (round, name) =>
-    results.find((each) => each.round === round && each.scenario === scenario && each.client === name)[figure]
-  const rounds = new Set(results.map(({ round }) => round))
-  return median([...rounds].map((round) => figureIn(round, our) / figureIn(round, client)))
+  return rows
 }
 
 function aligned(rows) {
@@ -71,11 +47,4 @@ function aligned(rows) {
   const cell = (text, column) =>
     /^[\d,.]+( ×)?$/.test(text) ? text.padStart(widths[column]) : text.padEnd(widths[column])
   return rows.map((row) => row.map(cell).join('  ').trimEnd()).join('\n')
-}
-
-/** Returns the median of the numbers. */
-export function median(numbers) {
-  const sorted = [...numbers].sort((a, b) => a - b)
-  const middle = sorted.length >> 1
-  return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2
 }

@@ -6,9 +6,9 @@
 import { execFileSync } from 'node:child_process'
 import { freePorts } from '../../test/support/dist/free-ports.js'
 import { until } from '../../test/support/dist/until.js'
-import { cpuMsOf, isInstalled, start, startNodes } from './servers.js'
+import { cpuMsOf, host, isInstalled, start } from './processes.js'
+import { startNodes } from './servers.js'
 
-const host = '127.0.0.1'
 const path = '/v1/caches/default/keys/user:000042'
 /** Response headers that Node.js adds automatically. */
 const ofNode = new Set(['date', 'connection', 'keep-alive'])

@@ -1,32 +1,58 @@
-/** The number of keys in every scenario. The scenarios cover 80% reads, writes only, and batch reads of 100 keys. */
+/** The workloads of the benchmark, and the values that they store. */
+
+/** The number of keys in every scenario. */
 export const keyCount = 10_000
 
-/** @typedef {{ name: string, inFlight: number, valueBytes: number, keysPerCall: number, writeShare: number }} Scenario */
+/**
+ * @typedef {object} Scenario
+ * @property {string} name
+ * @property {readonly string[]} parts   the values of `--parts` that select the scenario
+ * @property {'json' | 'bytes' | 'text'} valueType
+ * @property {number} valueBytes
+ * @property {number} keysPerCall
+ * @property {number} writeShare
+ * @property {number} [inFlight]         the concurrency of a closed-loop scenario
+ * @property {number} [rate]             the requests per second of an open-loop scenario
+ */
 
-const mixed = { valueBytes: 100, keysPerCall: 1, writeShare: 0.2 }
-const writes = { ...mixed, writeShare: 1 }
-const usual = [
-  { ...mixed, name: '1 in flight', inFlight: 1 },
-  { ...mixed, name: '64 in flight', inFlight: 64 },
-  { ...mixed, name: '1,024 in flight', inFlight: 1_024 },
-]
-const hundred = { ...mixed, name: '100 keys, 64 in flight', inFlight: 64, keysPerCall: 100 }
+/** For each type of value, a function that returns a value with the given stored size in bytes. */
+export const sampleValues = {
+  json: (bytes) => {
+    const user = { id: 48_213, name: 'Ada Lovelace', active: true, roles: ['admin', 'editor'], note: '' }
+    return { ...user, note: 'x'.repeat(bytes - JSON.stringify(user).length) }
+  },
+  bytes: (bytes) => Buffer.alloc(bytes, 'x'),
+  text: (bytes) => 'x'.repeat(bytes),
+}
 
-/** The scenarios for each replication factor. */
-export const scenarios = {
-  /** @type {readonly Scenario[]} */
-  2: [
-    ...usual,
-    { ...writes, name: 'writes, 1 in flight', inFlight: 1 },
-    { ...writes, name: 'writes, 64 in flight', inFlight: 64 },
-    { ...writes, name: 'writes, 1,024 in flight', inFlight: 1_024 },
-    hundred,
-  ],
-  /** @type {readonly Scenario[]} */
-  1: [
-    ...usual,
-    { ...mixed, name: '1 KiB, 64 in flight', inFlight: 64, valueBytes: 1_024 },
-    { ...mixed, name: '1 KiB, 1,024 in flight', inFlight: 1_024, valueBytes: 1_024 },
-    hundred,
-  ],
+/**
+ * Returns all scenarios. They store the first of `valueTypes`, and each further type repeats the throughput rows.
+ *
+ * @returns {Scenario[]}
+ */
+export function scenariosOf({ valueTypes: [valueType, ...furtherTypes], rate }) {
+  const mixed = { valueType, valueBytes: 100, keysPerCall: 1, writeShare: 0.2 }
+  const writes = { ...mixed, writeShare: 1 }
+  const large = { ...mixed, valueBytes: 1_024 }
+  const closed = (prefix, workload, inFlight, parts) => {
+    return { ...workload, name: `${prefix}${inFlight.toLocaleString('en')} in flight`, inFlight, parts }
+  }
+  const open = (prefix, workload) => {
+    return { ...workload, name: `${prefix}${rate.toLocaleString('en')} per second`, rate, parts: ['latency'] }
+  }
+  const concurrencies = [1, 64, 1_024]
+  const throughput = [
+    ...concurrencies.map((inFlight) => closed('', mixed, inFlight, ['throughput', 'security'])),
+    ...concurrencies.map((inFlight) => closed('writes, ', writes, inFlight, ['throughput', 'security', 'acks'])),
+  ]
+  return [
+    ...throughput.flatMap((row) => [
+      row,
+      ...furtherTypes.map((type) => ({ ...row, name: `${row.name}, ${type}`, valueType: type, parts: ['throughput'] })),
+    ]),
+    ...[64, 1_024].map((inFlight) => closed('1 KiB, ', large, inFlight, ['large'])),
+    closed('100 keys, ', { ...mixed, keysPerCall: 100 }, 64, ['batch']),
+    open('', mixed),
+    open('writes, ', writes),
+  ]
 }

@@ -1,83 +1,64 @@
 /**
- * Starts the benchmarked servers on free loopback ports. Nothing is written to disk except Redis Cluster's
- * configuration files.
+ * Starts the benchmarked servers on free loopback ports. Certificates and Redis Cluster's files go to a temporary
+ * folder.
  */
-import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { connect } from 'node:net'
+import http from 'node:http'
+import https from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { makeCertificates } from '../../cli/dist/fleet/certificates.js'
 import { freePorts } from '../../test/support/dist/free-ports.js'
-import { until } from '../../test/support/dist/until.js'
-
-/** The default and the allowed numbers of servers of each kind. Redis Cluster does not support two masters. */
-export const serversUsual = 5
-export const serversPossible = [1, 3, 5, 7, 9]
-const startWithin = { withinMs: 20_000, everyMs: 100 }
-const redisSlots = 16_384
-const host = '127.0.0.1'
-
-/** Clock ticks per second, in which the kernel reports CPU time. */
-const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK']))
-
-/** All running child processes. They are killed when this process exits. */
-const all = new Set()
-process.on('exit', () => {
-  for (const child of all) child.kill('SIGKILL')
-})
-
-class Servers {
-  /** @param {number[]} ports @param {import('node:child_process').ChildProcess[]} children */
-  constructor(ports, children) {
-    this.ports = ports
-    this.children = children
-  }
-
-  /** Returns the total CPU time of these servers in milliseconds. */
-  cpuMs() {
-    return this.children.reduce((sum, { pid }) => sum + cpuMsOf(pid), 0)
-  }
-
-  async stop() {
-    for (const child of this.children) {
-      if (child.exitCode !== null || child.signalCode !== null) continue
-      child.kill('SIGKILL')
-      await once(child, 'exit')
-    }
-  }
-}
-
-/** Returns the CPU time that a process has used, in milliseconds. */
-export function cpuMsOf(pid) {
-  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
-  return ((Number(fields[11]) + Number(fields[12])) / ticksPerSecond) * 1_000
-}
+import { thisBuild } from './builds.js'
+import { host, isInstalled, Servers, start } from './processes.js'
+import { startRedis } from './redis-cluster.js'
 
 /**
- * Starts `count` servers of each installed kind, with the given replication factor. For two copies, Redis needs twice
- * as many processes.
+ * @typedef {object} Fleet                    the servers that one or more clients connect to
+ * @property {string} name
+ * @property {'ringhold' | 'redis' | 'memcached' | 'bare'} server
+ * @property {'open' | 'secret' | 'tls'} security   for Ringhold, 'tls' includes a secret
+ * @property {import('./builds.js').Build} build
+ *
+ * @typedef {{ ca: string, cert: string, key: string }} TlsFiles
  */
-export async function startServers(kinds, { count, copies }) {
+
+/**
+ * Starts `count` servers for each fleet, with the given replication factor. For two copies, Redis needs twice as many
+ * processes. Returns the servers by fleet name, without the fleets whose programs are not installed.
+ *
+ * @param {readonly Fleet[]} fleets
+ */
+export async function startServers(fleets, { count, copies }) {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-bench-'))
-  const started = new Map()
   process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
+  const hasTls = fleets.some(({ security }) => security === 'tls') && isInstalled('openssl')
+  const files = hasTls ? await makeTlsFiles(folder) : undefined
   const starts = { ringhold: startNodes, redis: startRedis, memcached: startMemcached, bare: startBare }
-  for (const kind of kinds) {
-    const servers = await starts[kind](count, copies, folder)
-    if (servers) started.set(kind, servers)
+  const started = new Map()
+  for (const { name, server, security, build } of fleets) {
+    if (started.has(name) || (security === 'tls' && !hasTls)) continue
+    const tls = security === 'tls' ? files : undefined
+    const servers = await starts[server](count, { copies, folder, build, tls, hasSecret: security !== 'open' })
+    if (servers) started.set(name, Object.assign(servers, { ca: tls?.ca }))
   }
   return started
 }
 
-/** Starts a Ringhold fleet and waits until all nodes agree on the ring. */
-export async function startNodes(size, copies = 1) {
-  const main = createRequire(import.meta.url).resolve('@ringhold/cache-node/main')
+/** @returns {Promise<TlsFiles>} */
+async function makeTlsFiles(folder) {
+  const { ca, made } = await makeCertificates(folder, [['server']])
+  return { ca, cert: made[0].cert, key: made[0].key }
+}
+
+/** Starts a Ringhold fleet, and waits until all nodes agree on the ring and all replicas are in sync. */
+export async function startNodes(size, { copies = 1, build = thisBuild, hasSecret = false, tls } = {}) {
   const ports = await freePorts(size * 2)
   const seeds = ports.slice(size).map((port) => `${host}:${port}`)
   const children = seeds.map((_, index) =>
-    start(process.execPath, [main], {
+    start(process.execPath, [build.node], {
       PATH: process.env.PATH,
       RINGHOLD_NAME: `node-${index + 1}`,
       RINGHOLD_PORT: String(ports[index]),
@@ -85,56 +66,28 @@ export async function startNodes(size, copies = 1) {
       RINGHOLD_SEEDS: seeds.join(','),
       RINGHOLD_COPIES: String(copies),
       RINGHOLD_LOG_LEVEL: 'silent',
+      ...(hasSecret && { RINGHOLD_SECRET: 'secret-of-the-benchmark' }),
+      ...(tls && { RINGHOLD_TLS_CERT: tls.cert, RINGHOLD_TLS_KEY: tls.key, RINGHOLD_TLS_CA: tls.ca }),
     }),
   )
-  const nodes = ports.slice(0, size)
-  const doAgree = async () => {
-    const topologies = await Promise.all(
-      nodes.map((port) => fetch(`http://${host}:${port}/v1/topology`).then((reply) => reply.json())),
+  const nodes = new Servers(ports.slice(0, size), children)
+  const fromAll = (path) => Promise.all(nodes.ports.map((port) => getJson(port, path, tls)))
+  const doAgree = async () =>
+    (await fromAll('/v1/topology')).every(
+      ({ ring, members }, _, [first]) =>
+        ring === first.ring && members.filter(({ status }) => status === 'alive').length === size,
     )
-    return topologies.every(
-      ({ ring, members }) =>
-        ring === topologies[0].ring && members.filter(({ status }) => status === 'alive').length === size,
-    )
-  }
-  await until(doAgree, 'the nodes agree', startWithin)
-  return new Servers(nodes, children)
+  await nodes.until(doAgree, 'the nodes agree on the ring')
+  const areInSync = async () => (await fromAll('/v1/stats')).every((stats) => stats.copies.underReplicatedTokens === 0)
+  if (copies > 1) await nodes.until(areInSync, 'the replicas are in sync')
+  return nodes
 }
 
-async function startRedis(masters, copies, folder) {
-  if (!isInstalled('redis-server') || !isInstalled('redis-cli')) return undefined
-  const count = masters * copies
-  const both = await freePorts(2 * count)
-  const ports = both.slice(count)
-  const children = ports.map((port, at) =>
-    start('redis-server', [
-      ...['--port', String(port), '--bind', host, '--save', '', '--appendonly', 'no', '--dir', folder],
-      ...['--cluster-enabled', 'yes', '--cluster-config-file', `nodes-${port}.conf`],
-      // A Redis node without peers does not know its own IP address, and would announce an empty one to clients.
-      ...['--cluster-port', String(both[at]), '--cluster-announce-ip', host],
-    ]),
-  )
-  await until(() => areOpen(ports), 'Redis listens', startWithin)
-  if (count === 1) takeAllSlots(ports[0])
-  else {
-    const addresses = ports.map((port) => `${host}:${port}`)
-    const replicas = String(copies - 1)
-    execFileSync('redis-cli', ['--cluster', 'create', ...addresses, '--cluster-replicas', replicas, '--cluster-yes'])
-  }
-  const isUp = () =>
-    ports.every((port) =>
-      execFileSync('redis-cli', ['-p', String(port), 'cluster', 'info'])
-        .toString()
-        .includes('cluster_state:ok'),
-    )
-  await until(isUp, 'the Redis cluster is up', startWithin)
-  return new Servers(ports, children)
-}
-
-/** Assigns all hash slots to one Redis server, because `--cluster create` requires at least three. */
-function takeAllSlots(port) {
-  const slots = Array.from({ length: redisSlots }, (_, slot) => String(slot))
-  execFileSync('redis-cli', ['-p', String(port), 'cluster', 'addslots', ...slots])
+async function getJson(port, path, tls) {
+  const options = { host, port, path, agent: false, signal: AbortSignal.timeout(10_000) }
+  const request = tls ? https.get({ ...options, ca: readFileSync(tls.ca) }) : http.get(options)
+  const [response] = await once(request, 'response')
+  return json(response)
 }
 
 async function startMemcached(count) {
@@ -144,42 +97,12 @@ async function startMemcached(count) {
   const children = ports.map((port) =>
     start('memcached', ['-l', host, '-p', String(port), '-U', '0', '-t', '1', '-m', '256', ...root]),
   )
-  await until(() => areOpen(ports), 'memcached listens', startWithin)
-  return new Servers(ports, children)
+  return new Servers(ports, children).listening()
 }
 
 async function startBare(count) {
   const ports = await freePorts(count)
   const main = new URL('./bare-stream-server.js', import.meta.url).pathname
   const children = ports.map((port) => start(process.execPath, [main, String(port)]))
-  await until(() => areOpen(ports), 'the bare servers listen', startWithin)
-  return new Servers(ports, children)
-}
-
-export function start(command, args, env = process.env) {
-  const child = spawn(command, args, { env, stdio: ['ignore', 'ignore', 'inherit'] })
-  all.add(child)
-  return child.once('exit', () => all.delete(child))
-}
-
-export function isInstalled(command) {
-  try {
-    execFileSync('sh', ['-c', `command -v ${command}`])
-    return true
-  } catch {
-    return false
-  }
-}
-
-async function areOpen(ports) {
-  const open = await Promise.all(
-    ports.map(
-      (port) =>
-        new Promise((resolve) => {
-          const socket = connect(port, host, () => resolve(true)).on('error', () => resolve(false))
-          socket.on('connect', () => socket.destroy())
-        }),
-    ),
-  )
-  return open.every(Boolean)
+  return new Servers(ports, children).listening()
 }

@@ -1,9 +1,10 @@
 /** Checks that each benchmark runs to completion. Its results are not checked, because they need an idle machine. */
 import { execFile } from 'node:child_process'
-import { devNull } from 'node:os'
-import { resolve } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import t, { test } from 'tap'
+import t, { type Test, test } from 'tap'
 import { plainNode } from '#support/plain-node.js'
 
 const run = promisify(execFile)
@@ -17,7 +18,6 @@ const benchmarks = {
   commands: ['bench/commands.js'],
   connections: ['bench/connections/main.js', '--connections', '100', '--rounds', '5'],
   memory: ['bench/memory/main.js', '--seconds', '1', '--memory', '64MiB', '--case', 'over 4 streams'],
-  peers: ['bench/peers/main.js', '--quick', '--only', 'ringhold', '--scenario', '64 in flight', '--json', devNull],
   ring: ['bench/ring.js'],
   store: ['--expose-gc', 'bench/dist/store/main.js', '--quick', '--only=flood'],
 }
@@ -28,3 +28,75 @@ for (const [name, words] of Object.entries(benchmarks)) {
     t.match(stdout, /\d/)
   })
 }
+
+interface Compared {
+  readonly summary: Record<string, Record<string, object>>
+  readonly ratios: readonly { readonly kind: string; readonly client: string; readonly other: string }[]
+}
+
+/** Runs `npm run bench` briefly with only Ringhold's client, and returns its single comparison. */
+async function peers(t: Test, folder: string, words: readonly string[]): Promise<Compared> {
+  const json = join(folder, 'results.json')
+  const brief = ['--only', 'ringhold', '--seconds', '0.02', '--json', json]
+  const { stdout } = await run('env', [...plainNode, 'bench/peers/main.js', ...brief, ...words], { cwd: root })
+  t.match(stdout, /op\/s +client µs\/op +server µs\/op +p50 ms +p99 ms/)
+  return JSON.parse(readFileSync(json, 'utf8')).compared[0]
+}
+
+test('npm run bench measures the chosen rows and draws a chart', { timeout }, async (t) => {
+  const folder = t.testdir()
+  const chart = join(folder, 'chart.svg')
+  const { summary } = await peers(t, folder, [
+    ...['--copies', '2', '--servers', '3', '--parts', 'throughput,batch,latency', '--chart', chart],
+    ...['--scenario', '64 in flight', '--scenario', 'writes, 500 per second', '--rate', '500'],
+  ])
+  t.strictSame(Object.keys(summary), [
+    ...['64 in flight', '64 in flight, bytes', 'writes, 64 in flight', 'writes, 64 in flight, bytes'],
+    ...['100 keys, 64 in flight', 'writes, 500 per second'],
+  ])
+  t.equal(readFileSync(chart, 'utf8').match(/<rect x=/g)?.length, 4, 'one bar for each throughput row')
+})
+
+test("npm run bench --against runs the other build's SDK and nodes at every security level", { timeout }, async (t) => {
+  // The other build is this one behind two wrappers, which record each time that they are loaded.
+  const log = join(t.testdirName, 'loaded')
+  const wrapperOf = (name: string, path: string) => `
+    import { appendFileSync } from 'node:fs'
+    export * from ${JSON.stringify(pathToFileURL(join(root, path)))}
+    appendFileSync(${JSON.stringify(log)}, '${name} ')`
+  const folder = t.testdir({
+    other: {
+      'package.json': '{ "type": "module" }',
+      sdk: { dist: { 'index.js': wrapperOf('sdk', 'sdk/dist/index.js') } },
+      services: { 'cache-node': { dist: { 'main.js': wrapperOf('node', 'services/cache-node/dist/main.js') } } },
+    },
+  })
+  const { ratios } = await peers(t, folder, [
+    ...['--servers', '1', '--parts', 'security', '--scenario', 'writes, 64', '--rounds', '1'],
+    ...['--against', join(folder, 'other')],
+  ])
+  t.equal(readFileSync(log, 'utf8'), 'node node node sdk sdk sdk ')
+  t.strictSame(
+    ratios.map(({ kind, client, other }) => `${kind}: ${client} / ${other}`),
+    [
+      'open: ringhold, secret / ringhold',
+      'open: ringhold, secret @other / ringhold @other',
+      'open: ringhold, secret and TLS / ringhold',
+      'open: ringhold, secret and TLS @other / ringhold @other',
+      'against: ringhold / ringhold @other',
+      'against: ringhold, secret / ringhold, secret @other',
+      'against: ringhold, secret and TLS / ringhold, secret and TLS @other',
+    ],
+  )
+})
+
+test('the fixed-rate load keeps starting calls while earlier calls are stalled', { timeout }, async (t) => {
+  const { openLoop } = await import(pathToFileURL(join(root, 'bench/peers/load.js')).href)
+  const stalled: (() => void)[] = []
+  const call = () =>
+    new Promise<void>((finish) => {
+      if (stalled.push(finish) === 50) for (const each of stalled) each()
+    })
+  const { calls } = await openLoop(call, { rate: 5_000, runMs: 10 })
+  t.strictSame([calls, stalled.length], [50, 50])
+})

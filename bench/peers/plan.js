@@ -1,0 +1,78 @@
+/** Decides which clients run which scenarios against which servers. */
+import { thisBuild } from './builds.js'
+import { contestants } from './contestants.js'
+import { scenariosOf } from './scenarios.js'
+
+/**
+ * @typedef {object} Entrant   a contestant with the security settings and the build that it runs against
+ * @property {string} name
+ * @property {import('./contestants.js').Contestant} contestant
+ * @property {import('./servers.js').Fleet} fleet
+ *
+ * @typedef {object} Comparison   measurements whose servers run at the same time
+ * @property {1 | 2} copies
+ * @property {boolean} isSecurity
+ * @property {boolean} measuresIdle
+ * @property {Entrant[]} entrants
+ * @property {import('./scenarios.js').Scenario[]} scenarios
+ */
+
+/** For each kind of server, the security settings that are compared and the suffixes that they add to names. */
+const securitySuffixes = {
+  ringhold: { open: '', secret: ', secret', tls: ', secret and TLS' },
+  redis: { open: '', tls: ', TLS' },
+}
+
+/**
+ * Returns the comparisons that the options select. Security is a comparison of its own, so that its many idle servers
+ * do not slow down the other parts. Latency and security are measured at the first replication factor only.
+ *
+ * @param {import('./options.js').Options} options
+ * @returns {Comparison[]}
+ */
+export function planOf(options) {
+  const { replicationFactors, parts, clients, against, matches } = options
+  const builds = against === undefined ? [thisBuild] : [thisBuild, against]
+  const scenariosIn = (chosen) =>
+    scenariosOf(options).filter((each) => matches(each.name) && each.parts.some((part) => chosen.includes(part)))
+  const comparisons = replicationFactors.flatMap((copies, index) => {
+    const left = ['security', ...(index > 0 ? ['latency'] : []), ...(copies === 1 ? ['acks', 'idle'] : [])]
+    const mainParts = parts.filter((part) => !left.includes(part))
+    const chosen = contestants.filter((each) => each.copies.includes(copies) && clients.includes(each.name))
+    const main = {
+      copies,
+      isSecurity: false,
+      measuresIdle: mainParts.includes('idle') && matches('at rest'),
+      scenarios: scenariosIn(mainParts),
+      entrants: chosen
+        .filter(({ isForAcks }) => !isForAcks || parts.includes('acks'))
+        .flatMap((contestant) => entrantsOf(contestant, { open: '' }, builds)),
+    }
+    const security = {
+      copies,
+      isSecurity: true,
+      measuresIdle: false,
+      scenarios: index === 0 && parts.includes('security') ? scenariosIn(['security']) : [],
+      entrants: chosen
+        .filter(({ isForAcks }) => !isForAcks)
+        .flatMap((contestant) => entrantsOf(contestant, securitySuffixes[contestant.server] ?? {}, builds)),
+    }
+    return [main, security]
+  })
+  return comparisons.filter((each) => each.entrants.length > 0 && (each.scenarios.length > 0 || each.measuresIdle))
+}
+
+/** Returns whether an entrant runs a scenario. */
+export function takesPart({ contestant }, { parts, valueType }) {
+  return (!contestant.isForAcks || parts.includes('acks')) && !(contestant.lacksBytes && valueType === 'bytes')
+}
+
+function entrantsOf(contestant, suffixes, builds) {
+  const { name, server } = contestant
+  return Object.entries(suffixes).flatMap(([security, securitySuffix]) =>
+    (server === 'ringhold' ? builds : [thisBuild]).map((build) => {
+      const suffix = build === thisBuild ? securitySuffix : `${securitySuffix} @${build.label}`
+      return { name: name + suffix, contestant, fleet: { name: server + suffix, server, security, build } }
+    }),
+  )
+}

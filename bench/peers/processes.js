@@ -1,0 +1,90 @@
+/** Starts and stops the benchmark's child processes, and reads their CPU time. */
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { until } from '../../test/support/dist/until.js'
+
+export const host = '127.0.0.1'
+
+/** Clock ticks per second, in which the kernel reports CPU time. */
+const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK']))
+
+/** All running child processes. They are killed when this process exits. */
+const all = new Set()
+process.on('exit', () => {
+  for (const child of all) child.kill('SIGKILL')
+})
+
+/** The server processes of one fleet or cluster. */
+export class Servers {
+  /** @param {number[]} ports @param {import('node:child_process').ChildProcess[]} children */
+  constructor(ports, children) {
+    this.ports = ports
+    this.children = children
+  }
+
+  /** Returns the total CPU time of these servers in milliseconds. */
+  cpuMs() {
+    return this.children.reduce((sum, { pid }) => sum + cpuMsOf(pid), 0)
+  }
+
+  /** Waits until `condition` holds. Rejects as soon as one of the servers exits. */
+  async until(condition, what) {
+    await until(() => this.children.some(hasExited) || condition(), what, { everyMs: 100 })
+    const exited = this.children.find(hasExited)
+    if (exited === undefined) return
+    const status = exited.exitCode ?? exited.signalCode
+    throw new Error(`\`${exited.spawnargs.join(' ')}\` exited with ${status} while waiting until ${what}`)
+  }
+
+  /** Waits until every server accepts connections. */
+  async listening() {
+    await this.until(async () => (await Promise.all(this.ports.map(isOpen))).every(Boolean), 'the servers listen')
+    return this
+  }
+
+  async stop() {
+    for (const child of this.children) {
+      if (hasExited(child)) continue
+      child.kill('SIGKILL')
+      await once(child, 'exit')
+    }
+  }
+}
+
+/** Returns the CPU time that a process has used, in milliseconds. */
+export function cpuMsOf(pid) {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
+  return ((Number(fields[11]) + Number(fields[12])) / ticksPerSecond) * 1_000
+}
+
+export function start(command, args, env = process.env) {
+  return killOnExit(spawn(command, args, { env, stdio: ['ignore', 'ignore', 'inherit'] }))
+}
+
+/** Registers a child process to be killed when this process exits, and returns it. */
+export function killOnExit(child) {
+  all.add(child)
+  return child.once('exit', () => all.delete(child))
+}
+
+export function isInstalled(command) {
+  try {
+    execFileSync('sh', ['-c', `command -v ${command}`])
+    return true
+  } catch {
+    return false
+  }
+}
+
+function hasExited({ exitCode, signalCode }) {
+  return exitCode !== null || signalCode !== null
+}
+
+function isOpen(port) {
+  return new Promise((resolve) => {
+    const socket = connect(port, host, () => resolve(true)).on('error', () => resolve(false))
+    socket.on('connect', () => socket.destroy())
+  })
+}
