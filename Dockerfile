@@ -37,10 +37,15 @@ COPY --from=build /app/sdk/dist/ring sdk/dist/ring
 COPY --from=build /app/cli cli
 RUN ln -s /app/cli/dist/ringhold.js /usr/local/bin/ringhold
 USER node
-# The client port and the peer port.
-EXPOSE 7001 7101
+# The client port, the peer port, and the port for Redis clients, which RINGHOLD_RESP_PORT=7201 turns on.
+EXPOSE 7001 7101 7201
 STOPSIGNAL SIGTERM
-# The check uses bash because the image has no curl or wget, and starting Node.js costs 250 ms of CPU time.
-HEALTHCHECK --interval=2s --timeout=3s --start-period=20s --retries=8 \
-  CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/${RINGHOLD_PORT:-7001} && printf 'GET /readyz HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3 && read -r status <&3 && [[ $status == *' 200 '* ]]"]
+# The check uses bash because the image has no curl or wget, and starting Node.js costs 250 ms of CPU time. It needs no
+# certificate, because a node with TLS answers probes in plaintext too. Like the node, it ignores quotes and spaces
+# around the settings, and the `tcp://` address that a Docker link puts into RINGHOLD_PORT.
+HEALTHCHECK --interval=2s --timeout=3s --start-period=60s --retries=8 \
+  CMD ["bash", "-c", "host=${RINGHOLD_HOST//[^[:alnum:].:_%-]} port=${RINGHOLD_PORT##*://*}; port=${port//[^0-9]}; \
+    exec 3<>/dev/tcp/${host:-127.0.0.1}/${port:-7001} && \
+    printf 'GET /readyz HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3 && \
+    read -r status <&3 && [[ $status == *' 200 '* ]]"]
 CMD ["node", "services/cache-node/dist/main.js"]
