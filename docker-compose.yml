@@ -1,8 +1,9 @@
 # The same five nodes as `npm start`, as containers: `docker compose up --build`, then
 #
 #     curl http://127.0.0.1:7001/v1/topology
+#     redis-cli -p 7201
 #
-# The `console` service logs the URL of the web console.
+# The `console` service logs the URL of the web console. docker-compose.tls.yml adds TLS and access tokens.
 #
 # Each node has two addresses. Clients on this host reach it at 127.0.0.1:700N, and other nodes reach it by its service
 # name. Nodes are identified by name, because a restarted container may get a new IP address. All nodes share one seed
@@ -11,9 +12,16 @@
 # The first start generates the shared secret with which nodes authenticate each other, and stores it in a volume.
 # Clients are not authenticated, so the ports are published on 127.0.0.1 only.
 
-x-node: &node
-  build: .
+# Only the `secret` service builds the image, because concurrent builds of one tag race. The others wait for it.
+x-image: &image
   image: ringhold-node
+  pull_policy: never
+  depends_on:
+    secret:
+      condition: service_completed_successfully
+
+x-node: &node
+  <<: *image
   init: true
   restart: unless-stopped
   # A graceful shutdown takes up to RINGHOLD_LEAVE_TIMEOUT_MS (10 s) plus 8 s.
@@ -27,16 +35,12 @@ x-node: &node
     - ALL
   security_opt:
     - no-new-privileges:true
-  depends_on:
-    secret:
-      condition: service_completed_successfully
   volumes:
     - secret:/run/ringhold:ro
 
 # The `ringhold` CLI. It reaches the nodes by their service names.
 x-command: &command
-  build: .
-  image: ringhold-node
+  <<: *image
   init: true
   mem_limit: 256m
   read_only: true
@@ -44,7 +48,7 @@ x-command: &command
     - ALL
   security_opt:
     - no-new-privileges:true
-  environment:
+  environment: &command-environment
     RINGHOLD_NODES: http://node-1:7001,http://node-2:7001,http://node-3:7001,http://node-4:7001,http://node-5:7001
     RINGHOLD_ADDRESS_MAP: http://{name}:7001
     RINGHOLD_TOKEN:
@@ -53,6 +57,7 @@ x-environment: &environment
   RINGHOLD_FLEET: ringhold
   RINGHOLD_SEEDS: node-1:7101,node-2:7101,node-3:7101,node-4:7101,node-5:7101
   RINGHOLD_MEMORY: 128MiB
+  RINGHOLD_RESP_PORT: '7201'
   RINGHOLD_SECRET_FILE: /run/ringhold/secret
   RINGHOLD_CONSOLE_URL: http://127.0.0.1:${CONSOLE_PORT:-7070}
   NODE_OPTIONS: --max-old-space-size=320
@@ -94,6 +99,7 @@ services:
       RINGHOLD_PEER_URL: http://node-1:7101
     ports:
       - 127.0.0.1:7001:7001
+      - 127.0.0.1:7201:7201
 
   node-2:
     <<: *node
@@ -104,6 +110,7 @@ services:
       RINGHOLD_PEER_URL: http://node-2:7101
     ports:
       - 127.0.0.1:7002:7001
+      - 127.0.0.1:7202:7201
 
   node-3:
     <<: *node
@@ -114,6 +121,7 @@ services:
       RINGHOLD_PEER_URL: http://node-3:7101
     ports:
       - 127.0.0.1:7003:7001
+      - 127.0.0.1:7203:7201
 
   node-4:
     <<: *node
@@ -124,6 +132,7 @@ services:
       RINGHOLD_PEER_URL: http://node-4:7101
     ports:
       - 127.0.0.1:7004:7001
+      - 127.0.0.1:7204:7201
 
   node-5:
     <<: *node
@@ -134,15 +143,21 @@ services:
       RINGHOLD_PEER_URL: http://node-5:7101
     ports:
       - 127.0.0.1:7005:7001
+      - 127.0.0.1:7205:7201
 
   # If port 7070 is in use: CONSOLE_PORT=7071 docker compose up
   console:
     <<: *command
     restart: unless-stopped
+    environment:
+      <<: *command-environment
+      REDIS_CLI: redis-cli -p 7201
+    entrypoint: [bash, -c, 'echo "Redis clients: $$REDIS_CLI" && exec "$$@"', --]
     command: [ringhold, console, --host, 0.0.0.0, --port, '${CONSOLE_PORT:-7070}']
     healthcheck:
       test: [CMD, bash, -c, 'exec 3<>/dev/tcp/127.0.0.1/${CONSOLE_PORT:-7070}']
       interval: 2s
+      start_period: 60s
     ports:
       - 127.0.0.1:${CONSOLE_PORT:-7070}:${CONSOLE_PORT:-7070}
 

@@ -1,4 +1,5 @@
-# Five nodes in a Docker Swarm. No port is published: applications join the network and reach any node at http://node:7001.
+# Five nodes in a Docker Swarm. No port is published: applications join the network and reach any node at
+# http://node:7001, or at redis://node:7201 with a Redis client.
 #
 #     openssl rand -hex 32 | docker secret create ringhold -
 #     IMAGE=registry.example/ringhold-node:0.2.0 docker stack deploy --compose-file deploy/swarm.yml cache
@@ -26,6 +27,9 @@ services:
       RINGHOLD_NAME: 'node-{{.Task.Slot}}'
       RINGHOLD_URL: 'http://{{.Task.Name}}:7001'
       RINGHOLD_PEER_URL: 'http://{{.Task.Name}}:7101'
+      # A node accepts names with a dot only if they are listed.
+      RINGHOLD_ALLOWED_HOSTS: 'tasks.node,tasks.{{.Service.Name}}'
+      RINGHOLD_RESP_PORT: '7201'
       RINGHOLD_MEMORY: 256MiB
       RINGHOLD_SECRET_FILE: /run/secrets/ringhold
       NODE_OPTIONS: --max-old-space-size=320

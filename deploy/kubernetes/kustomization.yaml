@@ -3,6 +3,8 @@
 #     kubectl create secret generic ringhold --from-literal=secret="$(openssl rand -hex 32)"
 #     kubectl apply -k deploy/kubernetes
 #
+# ../kubernetes-tls adds TLS and access tokens.
+#
 # To customize the deployment, create your own kustomization with this folder as a resource:
 #
 #     resources: [PATH/deploy/kubernetes]

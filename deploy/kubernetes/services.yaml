@@ -1,4 +1,5 @@
 # Applications connect to http://ringhold:7001. The SDK discovers the addresses of all pods from there.
+# Redis clients connect to redis://ringhold:7201.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,6 +12,9 @@ spec:
     - name: clients
       port: 7001
       targetPort: clients
+    - name: resp
+      port: 7201
+      targetPort: resp
 ---
 # Nodes discover each other through this service. It includes pods that are not ready, because a node becomes ready
 # only after it has found the others.

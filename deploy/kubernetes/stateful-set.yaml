@@ -48,6 +48,19 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: RINGHOLD_RESP_PORT
+              value: '7201'
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # A node accepts names under `svc` and `cluster.local` by itself. These shorter forms must be listed.
+            - name: RINGHOLD_ALLOWED_HOSTS
+              value: ringhold.$(POD_NAMESPACE),$(POD_NAME).ringhold-peers,$(POD_NAME).ringhold-peers.$(POD_NAMESPACE)
           volumeMounts:
             - name: secret
               mountPath: /run/secrets/ringhold
@@ -57,6 +70,8 @@ spec:
               containerPort: 7001
             - name: peers
               containerPort: 7101
+            - name: resp
+              containerPort: 7201
           resources:
             requests:
               cpu: 250m
@@ -64,7 +79,8 @@ spec:
             limits:
               memory: 320Mi
           # The startup probe allows three minutes, in case the machine is busy.
-          # Probes use the peer port, so that they do not queue behind client connections.
+          # Probes use the peer port, so that they do not queue behind client connections. They stay in plaintext
+          # with TLS, because the kubelet has no client certificate.
           startupProbe:
             httpGet:
               path: /livez

@@ -3,25 +3,32 @@ import { execFile, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { isFree } from '#support/free-ports.js'
+import { until } from '#support/until.js'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const run = promisify(execFile)
 const outputBytesMax = 16 * 1024 * 1024
 
+/** The nodes' services, and their ports on the host for HTTP and for the Redis protocol. */
+export const services = ['node-1', 'node-2', 'node-3', 'node-4', 'node-5']
+export const ports = [7001, 7002, 7003, 7004, 7005]
+export const respPorts = [7201, 7202, 7203, 7204, 7205]
+
 /** Runs Compose commands for one project. */
 export class Compose {
   readonly project: string
-  readonly #command: readonly string[]
+  /** The program and arguments that run Compose on this machine. */
+  readonly command: readonly string[]
 
   /** Throws if Docker is not running or Compose is not installed. */
   constructor(project: string) {
     this.project = project
-    this.#command = findCompose()
+    this.command = findCompose()
   }
 
   /** Runs a Compose command and returns what it prints; rejects with its stderr when it fails. */
   async run(...args: string[]): Promise<string> {
-    const [program, ...before] = [...this.#command, '--project-name', this.project, ...args]
+    const [program, ...before] = [...this.command, '--project-name', this.project, ...args]
     return await output(program as string, before)
   }
 
@@ -46,6 +53,15 @@ export class Compose {
     return await docker('inspect', '--format', '{{.State.Health.Status}}', await this.id(service))
   }
 
+  /** Waits until the health checks of all nodes and of the console pass. */
+  async healthy(): Promise<void> {
+    const areHealthy = async () => {
+      const healths = await Promise.all([...services, 'console'].map((service) => this.health(service)))
+      return healths.every((health) => health === 'healthy')
+    }
+    await until(areHealthy, 'all containers are healthy', { everyMs: 250 })
+  }
+
   #filters(service: string): string[] {
     const labels = [`project=${this.project}`, `service=${service}`]
     return labels.flatMap((label) => ['--filter', `label=com.docker.compose.${label}`])
@@ -62,10 +78,12 @@ export async function addressOf(container: string): Promise<string> {
   return await docker('inspect', '--format', '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}', container)
 }
 
-/** Returns the first of the given ports that is in use on 127.0.0.1. */
-export async function takenPort(ports: readonly number[]): Promise<number | undefined> {
-  for (const port of ports) if (!(await isFree(port))) return port
-  return undefined
+/** Rejects if a port that the nodes publish is in use on 127.0.0.1. */
+export async function requireFreePorts(): Promise<void> {
+  for (const port of [...ports, ...respPorts]) {
+    if (!(await isFree(port)))
+      throw new Error(`port ${port} is taken: stop what listens there (another fleet?) and run this again`)
+  }
 }
 
 async function output(program: string, args: readonly string[]): Promise<string> {

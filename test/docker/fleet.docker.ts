@@ -6,28 +6,27 @@ import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { isOnRing, type Topology } from '#sdk/protocol/index.js'
 import { freePorts } from '#support/free-ports.js'
-import { until } from '#support/until.js'
-import { addressOf, Compose, docker, takenPort } from './compose.ts'
+import { patienceMs, until } from '#support/until.js'
+import { addressOf, Compose, docker, ports, requireFreePorts, services } from './compose.ts'
+import { stretched } from './machine-load.ts'
 
-const ports = [7001, 7002, 7003, 7004, 7005]
-const services = ports.map((_, index) => `node-${index + 1}`)
 const urls = ports.map((port) => `http://127.0.0.1:${port}`)
 const keys = Array.from({ length: 500 }, (_, index) => `key:${index}`)
 
 const upWithinMs = 20_000
-const waitOptions = { withinMs: 20_000, everyMs: 100 }
+const waitOptions = { everyMs: 100 }
 const stopWithinS = 15
 const squattersMax = 8
 
 test('five containers form one fleet', async (t) => {
-  const taken = await takenPort(ports)
-  if (taken) throw new Error(`port ${taken} is taken: stop what listens there (another fleet?) and run this again`)
+  await requireFreePorts()
   const [consolePort] = await freePorts(1)
   process.env.CONSOLE_PORT = String(consolePort)
   const compose = new Compose(`ringhold-test-${process.pid}`)
   t.teardown(() => compose.run('down', '--volumes', '--remove-orphans', '--timeout', '1'))
 
-  await t.test('the image builds', async (t) => {
+  await t.test('one service builds the image', async (t) => {
+    t.equal((await compose.run('--profile', 'tools', 'config')).match(/^ +build:/gm)?.length, 1)
     const tookMs = await timed(() => compose.run('build'))
     t.comment(`build: ${seconds(tookMs)}`)
     const user = await docker('inspect', '--format', '{{.Config.User}}', 'ringhold-node')
@@ -35,14 +34,10 @@ test('five containers form one fleet', async (t) => {
   })
 
   await t.test('within 20 s, all five nodes and the console are healthy and the nodes agree on one ring', async (t) => {
-    const areHealthy = async () => {
-      const healths = await Promise.all([...services, 'console'].map((service) => compose.health(service)))
-      return healths.every((health) => health === 'healthy')
-    }
     const steps: readonly [what: string, step: () => Promise<unknown>][] = [
       ['containers run', () => compose.run('up', '--detach', '--no-build')],
       ['nodes agree on one ring', () => agreed(services, urls)],
-      ['health checks pass', () => until(areHealthy, 'all are healthy', waitOptions)],
+      ['health checks pass', () => compose.healthy()],
     ]
     let tookMs = 0
     for (const [what, step] of steps) {
@@ -50,7 +45,7 @@ test('five containers form one fleet', async (t) => {
       tookMs += stepMs
       t.comment(`up: ${what} after ${seconds(stepMs)} more`)
     }
-    t.ok(tookMs <= upWithinMs, `${tookMs} ms`)
+    t.ok(tookMs <= stretched(upWithinMs), `${tookMs} ms`)
   })
   if (!t.passing()) t.comment(await compose.run('logs', '--timestamps', '--tail', '5'))
   if (!t.passing()) return // further failures with an old image or a partial fleet would be misleading
@@ -74,8 +69,9 @@ test('five containers form one fleet', async (t) => {
     },
   )
 
-  await t.test('the CLI reaches all nodes from a container', async (t) => {
-    const { nodes } = JSON.parse(await compose.run('run', '--rm', 'ringhold', '--json', 'stats')) as {
+  await t.test('the CLI reaches all nodes from a container, even as a user that the image lacks', async (t) => {
+    const cli = ['run', '--rm', '--user', '501:20', 'ringhold', '--timeout-ms', String(patienceMs)]
+    const { nodes } = JSON.parse(await compose.run(...cli, '--json', 'stats')) as {
       nodes: unknown[]
     }
     t.equal(nodes.length, services.length)
@@ -97,7 +93,7 @@ test('five containers form one fleet', async (t) => {
 
   await t.test('the SDK on the host reaches every owner directly', async (t) => {
     const before = await Promise.all(urls.map(statsOf))
-    const cache = await Ringhold.connect({ nodes: [urls[0] as string] })
+    const cache = await connect([urls[0] as string])
     t.teardown(() => cache.close())
     await cache.setMany(keys.map((key) => [key, key] as const))
     t.strictSame(await cache.getMany(keys), keys)
@@ -125,7 +121,7 @@ test('five containers form one fleet', async (t) => {
       )
     })
     t.comment(`kill: the other four agree on a ring without ${lost} after ${seconds(tookMs)}`)
-    const cache = await Ringhold.connect({ nodes: [...others] })
+    const cache = await connect(others)
     t.teardown(() => cache.close())
     t.strictSame(await cache.getMany(keys), keys, 'none of its entries is lost')
   })
@@ -139,7 +135,7 @@ test('five containers form one fleet', async (t) => {
     const newAddress = await compose.address(lost)
     t.comment(`start: ${lost} came back with ${newAddress} instead of ${oldAddress} after ${seconds(tookMs)}`)
     t.not(newAddress, oldAddress)
-    const cache = await Ringhold.connect({ nodes: [urls[0] as string] })
+    const cache = await connect([urls[0] as string])
     t.teardown(() => cache.close())
     await cache.setMany(keys.map((key) => [key, 'again'] as const))
     t.ok((await statsOf(urls[2] as string)).entries > 0, 'it holds entries again')
@@ -179,6 +175,10 @@ interface Stats {
   readonly forwarded: number
   readonly wrongOwner: number
   readonly copies: { readonly entries: { coordinated: number; replicas: number; strays: number } }
+}
+
+function connect(nodes: readonly string[]): Promise<Ringhold> {
+  return Ringhold.connect({ nodes: [...nodes], timeoutMs: patienceMs, connectTimeoutMs: patienceMs })
 }
 
 /** Waits until all nodes have the same ring and it contains exactly the named members. */

@@ -3,18 +3,14 @@
  * `ringhold-node` image. A test application inside the cluster reports what clients experience.
  */
 import { randomUUID } from 'node:crypto'
-import { fileURLToPath } from 'node:url'
-import { build } from 'esbuild'
 import { test } from 'tap'
 import { isOnRing, type Topology } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
-import { fleetObjects, Namespace } from './kubectl.ts'
-import type { Report } from './load.ts'
+import { stretched } from '../docker/machine-load.ts'
+import { underLoad } from './application.ts'
+import { changeWithin, fleetObjects, Namespace, waitOptions } from './kubectl.ts'
 
 const readyWithinMs = 30_000
-/** The timeout allows for image pulls and graceful shutdowns. */
-const changeWithin = '--timeout=300s'
-const waitOptions = { withinMs: 300_000, everyMs: 500 }
 
 test('rollouts, scaling and pod deletion cause no failed calls and no lost entries', async (t) => {
   const space = new Namespace(`ringhold-test-${process.pid}`)
@@ -25,7 +21,7 @@ test('rollouts, scaling and pod deletion cause no failed calls and no lost entri
   const tookMs = await timed(() => space.run('rollout', 'status', 'statefulset/ringhold', changeWithin))
   await oneFleet(space, 3)
   t.comment(`three pods are ready after ${Math.round(tookMs / 1_000)} s`)
-  t.ok(tookMs <= readyWithinMs, `${tookMs} ms`)
+  t.ok(tookMs <= stretched(readyWithinMs), `${tookMs} ms`)
 
   const changes: Record<string, () => Promise<unknown>> = {
     'a rollout': async () => {
@@ -42,7 +38,7 @@ test('rollouts, scaling and pod deletion cause no failed calls and no lost entri
   }
   for (const [what, change] of Object.entries(changes)) {
     await t.test(what, async (t) => {
-      const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, change)
+      const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, { nodes: 'http://ringhold:7001' }, change)
       t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
       t.strictSame(bad, { failed: 0, failures: [], lost: 0 })
     })
@@ -70,54 +66,4 @@ async function oneFleet(space: Namespace, nodes: number): Promise<void> {
     return views.every((view) => String(namesOf(view)) === String(pods))
   }
   await until(agree, `${nodes} pods form one fleet`, waitOptions)
-}
-
-/** Applies a change to the fleet while the test application is running, and returns the application's report. */
-async function underLoad(space: Namespace, change: () => Promise<unknown>): Promise<Report> {
-  await space.make(JSON.stringify(await application()))
-  try {
-    await until(async () => (await space.run('logs', 'load')).includes('filled'), 'the cache is filled', waitOptions)
-    await change()
-    await space.run('exec', 'load', '--', 'sh', '-c', 'kill -TERM 1')
-    const end = await until(
-      async () => /^\{.*\}$/m.exec(await space.run('logs', 'load')),
-      'the application reports',
-      waitOptions,
-    )
-    return JSON.parse(end[0]) as Report
-  } finally {
-    await space.run('delete', 'pod/load', 'configmap/load', '--grace-period=1')
-  }
-}
-
-/** Returns the Kubernetes objects for the test application: a ConfigMap with its bundle and a pod that runs it. */
-async function application(): Promise<object> {
-  const { outputFiles } = await build({
-    entryPoints: [fileURLToPath(new URL('load.js', import.meta.url))],
-    bundle: true,
-    write: false,
-    minify: true,
-    platform: 'node',
-    format: 'esm',
-    // Bundled CommonJS packages need `require` to load Node.js built-in modules.
-    banner: { js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url)' },
-  })
-  const container = {
-    name: 'load',
-    image: 'ringhold-node',
-    imagePullPolicy: 'IfNotPresent',
-    command: ['node', '/load/load.mjs', 'http://ringhold:7001'],
-    volumeMounts: [{ name: 'load', mountPath: '/load' }],
-  }
-  const spec = {
-    restartPolicy: 'Never',
-    containers: [container],
-    volumes: [{ name: 'load', configMap: { name: 'load' } }],
-  }
-  const metadata = { name: 'load' }
-  const items = [
-    { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { 'load.mjs': outputFiles[0]?.text } },
-    { apiVersion: 'v1', kind: 'Pod', metadata, spec },
-  ]
-  return { apiVersion: 'v1', kind: 'List', items }
 }

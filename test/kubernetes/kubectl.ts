@@ -5,6 +5,10 @@ import { fileURLToPath } from 'node:url'
 
 const manifests = fileURLToPath(new URL('../../../deploy/kubernetes', import.meta.url))
 
+/** The timeouts allow for image pulls, graceful shutdowns, and the kubelet's delay in updating a mounted Secret. */
+export const changeWithin = '--timeout=300s'
+export const waitOptions = { withinMs: 300_000, everyMs: 1_000 }
+
 export class Namespace {
   readonly name: string
 

@@ -21,7 +21,7 @@ const entries = 3_000
 const callsPerSecond = 100
 const reportedFailuresMax = 5
 
-const cache = await Ringhold.connect({ nodes: process.argv[2] as string, connectTimeoutMs: 60_000 })
+const cache = await Ringhold.connect({ ...JSON.parse(process.argv[2] as string), connectTimeoutMs: 60_000 })
 const expected = new Map(Array.from({ length: entries }, (_, index) => [`key:${index}`, 0]))
 await cache.setMany([...expected])
 console.log('filled')
