@@ -1,5 +1,8 @@
+import { CommandView } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
-import { RoundTrips } from '#node/replication/rpc.js'
+import { newPendingCommand } from '#node/replication/commands/waiting.js'
+import { type PeerRpc, RoundTrips } from '#node/replication/rpc.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
 
 test('a timeout grows after a late reply, up to a maximum factor, and later returns to normal', async (t) => {
   const roundTrips = new RoundTrips()
@@ -20,4 +23,17 @@ test('whether a reply counts as quick depends on the round-trip time of writes',
   for (let count = 0; count < 50; count++) roundTrips.noteWrite(100)
   t.equal(roundTrips.isQuick(200), true)
   t.equal(roundTrips.isQuick(1_000), false)
+})
+
+test("a plain HTTP client's command gets more time while peers reply late, up to a maximum factor", async (t) => {
+  const roundTrips = new RoundTrips()
+  const context = { now: 0, settings: defaultReplicationSettings, rpc: { roundTrips } as PeerRpc }
+  const command = CommandView.of({ type: 'get', cache: 'default', key: Uint8Array.of(1) })
+  const done = { succeed: () => {}, fail: () => {} }
+  const dueAt = () => newPendingCommand({ command, token: 0, origin: 'plain', done, dueAt: Infinity }, context).dueAt
+  t.equal(dueAt(), 3_000)
+  roundTrips.noteLate(1_000, 0)
+  t.equal(dueAt(), 6_000)
+  roundTrips.noteLate(60_000, 0)
+  t.equal(dueAt(), 9_000)
 })

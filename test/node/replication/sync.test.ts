@@ -3,6 +3,7 @@
  * from other nodes.
  */
 import { test } from 'tap'
+import { PullQueue } from '#node/replication/rebalance/pull-queue.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import { Peers } from './peers.ts'
 
@@ -292,4 +293,13 @@ test('a sync does not exceed its rate limit', async (t) => {
   peers.run(1_000)
   t.ok(peers.copiesSent > 80 && peers.copiesSent < 180, `${peers.copiesSent} KB in a second`)
   t.ok(peers.runUntil(isSynced(peers), 10_000))
+})
+
+test('newly acquired tokens are pulled in the order in which key scans visit them', async (t) => {
+  const queue = new PullQueue()
+  for (const token of [9_000, 7, 300]) {
+    queue.add({ source: 'a', purpose: 'sync', by: 'pages', digest: { token, entries: 2_000, low: 0, high: 0 } })
+  }
+  const nextBatch = () => queue.take(new TokenSet()).map(({ digest }) => digest.token)
+  t.same([nextBatch(), nextBatch()], [[7, 300], [9_000]])
 })

@@ -23,7 +23,10 @@ export interface ReplicationSettings {
    * Default: 1,000.
    */
   readonly commandTimeoutMs: number
-  /** The command timeout for plain HTTP clients, which do not retry on their own. Default: 3,000. */
+  /**
+   * The command timeout for plain HTTP clients, which do not retry on their own. It grows up to threefold while peers
+   * are replying late. Default: 3,000.
+   */
   readonly plainTimeoutMs: number
   /**
    * The timeout of one request to a peer, such as an ownership claim for ring tokens, a digest comparison or a request

@@ -128,8 +128,12 @@ export class WaitingCommands {
 
 type TimeoutContext = Pick<ReplicationContext, 'now' | 'settings' | 'rpc'>
 
-/** The largest factor by which a command's timeout grows while peers are replying late. */
+/**
+ * The largest factors by which a command's timeout grows while peers are replying late: for one attempt, and for all
+ * attempts on behalf of a plain HTTP client.
+ */
 const commandTimeoutFactor = 4
+const plainTimeoutFactor = 3
 
 /**
  * Returns how long a command may wait for peers. The timeout grows while peers are replying late, because on an
@@ -139,6 +143,16 @@ const commandTimeoutFactor = 4
 export function attemptTimeoutMs(command: CommandView, { now, settings, rpc }: TimeoutContext): number {
   const isUnbounded = command.isWrite && command.dueAt === Number.POSITIVE_INFINITY
   return rpc.roundTrips.stretched(settings.commandTimeoutMs, isUnbounded ? 1 : commandTimeoutFactor, now)
+}
+
+/**
+ * Returns how long a plain HTTP client's command may take, including the node's own retries. Like the timeout of one
+ * attempt, it grows while peers are replying late.
+ */
+function plainTimeoutMs({ now, settings, rpc }: TimeoutContext): number {
+  const { commandTimeoutMs } = settings
+  const growth = rpc.roundTrips.stretched(commandTimeoutMs, plainTimeoutFactor, now) / commandTimeoutMs
+  return settings.plainTimeoutMs * growth
 }
 
 /**
@@ -155,7 +169,7 @@ export function newPendingCommand(
     token,
     origin,
     done,
-    dueAt: Math.min(dueAt, now + (origin === 'plain' ? settings.plainTimeoutMs : attemptTimeoutMs(command, context))),
+    dueAt: Math.min(dueAt, now + (origin === 'plain' ? plainTimeoutMs(context) : attemptTimeoutMs(command, context))),
     isAdmitted: false,
     queue: undefined,
     rank: 0,

@@ -66,13 +66,19 @@ export class PullQueue {
     this.entries += tokenPull.digest.entries
   }
 
-  /** Removes and returns one batch of pull requests of the same priority, skipping the ring tokens in `busy`. */
+  /**
+   * Removes and returns one batch of pull requests of the same priority, skipping the ring tokens in `busy`. Newly
+   * acquired tokens are synced in ascending order. Key scans visit tokens in the same order, so a scan can follow the
+   * sync instead of waiting for its end.
+   */
   take(busy: TokenSet): TokenPull[] {
     for (const tokenPulls of this.#byPriority) {
       const taken: TokenPull[] = []
       let entries = 0
-      for (const [token, tokenPull] of tokenPulls) {
-        if (busy.has(token)) continue
+      const queued = [...tokenPulls.values()]
+      if (queued[0]?.purpose === 'sync') queued.sort((a, b) => a.digest.token - b.digest.token)
+      for (const tokenPull of queued) {
+        if (busy.has(tokenPull.digest.token)) continue
         if (taken.length > 0 && (taken.length >= tokensMax || entries + tokenPull.digest.entries > entriesMax)) break
         taken.push(tokenPull)
         entries += tokenPull.digest.entries
