@@ -20,7 +20,9 @@ export function ringholdDriver(options: BentoOptions): {
   options: BentoOptions
   factory: (config: Partial<BentoOptions>) => BentoDriver
 } {
-  return { options, factory: (config) => new BentoDriver({ ...options, ...config }) }
+  const factory = ({ cache = options.cache, prefix = options.prefix }: Partial<BentoOptions> = {}): BentoDriver =>
+    new BentoDriver({ cache, prefix })
+  return { options, factory }
 }
 
 export class BentoDriver {

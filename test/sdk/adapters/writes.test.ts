@@ -2,7 +2,7 @@
 import { promisify } from 'node:util'
 import root, { test } from 'tap'
 import { createTestFleet } from '#node/testing/test-fleet.js'
-import { BentoDriver } from '#sdk/adapters/bentocache.js'
+import { BentoDriver, ringholdDriver as bentoDriver } from '#sdk/adapters/bentocache.js'
 import { KeyvRinghold } from '#sdk/adapters/keyv.js'
 import { sessionStore } from '#sdk/adapters/session.js'
 import { ringholdDriver } from '#sdk/adapters/unstorage.js'
@@ -27,6 +27,12 @@ const adapters: Record<string, [set: (value: string, ttl?: number) => Promise<un
     BentoCache: [(value, ttl) => bento.set('k', value, ttl), () => bento.get('k')],
     unstorage: [(value, ttl) => storage.setItem('k', value, { ttl }), () => storage.getItem('k')],
   }
+
+test("an undefined value in BentoCache's config does not override the driver's options", async (t) => {
+  const config = { cache: undefined, prefix: undefined } as never
+  await bentoDriver({ cache, prefix: 'mine' }).factory(config).set('k', 'v')
+  t.equal(await cache.get('mine:k'), 'v')
+})
 
 for (const [name, [set, get]] of Object.entries(adapters)) {
   test(`the ${name} adapter deletes the old value if the new one is refused or already expired`, async (t) => {
