@@ -44,6 +44,11 @@ export class Context {
     this.#options = options
   }
 
+  /** Returns a context with the same options and another environment. */
+  withEnv(env: NodeJS.ProcessEnv): Context {
+    return new Context(this.terminal, env, this.#options)
+  }
+
   get seeds(): string[] {
     const { nodes, seeds } = this.#options
     return nodes === undefined ? findSeeds(seeds, this.env) : parseSeeds(nodes, '--nodes')
@@ -98,6 +103,11 @@ export class Context {
     const source = this.#options.token === undefined ? 'RINGHOLD_TOKEN' : '--token'
     const detail = `${source} has several lines or invalid characters; expected only the access token, such as rh_…`
     throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
+  }
+
+  /** The access token with which a command that starts or stops a local node watches the other nodes. */
+  get localToken(): string | undefined {
+    return this.token ?? this.stateFolder.readToken()
   }
 
   get convergenceTimeoutMs(): number {

@@ -79,16 +79,17 @@ export function stateFolder(t: Test): string {
 /** Maximum number of nodes in a test fleet, for which ports are reserved. */
 const nodesMax = 10
 
-/** Finds free port ranges for a fleet: client ports starting at `port`, and peer ports starting at `peerPort`. */
-export async function fleetPorts(): Promise<{ port: number; peerPort: number }> {
-  const [port = 0] = await freePorts(2 * nodesMax)
-  return { port, peerPort: port + nodesMax }
+/** Finds free port ranges for a fleet, and returns the first client, peer and RESP port. */
+export async function fleetPorts(): Promise<{ port: number; peerPort: number; respPort: number }> {
+  const [port = 0] = await freePorts(3 * nodesMax)
+  return { port, peerPort: port + nodesMax, respPort: port + 2 * nodesMax }
 }
 
 export interface NodeUnderTest {
   readonly name: string
   readonly url: string
   readonly peerUrl: string
+  readonly respPort?: number
   readonly pid?: number
   readonly phase: string
 }
@@ -199,8 +200,8 @@ export async function startFleet(
   words: readonly string[] = [],
   env: NodeJS.ProcessEnv = {},
 ): Promise<FleetUnderTest> {
-  const { port, peerPort } = await fleetPorts()
-  const range = ['--port', `${port}`, '--peer-port', `${peerPort}`]
+  const { port, peerPort, respPort } = await fleetPorts()
+  const range = ['--port', `${port}`, '--peer-port', `${peerPort}`, '--resp-port', `${respPort}`]
   const fleet = new FleetUnderTest(stateFolder(t), [...range, ...words], env)
   t.teardown(() => fleet.end())
   await until(() => fleet.has('ready') || !fleet.isRunning, 'a fleet that is ready')

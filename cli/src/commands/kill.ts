@@ -61,10 +61,12 @@ export async function takeDown(context: Context, text: string, signal: KillSigna
   // Poll the remaining nodes from the moment the signal is sent, without waiting for the process to exit.
   const [{ changed }, seen] = await Promise.all([
     askSupervisor(folder, { action: 'kill', node, signal }),
-    waitForRemoval(node, survivorsNow, { deadlineMs: context.convergenceTimeoutMs }).then((views) => ({
-      views,
-      ms: Math.round(performance.now() - startedAt),
-    })),
+    waitForRemoval(node, survivorsNow, { deadlineMs: context.convergenceTimeoutMs, token: context.localToken }).then(
+      (views) => ({
+        views,
+        ms: Math.round(performance.now() - startedAt),
+      }),
+    ),
   ])
   const survivors = seen.views?.length ?? (await survivorsNow()).length
   const seenAs = seen.views?.[0] && (statusIn(seen.views[0], node) ?? 'gone')

@@ -9,7 +9,6 @@ import { exitCodes } from '../exit-code.ts'
 import { convergedViews, waitUntil } from '../fleet/convergence.ts'
 import { askSupervisor } from '../local-fleet/control-client.ts'
 import { nodeFailure } from '../local-fleet/node-process.ts'
-import type { StateFolder } from '../local-fleet/state-folder.ts'
 import type { Change } from '../local-fleet/supervised-node.ts'
 import { plural, secondsText } from '../output/format.ts'
 import type { Report } from '../output/report.ts'
@@ -50,29 +49,36 @@ export function addAdd(program: Command, shell: Shell): void {
 export async function bringUp(context: Context, start: () => Promise<Change>): Promise<Report> {
   const startedAt = performance.now()
   const { node, changed } = await start()
-  const seenBy = await waitUntil(() => convergedNodeCount(context.stateFolder, node.name), {
+  const seenBy = await waitUntil(() => convergedNodeCount(context, node.name), {
     deadlineMs: context.convergenceTimeoutMs,
   })
   const ms = Math.round(performance.now() - startedAt)
-  const { name, url, pid } = node
-  const document = { node: name, url, pid, changed, settled: seenBy !== undefined, nodes: seenBy, ms }
+  // The process and the RESP port change if the node finds that port in use.
+  const current = context.stateFolder.read()?.nodes.find(({ name }) => name === node.name)
+  const { name, url, pid, respPort } = current ?? node
+  const document = { node: name, url, respPort, pid, changed, settled: seenBy !== undefined, nodes: seenBy, ms }
   if (seenBy === undefined) {
     const note = `Started ${name} at ${url}, but some nodes still did not report it as alive after ${secondsText(ms)}. See ${node.log}`
     return { document, note, exitCode: exitCodes.degraded }
   }
   if (!changed) return { document, note: `${name} is already running at ${url}.` }
   const text = `Started ${name} at ${url}; ${plural(seenBy, 'node')} reported it as alive after ${secondsText(ms)}.`
-  return { document, text }
+  if (respPort === undefined || respPort === node.respPort) return { document, text }
+  return {
+    document,
+    text,
+    note: `Port ${node.respPort} is in use, so ${name} speaks the Redis protocol on port ${respPort}.`,
+  }
 }
 
 /**
  * Returns the number of running nodes if their views have converged, otherwise undefined. Throws if the named node
  * failed to start.
  */
-async function convergedNodeCount(folder: StateFolder, name: string): Promise<number | undefined> {
-  const nodes = await askSupervisor(folder, { action: 'status' })
+async function convergedNodeCount(context: Context, name: string): Promise<number | undefined> {
+  const nodes = await askSupervisor(context.stateFolder, { action: 'status' })
   const failed = nodes.find((node) => node.name === name && node.phase === 'failed')
   if (failed) throw nodeFailure(failed)
   const running = nodes.filter(({ phase }) => phase === 'running' || phase === 'waiting')
-  return (await convergedViews(running))?.length
+  return (await convergedViews(running, context.localToken))?.length
 }

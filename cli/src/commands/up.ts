@@ -1,4 +1,5 @@
 /** `ringhold up` runs a local fleet in the foreground until Ctrl-C. */
+import { secretWarnings } from '@ringhold/cache-node/settings'
 import { ringOf, type Topology } from '@ringhold/sdk/protocol'
 import type { Command } from 'commander'
 import { examples, integerInRange } from '../arguments.ts'
@@ -7,8 +8,10 @@ import { type Loaded, loadedText, problemLines } from '../backup/load.ts'
 import { type Saved, savedText } from '../backup/save.ts'
 import { firstPort } from '../console/console-server.ts'
 import type { Context, Shell } from '../context.ts'
-import { tlsFilesOf } from '../fleet/tls.ts'
+import { useTls } from '../fleet/tls.ts'
 import type { FleetAccess } from '../fleet/with-cache.ts'
+import { tryRedis, tryThis } from '../local-fleet/example-commands.ts'
+import { withSecurityDefaults } from '../local-fleet/fleet-security.ts'
 import { LocalFleet } from '../local-fleet/local-fleet.ts'
 import { nodesMax } from '../local-fleet/node-plan.ts'
 import type { NodeRecord } from '../local-fleet/state-folder.ts'
@@ -23,6 +26,9 @@ interface UpOptions {
   readonly nodes: number
   readonly port: number
   readonly peerPort: number
+  /** Whether the nodes speak the Redis protocol. False with `--no-resp`. */
+  readonly resp: boolean
+  readonly respPort: number
   readonly fleet?: string
   readonly memory?: string
   readonly logDir?: string
@@ -37,7 +43,7 @@ export function addUp(program: Command, shell: Shell): void {
     .command('up')
     .summary('run a local fleet until Ctrl-C')
     .description(
-      'Starts nodes on 127.0.0.1, waits until they agree on the ring, and restarts any node that crashes. Ctrl-C stops all nodes gracefully, and a second Ctrl-C kills them. Other commands find this fleet through its state directory (RINGHOLD_STATE_DIR). The nodes inherit fleet-wide variables such as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL.',
+      'Starts nodes on 127.0.0.1, waits until they agree on the ring, and restarts any node that crashes. Ctrl-C stops all nodes gracefully, and a second Ctrl-C kills them. Other commands find this fleet through its state directory (RINGHOLD_STATE_DIR). The nodes inherit fleet-wide variables such as RINGHOLD_COPIES, RINGHOLD_CACHES, RINGHOLD_SECRET, RINGHOLD_TOKENS, RINGHOLD_TLS_CERT and RINGHOLD_LOG_LEVEL. With RINGHOLD_TOKENS, the command needs one of the access tokens, and generates a secret if none is set.',
     )
     .option('--nodes <count>', 'number of nodes', integerInRange(1, nodesMax), 5)
     .option(
@@ -52,10 +58,17 @@ export function addUp(program: Command, shell: Shell): void {
       integerInRange(1, 65_535),
       7101,
     )
+    .option(
+      '--resp-port <port>',
+      'Redis protocol (RESP) port of the first node; the other nodes use the following ports, or any free port if theirs is in use',
+      integerInRange(1, 65_535),
+      7201,
+    )
+    .option('--no-resp', 'do not listen for Redis clients')
     .option('--fleet <name>', 'fleet name (default: $RINGHOLD_FLEET, or ringhold)')
     .option(
       '--memory <size>',
-      "memory for entries on each node, such as 64MiB (default: $RINGHOLD_MEMORY, or the node's default)",
+      "memory for entries on each node, such as 64mb or 1.5GiB (default: $RINGHOLD_MEMORY, or the node's default)",
     )
     .option('--data <file>', 'backup file to restore at start, if it exists, and to write on Ctrl-C')
     .option('--log-dir <folder>', 'directory for the node logs (default: logs/ in the state directory)')
@@ -78,7 +91,9 @@ export function addUp(program: Command, shell: Shell): void {
 }
 
 /** Starts a local fleet, prints its nodes, and returns after a stop signal has shut the fleet down. */
-export async function runFleet(context: Context, options: UpOptions): Promise<Report> {
+export async function runFleet(given: Context, options: UpOptions): Promise<Report> {
+  const context = given.withEnv({ ...withSecurityDefaults(given.env), RINGHOLD_TOKEN: given.token })
+  useTls(() => context.tls)
   const data = options.data === undefined ? undefined : await DataFile.open(context, options.data)
   closedOutput.isSurvived = data !== undefined
   try {
@@ -96,7 +111,7 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
   const settings = { fleet: name, memory, env: context.env }
   const fleet = await LocalFleet.open(context.stateFolder, {
     nodes,
-    range: { port, peerPort },
+    range: { port, peerPort, respPort: options.resp ? options.respPort : undefined },
     settings,
     logDir,
     consolePort: options.console ? options.consolePort : undefined,
@@ -109,6 +124,7 @@ async function superviseFleet(context: Context, options: UpOptions, data: DataFi
   })
   try {
     show({ event: 'starting', nodes, fleet: name })
+    for (const message of secretWarnings(context.env)) show({ event: 'warning', message })
     const views = await fleet.start({ deadlineMs: context.convergenceTimeoutMs, signal: stop.signal })
     const isReady =
       views && (data === undefined || (await restoreData(data, accessTo(fleet, context), stop.signal, show)))
@@ -152,6 +168,7 @@ type UpEvent =
   | ({ readonly event: 'saved' } & Saved)
   | NodeEvent
   | { readonly event: 'starting'; readonly nodes: number; readonly fleet: string }
+  | { readonly event: 'warning'; readonly message: string }
   | { readonly event: 'stopping' }
 
 /** Returns a function that prints fleet events: as messages on stderr, or with `--json` as JSON lines on stdout. */
@@ -174,6 +191,8 @@ function eventText(event: UpEvent): string {
       return `Saving all caches to ${JSON.stringify(event.file)} … (press Ctrl-C again to stop without saving)`
     case 'saved':
       return [savedText(event), ...event.warnings.map((warning) => `warning: ${warning}`)].join('\n')
+    case 'warning':
+      return `warning: ${event.message}`
     case 'stopping':
       return 'Stopping all nodes … (press Ctrl-C again to kill them)'
     case 'died':
@@ -204,17 +223,21 @@ function showFleet(context: Context, facts: { fleet: LocalFleet; views: Topology
     return
   }
   const logs = fleet.logPath('node-*')
+  const redis = tryRedis(nodes, context.env)
+  const commands = tryThis(nodes, context.env)
+  // The Redis example reads the key that the curl examples before it have written.
+  if (redis !== undefined) commands.splice(-2, 0, redis)
+  const respPorts =
+    redis === undefined ? '' : `Redis protocol: ports ${nodes.map((node) => node.respPort).join(', ')}\n`
   context.terminal.stdout.write(`
 Fleet "${view.fleet}" is ready after ${secondsText(ms)}, with ${plural(nodes.length, 'node')} and ring checksum ${view.ring}.
 
 ${membersTable(nodes, view, context.paint)}
 
 Try these commands in another terminal, from this directory:
-${tryThis(nodes, context.env)
-  .map((line) => `  ${line}`)
-  .join('\n')}
+${commands.map((line) => `  ${line}`).join('\n')}
 
-${console ? `Console: ${console.urlWithKey}\n` : ''}Logs: ${logs}
+${respPorts}${console ? `Console: ${console.urlWithKey}\n` : ''}Logs: ${logs}
 Press Ctrl-C to stop all nodes.
 `)
 }
@@ -238,36 +261,4 @@ function membersTable(nodes: readonly NodeRecord[], view: Topology, paint: Paint
     countText(tokens.get(name) ?? 0),
   ])
   return tableOf(columns, rows)
-}
-
-/**
- * Returns four example commands that can be pasted unchanged. They use this fleet's ports, TLS files and state
- * directory.
- */
-export function tryThis(nodes: readonly Pick<NodeRecord, 'name' | 'url'>[], env: NodeJS.ProcessEnv): string[] {
-  const folder = env.RINGHOLD_STATE_DIR
-  const ringhold = folder ? `RINGHOLD_STATE_DIR=${shellQuoted(folder)} npx ringhold` : 'npx ringhold'
-  const first = nodes[0] as { url: string }
-  const other = nodes[Math.min(2, nodes.length - 1)] as { url: string }
-  const victim = nodes[Math.min(1, nodes.length - 1)] as { name: string }
-  const path = '/v1/caches/default/keys/greeting'
-  const curl = ['curl -i', ...curlFiles(env)].join(' ')
-  return [
-    `${curl} -X PUT -H 'content-type: text/plain' -d 'Hello' ${first.url}${path}`,
-    `${curl} ${other.url}${path}`,
-    `${ringhold} fill 5000 && ${ringhold} stats`,
-    `${ringhold} kill ${victim.name} && ${ringhold} members; ${ringhold} start ${victim.name}`,
-  ]
-}
-
-function curlFiles(env: NodeJS.ProcessEnv): string[] {
-  const files = tlsFilesOf(env)
-  if (files === undefined) return []
-  const own = env.RINGHOLD_TLS_MUTUAL === '1' ? files.own : undefined
-  const named = { cacert: files.ca, ...own }
-  return Object.entries(named).map(([name, path]) => `--${name} ${shellQuoted(path)}`)
-}
-
-function shellQuoted(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 }

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Topology } from '@ringhold/sdk/protocol'
 import { hasConverged, statusIn } from './agreement.ts'
-import { fetchTopology, requestOptionsFromEnv } from './node-api.ts'
+import { fetchTopology } from './node-api.ts'
 
 /** Timeout for one topology request. A node that takes longer is queried again in the next poll. */
 const answerMsMax = 1_000
@@ -15,6 +15,8 @@ export interface NodeAddress {
 
 export interface ConvergenceOptions {
   readonly deadlineMs: number
+  /** The access token for the requests to the nodes. */
+  readonly token: string | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -26,7 +28,7 @@ export function waitForConvergence(
   nodes: readonly NodeAddress[],
   options: ConvergenceOptions,
 ): Promise<Topology[] | undefined> {
-  return waitUntil(() => convergedViews(nodes), options)
+  return waitUntil(() => convergedViews(nodes, options.token), options)
 }
 
 /**
@@ -34,11 +36,14 @@ export function waitForConvergence(
  * otherwise undefined. The nodes are queried one at a time, stopping at the first incomplete view, so that polling
  * takes little CPU from nodes that are still starting.
  */
-export async function convergedViews(nodes: readonly NodeAddress[]): Promise<Topology[] | undefined> {
+export async function convergedViews(
+  nodes: readonly NodeAddress[],
+  token: string | undefined,
+): Promise<Topology[] | undefined> {
   const names = nodes.map(({ name }) => name)
   const views: Topology[] = []
   for (const node of nodes) {
-    const [view] = await fetchViews([node])
+    const [view] = await fetchViews([node], token)
     if (view === undefined || names.some((name) => statusIn(view, name) !== 'alive')) return undefined
     views.push(view)
   }
@@ -57,15 +62,15 @@ export function waitForRemoval(
 ): Promise<Topology[] | undefined> {
   return waitUntil(async () => {
     const survivors = await survivorsNow()
-    const views = await fetchViews(survivors)
+    const views = await fetchViews(survivors, options.token)
     const isGone = views.every((view) => ['dead', 'left', undefined].includes(statusIn(view, name)))
     return isGone && views.length === survivors.length ? views : undefined
   }, options)
 }
 
-async function fetchViews(nodes: readonly NodeAddress[]): Promise<Topology[]> {
+async function fetchViews(nodes: readonly NodeAddress[], token: string | undefined): Promise<Topology[]> {
   const answers = await Promise.allSettled(
-    nodes.map(({ url }) => fetchTopology(url, requestOptionsFromEnv(answerMsMax))),
+    nodes.map(({ url }) => fetchTopology(url, { timeoutMs: answerMsMax, token })),
   )
   return answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
 }

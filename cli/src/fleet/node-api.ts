@@ -72,11 +72,6 @@ export function addressOf(
   return options.addressMap?.(name) ?? url
 }
 
-/** Returns request options with the access token from RINGHOLD_TOKEN, for code that has no command context. */
-export function requestOptionsFromEnv(timeoutMs: number): RequestOptions {
-  return { timeoutMs, token: process.env.RINGHOLD_TOKEN || undefined }
-}
-
 export async function fetchTopology(url: string, options: RequestOptions): Promise<Topology> {
   return readTopology(await fetchBody(`${url}/v1/topology`, options))
 }

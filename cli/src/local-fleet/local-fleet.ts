@@ -17,9 +17,10 @@ import { tlsFilesOf } from '../fleet/tls.ts'
 import { askSupervisor, isSupervised } from './control-client.ts'
 import type { ControlRequest } from './control-protocol.ts'
 import { ControlServer } from './control-server.ts'
-import { clientUrlOf, type NodePlan, type PortRange, planFleet } from './node-plan.ts'
+import { checkToken } from './fleet-security.ts'
+import { clientUrlOf, type NodePlan, type PortRange, planFleet, portsOf } from './node-plan.ts'
 import { type NodeSettings, nodeEntry, nodeFailure, schemeOf } from './node-process.ts'
-import { checkPorts } from './port-check.ts'
+import { checkPorts, withFreeRespPorts } from './port-check.ts'
 import { isAlive, makeFolder, type NodeRecord, type StateFolder } from './state-folder.ts'
 import type { NodeEvent } from './supervised-node.ts'
 import { Supervisor } from './supervisor.ts'
@@ -46,6 +47,8 @@ export class LocalFleet {
   readonly #supervisor: Supervisor
   readonly #control: ControlServer
   readonly #logDir: string
+  /** The access token for the nodes. Undefined if they need none. */
+  readonly #token: string | undefined
   readonly #failure = new AbortController()
 
   private constructor(folder: StateFolder, plans: readonly NodePlan[], options: LocalFleetOptions & Opened) {
@@ -53,6 +56,7 @@ export class LocalFleet {
     this.#plans = plans
     this.console = options.console
     const { fleet, env } = options.settings
+    this.#token = env.RINGHOLD_TOKENS ? env.RINGHOLD_TOKEN : undefined
     this.#logDir = options.logDir === undefined ? folder.logDir : resolve(options.logDir)
     this.#supervisor = new Supervisor({
       entry: nodeEntry(),
@@ -70,12 +74,7 @@ export class LocalFleet {
 
   /** Runs all checks that are possible before spawning a node, and starts the web console. */
   static async open(folder: StateFolder, options: LocalFleetOptions): Promise<LocalFleet> {
-    const { RINGHOLD_TOKENS: tokens, RINGHOLD_TOKEN: token } = options.settings.env
-    if (tokens && !token) {
-      const detail =
-        'RINGHOLD_TOKENS is set, so `ringhold up` needs an access token to check that the nodes are ready; set RINGHOLD_TOKEN'
-      throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
-    }
+    checkToken(options.settings.env)
     folder.create()
     if (await isSupervised(folder)) {
       const pid = folder.readStale()?.supervisor
@@ -85,7 +84,7 @@ export class LocalFleet {
     }
     await orphansEnd(folder)
     folder.clear()
-    const plans = planFleet(options.nodes, options.range)
+    const plans = await withFreeRespPorts(planFleet(options.nodes, options.range))
     await checkPorts(plans)
     return new LocalFleet(folder, plans, { ...options, console: await openConsole(folder, plans, options) })
   }
@@ -106,9 +105,10 @@ export class LocalFleet {
     makeFolder(this.#logDir, 'log directory')
     for (const { name } of this.#plans) rmSync(this.logPath(name), { force: true })
     await this.#control.listen(this.#folder.socketPath)
+    if (this.#token !== undefined) this.#folder.writeToken(this.#token)
     this.#supervisor.startAll(this.#plans)
     const signal = AbortSignal.any([options.signal, this.#failure.signal])
-    const views = await waitForConvergence(this.nodes, { deadlineMs: options.deadlineMs, signal })
+    const views = await waitForConvergence(this.nodes, { deadlineMs: options.deadlineMs, token: this.#token, signal })
     if (views || options.signal.aborted) return views
     const failed = this.nodes.find(({ phase }) => phase === 'failed')
     if (failed) throw nodeFailure(failed)
@@ -145,7 +145,7 @@ async function openConsole(folder: StateFolder, plans: readonly NodePlan[], opti
   try {
     return await ConsoleServer.open({
       port,
-      reserved: plans.flatMap((plan) => [plan.port, plan.peerPort]),
+      reserved: plans.flatMap(portsOf),
       seeds: () =>
         folder.read()?.nodes.map(({ url }) => url) ?? plans.map((plan) => clientUrlOf(plan, schemeOf(settings.env))),
       token: settings.env.RINGHOLD_TOKEN || undefined,

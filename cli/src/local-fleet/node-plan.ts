@@ -7,7 +7,7 @@ export const localHost = '127.0.0.1'
 /** Maximum number of nodes in a local fleet, all of which are processes on one machine. */
 export const nodesMax = 100
 
-const portMax = 65_535
+export const portMax = 65_535
 
 /**
  * Pattern for valid node names. The CLI must validate a name itself, because it uses the name in a log file path before
@@ -22,14 +22,18 @@ export interface NodePlan {
   readonly name: string
   readonly port: number
   readonly peerPort: number
+  /** The port for Redis clients. Another one replaces it if it is not free. Undefined if the Redis protocol is off. */
+  readonly respPort?: number
 }
 
-/** The first client port and the first peer port of a local fleet. */
+/** The first port of each kind in a local fleet. */
 export interface PortRange {
   /** Client port of the first node. */
   readonly port: number
   /** Peer port of the first node. */
   readonly peerPort: number
+  /** RESP port of the first node. If undefined, the Redis protocol is off. */
+  readonly respPort?: number | undefined
 }
 
 /**
@@ -59,7 +63,7 @@ export function planNext(plans: readonly NodePlan[], range: PortRange, choice: {
       `invalid node name ${JSON.stringify(name)}: use up to 64 letters, digits, ".", "_" or "-", starting with a letter or digit`,
     )
   if (plans.some((plan) => plan.name === name)) throw badOption(`the fleet already has a node named ${name}`)
-  const taken = new Set(plans.flatMap(({ port, peerPort }) => [port, peerPort]))
+  const taken = new Set(plans.flatMap(portsOf))
   let skip = choice.skip ?? 0
   for (let at = 0; ; at++) {
     const plan = planNode(name, at, range)
@@ -80,6 +84,10 @@ export function resolveName(names: readonly string[], text: string): string {
   })
 }
 
+export function portsOf({ port, peerPort, respPort }: NodePlan): number[] {
+  return respPort === undefined ? [port, peerPort] : [port, peerPort, respPort]
+}
+
 export function clientUrlOf({ port }: NodePlan, scheme: Scheme): string {
   return `${scheme}://${localHost}:${port}`
 }
@@ -93,7 +101,7 @@ function planNode(name: string, at: number, range: PortRange): NodePlan {
   if (plan.port > portMax || plan.peerPort > portMax) {
     throw badOption(`the ports of ${name} would exceed ${portMax}; choose a lower --port or --peer-port`)
   }
-  return plan
+  return range.respPort === undefined ? plan : { ...plan, respPort: range.respPort + at }
 }
 
 function numberOf(name: string): number {

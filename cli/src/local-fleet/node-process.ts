@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, renameSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { booleanOf } from '@ringhold/cache-node/settings'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { home } from '../home.ts'
 import { localHost, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
@@ -104,6 +105,7 @@ export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: Node
     RINGHOLD_HOST: localHost,
     RINGHOLD_PORT: String(plan.port),
     RINGHOLD_PEER_PORT: String(plan.peerPort),
+    ...(plan.respPort !== undefined && { RINGHOLD_RESP_PORT: String(plan.respPort) }),
     RINGHOLD_SEEDS: seeds.map((seed) => peerUrlOf(seed, schemeOf(settings.env))).join(','),
     ...(settings.memory !== undefined && { RINGHOLD_MEMORY: settings.memory }),
     ...(settings.consoleUrl !== undefined && { RINGHOLD_CONSOLE_URL: settings.consoleUrl }),
@@ -112,7 +114,7 @@ export function envOf(plan: NodePlan, seeds: readonly NodePlan[], settings: Node
 
 /** Returns the scheme of the URLs that nodes with this environment advertise. */
 export function schemeOf({ RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_OPTIONAL: isOptional }: NodeJS.ProcessEnv): Scheme {
-  return cert && isOptional !== '1' ? 'https' : 'http'
+  return cert && !booleanOf(isOptional) ? 'https' : 'http'
 }
 
 /** Returns how long a node with this environment may take to exit after SIGTERM, in milliseconds. */
@@ -140,6 +142,12 @@ function openLog(path: string): number {
 
 /** Number of trailing log lines to search for a node's error message, which may be followed by stack traces. */
 const linesSearched = 50
+
+/** Returns whether the last error in a node's log says that the port was in use. */
+export function foundPortInUse(log: string, port: number): boolean {
+  const error = lastLines(log, linesSearched).findLast((line) => line.startsWith('ringhold: '))
+  return new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: .*\\bport ${port}\\b`).test(error ?? '')
+}
 
 /** Returns the error for a node that keeps crashing. It quotes the node's own error message, which says what to fix. */
 export function nodeFailure({ name, log }: Pick<NodeRecord, 'name' | 'log'>): RingholdError {

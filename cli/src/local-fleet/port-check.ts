@@ -2,9 +2,9 @@
  * Checks that ports are free before any node starts, so that a conflict produces one clear error instead of several
  * crash logs.
  */
-import { createServer } from 'node:net'
+import { type AddressInfo, createServer } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { localHost, type NodePlan } from './node-plan.ts'
+import { localHost, type NodePlan, portMax, portsOf } from './node-plan.ts'
 
 /** Checks all planned ports, and rejects with RINGHOLD_PORT_IN_USE for the first one that is in use. */
 export async function checkPorts(plans: readonly NodePlan[]): Promise<void> {
@@ -21,11 +21,43 @@ export async function checkPorts(plans: readonly NodePlan[]): Promise<void> {
   }
 }
 
+/** Returns the plans, with a free port in place of each RESP port that is not available. */
+export async function withFreeRespPorts(plans: readonly NodePlan[]): Promise<NodePlan[]> {
+  const result = [...plans]
+  for (const [at, plan] of plans.entries()) result[at] = await withFreeRespPort(plan, result)
+  return result
+}
+
+/**
+ * Returns the plan, with a free port in place of its RESP port if a program listens on that port or the fleet needs it.
+ * Port 0 is always replaced. Unlike the other ports, a RESP port in use is no error, because the fleet works without it.
+ */
+export async function withFreeRespPort(plan: NodePlan, fleet: readonly NodePlan[]): Promise<NodePlan> {
+  if (plan.respPort === undefined) return plan
+  const others = fleet.filter(({ name }) => name !== plan.name)
+  const reserved = [plan.port, plan.peerPort, ...others.flatMap(portsOf)]
+  const { respPort: wanted, ...withoutResp } = plan
+  if (wanted > 0 && wanted <= portMax && !reserved.includes(wanted) && (await isFree(wanted))) return plan
+  for (;;) {
+    const respPort = await probe(0)
+    if (respPort === undefined) return withoutResp
+    if (!reserved.includes(respPort)) return { ...plan, respPort }
+  }
+}
+
 /** Returns true if a process could listen on the port right now. */
-export function isFree(port: number): Promise<boolean> {
+export async function isFree(port: number): Promise<boolean> {
+  return (await probe(port)) !== undefined
+}
+
+/** Listens on a port and closes it again. Returns the port, which the system chooses for 0, or undefined on failure. */
+function probe(port: number): Promise<number | undefined> {
   return new Promise((resolve) => {
-    const server = createServer()
-    server.once('error', () => resolve(false))
-    server.listen({ port, host: localHost, exclusive: true }, () => server.close(() => resolve(true)))
+    const server = createServer((socket) => socket.destroy())
+    server.once('error', () => resolve(undefined))
+    server.listen({ port, host: localHost, exclusive: true }, () => {
+      const bound = (server.address() as AddressInfo).port
+      server.close(() => resolve(bound))
+    })
   })
 }

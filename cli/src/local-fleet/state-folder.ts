@@ -4,19 +4,23 @@
  *      ${RINGHOLD_STATE_DIR:-<tmp>/ringhold-<uid>}/      mode 0700, owned by the user
  *        control.sock                                    the supervisor's socket; exists while it runs
  *        fleet.json                                      the list of nodes, replaced atomically on every change
+ *        token                                           the access token of `up`, if the fleet requires one
  *        logs/node-1.log                                 stdout and stderr of each node; kept until the next `up`
  *
  * A killed supervisor leaves control.sock and fleet.json behind. The process ID in fleet.json shows that they are
  * stale.
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir, userInfo } from 'node:os'
+import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { TlsFiles } from '../fleet/tls.ts'
 
 /** The longest Unix socket path that works on every system. macOS allows 104 bytes, including the terminating zero. */
 const socketPathBytesMax = 103
+
+/** The user's ID, or -1 on Windows. `os.userInfo()` throws in a container whose user has no entry in /etc/passwd. */
+const userId = process.geteuid?.() ?? -1
 
 /** The content of fleet.json, which describes the running local fleet. */
 export interface FleetRecord {
@@ -38,6 +42,8 @@ export interface NodeRecord {
   readonly name: string
   readonly url: string
   readonly peerUrl: string
+  /** The port for Redis clients. Undefined if the Redis protocol is off. */
+  readonly respPort?: number
   /** Path of the node's log file. */
   readonly log: string
   readonly phase: Phase
@@ -49,7 +55,7 @@ export class StateFolder {
   readonly path: string
 
   constructor(env: NodeJS.ProcessEnv) {
-    this.path = env.RINGHOLD_STATE_DIR || join(tmpdir(), `ringhold-${userInfo().uid}`)
+    this.path = env.RINGHOLD_STATE_DIR || join(tmpdir(), `ringhold-${userId}`)
   }
 
   get socketPath(): string {
@@ -58,6 +64,10 @@ export class StateFolder {
 
   get #recordPath(): string {
     return join(this.path, 'fleet.json')
+  }
+
+  get tokenPath(): string {
+    return join(this.path, 'token')
   }
 
   get logDir(): string {
@@ -76,7 +86,7 @@ export class StateFolder {
     }
     makeFolder(this.path, 'state directory')
     const stat = lstatSync(this.path)
-    if (!stat.isDirectory() || stat.uid !== userInfo().uid) {
+    if (!stat.isDirectory() || stat.uid !== userId) {
       throw unusable(
         `the state directory ${this.path} is not a directory owned by the current user; choose another RINGHOLD_STATE_DIR`,
       )
@@ -108,8 +118,19 @@ export class StateFolder {
     renameSync(draft, this.#recordPath)
   }
 
-  /** Removes fleet.json and the control socket. The logs are kept for troubleshooting. */
+  /** Stores the access token for commands in other terminals, so that it never has to be printed. */
+  writeToken(token: string): void {
+    writeFileSync(this.tokenPath, token, { mode: 0o600 })
+  }
+
+  /** Returns the access token with which the local fleet was started, or undefined if there is none. */
+  readToken(): string | undefined {
+    return existsSync(this.tokenPath) ? readFileSync(this.tokenPath, 'utf8') : undefined
+  }
+
+  /** Removes fleet.json, the access token and the control socket. The logs are kept for troubleshooting. */
   clear(): void {
+    rmSync(this.tokenPath, { force: true })
     rmSync(this.#recordPath, { force: true })
     rmSync(this.socketPath, { force: true })
   }

@@ -8,11 +8,12 @@
  *                     └──────► waiting ────────┘
  *                                 └── too many crashes ──► failed ──── start ───► running
  *
- * A node that the user stopped stays down. A node that crashed is restarted according to the restart policy.
+ * A node that the user stopped stays down. A node that crashed is restarted according to the restart policy. A node
+ * that exits because another program has taken its RESP port is started again at once with a free one.
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { clientUrlOf, type NodePlan, peerUrlOf, type Scheme } from './node-plan.ts'
-import { type Exit, endsWithinMs, lastLines, NodeProcess } from './node-process.ts'
+import { type Exit, endsWithinMs, foundPortInUse, lastLines, NodeProcess } from './node-process.ts'
 import { RestartPolicy } from './restart-policy.ts'
 import type { NodeRecord, Phase } from './state-folder.ts'
 
@@ -47,15 +48,17 @@ export interface SupervisedNodeOptions {
   readonly entry: string
   readonly log: string
   /** Returns the node's environment. Called on every start, because the seeds depend on which nodes are running. */
-  readonly env: () => NodeJS.ProcessEnv
+  readonly env: (plan: NodePlan) => NodeJS.ProcessEnv
+  /** Returns the plan with a RESP port that is free. */
+  readonly withFreeRespPort: (plan: NodePlan) => Promise<NodePlan>
   readonly onEvent: (event: NodeEvent) => void
   /** Called whenever the node's phase or process changes. */
   readonly onChange: () => void
 }
 
 export class SupervisedNode {
-  readonly plan: NodePlan
   readonly #options: SupervisedNodeOptions
+  #plan: NodePlan
   #phase: Phase = 'running'
   #policy = new RestartPolicy()
   #process: NodeProcess | undefined
@@ -63,8 +66,12 @@ export class SupervisedNode {
   #isClosing = false
 
   constructor(options: SupervisedNodeOptions) {
-    this.plan = options.plan
+    this.#plan = options.plan
     this.#options = options
+  }
+
+  get plan(): NodePlan {
+    return this.#plan
   }
 
   get phase(): Phase {
@@ -76,13 +83,21 @@ export class SupervisedNode {
     const { scheme } = this.#options
     const pid = this.#process?.pid
     const urls = { url: clientUrlOf(plan, scheme), peerUrl: peerUrlOf(plan, scheme) }
-    return { name: plan.name, ...urls, log: this.#options.log, phase: this.#phase, ...(pid !== undefined && { pid }) }
+    const resp = plan.respPort !== undefined && { respPort: plan.respPort }
+    return {
+      name: plan.name,
+      ...urls,
+      ...resp,
+      log: this.#options.log,
+      phase: this.#phase,
+      ...(pid !== undefined && { pid }),
+    }
   }
 
   /** Spawns the node's process, for the first start or for a restart. */
   run(): void {
     const { entry, log, env, onChange } = this.#options
-    const process = new NodeProcess({ entry, env: env(), logPath: log })
+    const process = new NodeProcess({ entry, env: env(this.#plan), logPath: log })
     this.#phase = 'running'
     this.#process = process
     this.#policy.started(performance.now())
@@ -129,7 +144,7 @@ export class SupervisedNode {
     if (!process) return
     process.signal('SIGTERM')
     if (this.#phase === 'frozen') process.signal('SIGCONT')
-    const exit = await withDeadline(process.exited, endsWithinMs(this.#options.env()))
+    const exit = await withDeadline(process.exited, endsWithinMs(this.#options.env(this.#plan)))
     if (exit === undefined) process.signal('SIGKILL')
     await process.exited
   }
@@ -145,8 +160,19 @@ export class SupervisedNode {
     this.#process = undefined
     if (this.#isClosing) return
     if (this.#phase === 'frozen') this.#phase = 'stopped'
-    if (this.#phase === 'running') this.#onDeath(exit)
+    const { respPort } = this.#plan
+    const lostRespPort = exit.code === 1 && respPort !== undefined && foundPortInUse(this.#options.log, respPort)
+    if (this.#phase === 'running' && lostRespPort) void this.#runWithFreeRespPort()
+    else if (this.#phase === 'running') this.#onDeath(exit)
     this.#options.onChange()
+  }
+
+  async #runWithFreeRespPort(): Promise<void> {
+    // Port 0 makes the plan get a new port even if the old one is free again, so that the log line cannot match twice.
+    const plan = await this.#options.withFreeRespPort({ ...this.#plan, respPort: 0 })
+    if (this.#isClosing || this.#phase !== 'running' || this.#process) return
+    this.#plan = plan
+    this.run()
   }
 
   #onDeath(exit: Exit): void {
@@ -167,7 +193,7 @@ export class SupervisedNode {
   }
 
   async #ended(process: NodeProcess): Promise<void> {
-    const withinMs = endsWithinMs(this.#options.env())
+    const withinMs = endsWithinMs(this.#options.env(this.#plan))
     if ((await withDeadline(process.exited, withinMs)) !== undefined) return
     throw new RingholdError('RINGHOLD_TIMEOUT', {
       detail: `${this.plan.name} is still running ${withinMs / 1000} s after the signal; use SIGKILL to terminate it`,

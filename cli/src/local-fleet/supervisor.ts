@@ -5,7 +5,7 @@
 import { RingholdError } from '@ringhold/sdk/protocol'
 import { type NodePlan, type PortRange, planNext, resolveName } from './node-plan.ts'
 import { envOf, type NodeSettings, schemeOf } from './node-process.ts'
-import { isFree } from './port-check.ts'
+import { isFree, withFreeRespPort } from './port-check.ts'
 import type { NodeRecord } from './state-folder.ts'
 import { type Change, type KillSignal, type NodeEvent, SupervisedNode } from './supervised-node.ts'
 
@@ -34,6 +34,10 @@ export class Supervisor {
     return [...this.#nodes.values()].map(({ record }) => record)
   }
 
+  get #plans(): NodePlan[] {
+    return [...this.#nodes.values()].map(({ plan }) => plan)
+  }
+
   /** Starts the planned nodes, each with all the others as its seeds. */
   startAll(plans: readonly NodePlan[]): void {
     const nodes = plans.map((plan) => this.#supervise(plan))
@@ -43,9 +47,9 @@ export class Supervisor {
   /** Starts an additional node on the next free pair of ports. */
   async add(name: string | undefined): Promise<Change> {
     for (let skip = 0; skip < portTriesMax; skip++) {
-      const plans = [...this.#nodes.values()].map(({ plan }) => plan)
-      const plan = planNext(plans, this.#options.range, name === undefined ? { skip } : { name, skip })
-      if (!(await isFree(plan.port)) || !(await isFree(plan.peerPort))) continue
+      const next = planNext(this.#plans, this.#options.range, name === undefined ? { skip } : { name, skip })
+      if (!(await isFree(next.port)) || !(await isFree(next.peerPort))) continue
+      const plan = await withFreeRespPort(next, this.#plans)
       // A concurrent request may have added a node with the same name while the ports were being checked.
       if (this.#nodes.has(plan.name)) continue
       const node = this.#supervise(plan)
@@ -84,7 +88,8 @@ export class Supervisor {
       scheme: schemeOf(settings.env),
       entry,
       log: logPathOf(plan.name),
-      env: () => envOf(plan, this.#seedsOf(plan), settings),
+      env: (current) => envOf(current, this.#seedsOf(current), settings),
+      withFreeRespPort: (current) => withFreeRespPort(current, this.#plans),
       onEvent,
       onChange: () => onChange(this.nodes),
     })
@@ -98,7 +103,7 @@ export class Supervisor {
    */
   #seedsOf(plan: NodePlan): NodePlan[] {
     return [...this.#nodes.values()]
-      .filter((other) => other.plan !== plan && other.phase === 'running')
+      .filter((other) => other.plan.name !== plan.name && other.phase === 'running')
       .map((other) => other.plan)
   }
 

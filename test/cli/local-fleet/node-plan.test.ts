@@ -1,5 +1,7 @@
 import { test } from 'tap'
-import { planFleet, planNext, resolveName } from '#cli/local-fleet/node-plan.js'
+import { planFleet, planNext, portsOf, resolveName } from '#cli/local-fleet/node-plan.js'
+import { withFreeRespPorts } from '#cli/local-fleet/port-check.js'
+import { freePorts } from '#support/free-ports.js'
 
 const range = { port: 7001, peerPort: 7101 }
 const badOption = { code: 'RINGHOLD_BAD_OPTION' }
@@ -38,4 +40,18 @@ test('a node can be identified by its name or its number', async (t) => {
   t.equal(resolveName(names, '2'), 'node-2')
   t.equal(resolveName(names, '3'), '3', 'the exact name wins')
   t.throws(() => resolveName(names, '9'), { code: 'RINGHOLD_NODE_UNKNOWN', message: /node-1, node-2, 2b, 3, node-3/ })
+})
+
+test('RESP ports are consecutive, and give way to the other ports of the fleet', async (t) => {
+  const [port = 0] = await freePorts(6)
+  const apart = { port, peerPort: port + 2, respPort: port + 4 }
+  const plans = await withFreeRespPorts(planFleet(2, apart))
+  t.strictSame(
+    plans.map(({ respPort }) => respPort),
+    [port + 4, port + 5],
+  )
+  for (const respPort of [port, port + 3, 65_535]) {
+    const ports = (await withFreeRespPorts(planFleet(2, { ...apart, respPort }))).flatMap(portsOf)
+    t.equal(new Set(ports.filter((each) => each <= 65_535)).size, 6, `from ${respPort}`)
+  }
 })

@@ -25,7 +25,7 @@ test('a node inherits the fleet-wide RINGHOLD_* variables and no others', async 
 })
 
 test('every node variable is inherited, unless up sets it or it is specific to one node', async (t) => {
-  const set = ['NAME', 'FLEET', 'HOST', 'PORT', 'PEER_PORT', 'SEEDS']
+  const set = ['NAME', 'FLEET', 'HOST', 'PORT', 'PEER_PORT', 'RESP_PORT', 'SEEDS']
   const ofOne = ['URL', 'PEER_URL', 'ZONE', 'WEIGHT']
   const others = [...set, ...ofOne].map((name) => `RINGHOLD_${name}`)
   t.strictSame([...sharedVariables, ...others].sort(), Object.keys(variables.properties).sort())
