@@ -105,19 +105,37 @@ test('every route rejects a missing, wrong or insufficient access token without 
         headers: fields,
         ...(body && { body }),
       })
-      return status === 401 && headers['www-authenticate'] !== 'Bearer' ? 'a 401 without a challenge' : status
+      return status === 401 || status === 403 ? `${status} ${headers['www-authenticate']}` : status
     }
-    for (const wrong of [undefined, 'Bearer token-unknown', 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
-      t.equal(await ask(wrong), 401, `${name} with ${wrong}`)
+    for (const wrong of [undefined, 'Bearer', 'Basic dG9rZW4tYWRtaW46', 'token-admin'])
+      t.equal(await ask(wrong), '401 Bearer', `${name} with ${wrong}`)
+    t.equal(await ask('Bearer token-unknown'), '401 Bearer error="invalid_token"', name)
     // Skip the event stream, whose reply never ends. It uses the same authorizer as the other routes.
     if (url === '/v1/events') continue
     const scopes = ['none', 'read', 'write', 'admin']
+    const insufficient = `403 Bearer error="insufficient_scope", scope="${need.scope}"`
     for (const scope of scopes.slice(0, scopes.indexOf(need.scope)))
-      t.equal(await ask(`Bearer token-${scope}`), 403, `${name} with ${scope}`)
+      t.equal(await ask(`Bearer token-${scope}`), insufficient, `${name} with ${scope}`)
     t.equal((await send(node.clientUrl, { path, headers })).body.toString(), '1', `nothing has changed by ${name}`)
     const status = await ask(`Bearer token-${need.scope}`)
-    t.ok(status !== 401 && status !== 403, `${name} with ${need.scope}: ${status}`)
+    t.type(status, 'number', `${name} with ${need.scope}: ${status}`)
   }
+})
+
+test('an upgrade gets a challenge too, and a challenge has an error code only if an access token was sent', async (t) => {
+  const { node } = await guarded(t, ['anonymous none'])
+  const ask = async (path: string, headers: Record<string, string> = {}) => {
+    const reply = await send(node.clientUrl, { path, headers })
+    return [reply.status, reply.headers['www-authenticate']]
+  }
+  const upgrade = { connection: 'Upgrade', upgrade: 'ringhold/1' }
+  t.strictSame(await ask('/v1/stream', { ...upgrade, authorization: 'bearer x' }), [
+    401,
+    'Bearer error="invalid_token"',
+  ])
+  t.strictSame(await ask('/v1/stream', { ...upgrade, authorization: 'Basic eDo=' }), [401, 'Bearer'])
+  t.strictSame(await ask('/v1/caches/default/keys/k'), [403, 'Bearer'])
+  t.strictSame(await ask('/v1/stats', { origin: 'http://other.example' }), [403, undefined])
 })
 
 test('each command of a batch is authorized separately', async (t) => {

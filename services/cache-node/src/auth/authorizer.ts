@@ -10,6 +10,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
 import { Overload, overloadTickMs } from '../net/load-shedding.ts'
+import { AccessTokenError } from '../net/problems.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import { quoted } from '../net/validation-errors.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
@@ -28,6 +29,9 @@ export interface AuthorizerOptions {
   readonly hosts: readonly string[]
   readonly logger: FastifyBaseLogger
 }
+
+/** The parts of a request that identify its principal. */
+type Credentials = Pick<IncomingMessage, 'headers' | 'socket'>
 
 /**
  * The last authentication result of a connection, cached because its next request usually has the same access token.
@@ -91,7 +95,7 @@ export class Authorizer {
    * Calls `end` when the request's access token is removed or its permissions change. Returns a function that
    * unsubscribes.
    */
-  whenRevoked(request: IncomingMessage, end: () => void): () => void {
+  whenRevoked(request: Credentials, end: () => void): () => void {
     const principal = this.principalOf(request)
     if (principal !== unrestricted) this.#revocationCallbacks.set(end, principal)
     return () => this.#revocationCallbacks.delete(end)
@@ -113,7 +117,7 @@ export class Authorizer {
   }
 
   /** Returns the principal that sent a request. Throws RINGHOLD_UNAUTHORIZED. */
-  principalOf({ headers: { authorization }, socket }: IncomingMessage): Principal {
+  principalOf({ headers: { authorization }, socket }: Credentials): Principal {
     const list = this.#list
     if (list === undefined) return unrestricted
     const known = this.#known.get(socket)
@@ -124,7 +128,9 @@ export class Authorizer {
         authorization === undefined
           ? 'the request has no access token; send one as "Authorization: Bearer <token>"'
           : 'the Authorization header does not contain an access token that this node accepts'
-      throw new RingholdError('RINGHOLD_UNAUTHORIZED', { detail })
+      // A request with another authentication scheme counts as one without an access token (RFC 6750 §3.1).
+      const challenge = /^Bearer +\S/i.test(authorization ?? '') ? 'Bearer error="invalid_token"' : 'Bearer'
+      throw new AccessTokenError('RINGHOLD_UNAUTHORIZED', detail, challenge)
     }
     this.#known.set(socket, { authorization, list, principal })
     return principal
@@ -150,7 +156,7 @@ export class Authorizer {
     if (principal === unrestricted) return
     if (!allowed(principal, access)) {
       this.audit.refused('RINGHOLD_FORBIDDEN', { by: principal.name, command: access.type })
-      throw forbidden(principal, access)
+      throw forbidden(principal, access, principal !== this.#list?.anonymous)
     }
     this.#quotas.take(principal)
   }

@@ -7,6 +7,7 @@
  *      admin      clear a cache, or all keys with a prefix
  */
 import { type ByteCommand, RingholdError } from '@ringhold/sdk/protocol'
+import { AccessTokenError } from '../net/problems.ts'
 import { quoted } from '../net/validation-errors.ts'
 
 export const scopes = ['none', 'read', 'write', 'admin'] as const
@@ -18,7 +19,7 @@ export interface Principal {
   /** The scope for all caches that are not listed in `caches`. */
   readonly scope: Scope
   readonly caches: ReadonlyMap<string, Scope>
-  /** The rate limit in commands per second, or undefined for no limit. */
+  /** The rate limit in commands per second on each node, or undefined for no limit. */
   readonly perSecond: number | undefined
 }
 
@@ -54,10 +55,14 @@ export function allowed(principal: Principal, access: AccessRequest): boolean {
   return scopes.indexOf(scope ?? principal.scope) >= scopes.indexOf(needed[access.type])
 }
 
-/** Returns the error for a principal that lacks the scope for a command. */
-export function forbidden({ name }: Principal, { type, cache }: AccessRequest): RingholdError {
+/**
+ * Returns the error for a principal that lacks the scope for a command. If the client sent no access token, the
+ * challenge has no error code (RFC 6750 §3.1).
+ */
+export function forbidden({ name }: Principal, { type, cache }: AccessRequest, hasToken: boolean): RingholdError {
   const detail = `"${name}" does not have ${needed[type]} permission for the cache ${quoted(cache)}`
-  return new RingholdError('RINGHOLD_FORBIDDEN', { detail })
+  const challenge = hasToken ? `Bearer error="insufficient_scope", scope="${needed[type]}"` : 'Bearer'
+  return new AccessTokenError('RINGHOLD_FORBIDDEN', detail, challenge)
 }
 
 /** Rate limits per access token, implemented as a token bucket that holds one second's worth of commands. */
@@ -85,7 +90,7 @@ export class Quotas {
     left.commands = Math.min(perSecond, left.commands + ((now - left.at) / 1_000) * perSecond)
     left.at = now
     if (left.commands < 1) {
-      const detail = `"${name}" is limited to ${perSecond} commands per second`
+      const detail = `"${name}" is limited to ${perSecond} commands per second on each node`
       throw new RingholdError('RINGHOLD_QUOTA_EXCEEDED', {
         detail,
         retryAfterMs: ((1 - left.commands) / perSecond) * 1_000,

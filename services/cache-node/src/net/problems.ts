@@ -15,6 +15,16 @@ export interface ProblemReply {
   readonly body: Buffer
 }
 
+/** A refusal because of a request's access token, with the value of its WWW-Authenticate header (RFC 6750 §3). */
+export class AccessTokenError extends RingholdError {
+  readonly challenge: string
+
+  constructor(code: 'RINGHOLD_UNAUTHORIZED' | 'RINGHOLD_FORBIDDEN', detail: string, challenge: string) {
+    super(code, { detail })
+    this.challenge = challenge
+  }
+}
+
 /** Builds the HTTP reply for an error. `self` is the name of this node. */
 export function problemReply(thrown: RingholdError, self: string): ProblemReply {
   // RINGHOLD_TIMEOUT has no HTTP status. A coordinator reports it when a forwarded command arrives too late.
@@ -29,6 +39,7 @@ export function problemReply(thrown: RingholdError, self: string): ProblemReply 
     'content-length': String(body.length),
     'cache-control': 'no-store',
     ...(error.status === 401 && { 'www-authenticate': 'Bearer' }),
+    ...(error instanceof AccessTokenError && { 'www-authenticate': error.challenge }),
     ...(ring !== undefined && { [headerNames.ring]: ring }),
     ...(version !== undefined && { etag: etagOf(version) }),
     ...(retryAfterMs !== undefined && { 'retry-after': String(Math.ceil(retryAfterMs / 1000)) }),
