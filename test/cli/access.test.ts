@@ -1,7 +1,9 @@
+import { X509Certificate } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
+import { keyHeader } from '#cli/console/request-guard.js'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { startNode } from '#node/index.js'
 import { called, startFleet } from './ringhold.ts'
@@ -40,6 +42,15 @@ test('a new access token authenticates with --token and with RINGHOLD_TOKEN', as
   t.match(await run(['clear', '--token', token]), { code: 1, stderr: /RINGHOLD_FORBIDDEN/ })
 })
 
+test('certs --client issues a certificate for client authentication only, and never overwrites the CA', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'ringhold-tls-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  t.match(await called(['certs', folder, '--client'], {}), { code: 0, stdout: /client\.pem.*client-key\.pem/ })
+  t.strictSame(new X509Certificate(readFileSync(join(folder, 'client.pem'))).keyUsage, ['1.3.6.1.5.5.7.3.2'])
+  for (const name of ['ca', 'CA', 'ca-key'])
+    t.match(await called(['certs', folder, '--client', name], {}), { code: 2, stderr: /would overwrite the CA/ }, name)
+})
+
 test('a local fleet uses the TLS files passed to up, and the console and other commands can connect to it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringhold-tls-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
@@ -55,10 +66,13 @@ test('a local fleet uses the TLS files passed to up, and the console and other c
   t.match(await fleet.run(['get', 'k']), { code: 0, stdout: 'v' })
   t.match(await fleet.run(['members', '--nodes', fleet.node('node-2').url]), { code: 0 })
   const { console } = fleet.events.find(({ event }) => event === 'ready') as unknown as { console: string }
-  const caches = await fetch(new URL('/v1/caches', console))
+  t.equal((await fetch(new URL('/v1/caches', console))).status, 403, 'a client certificate needs the console key')
+  const headers = { [keyHeader]: console.split('key=')[1] as string }
+  const caches = await fetch(new URL('/v1/caches', console), { headers })
   t.equal(caches.status, 200)
   const entry = await fetch(new URL('/entries/read', console), {
     method: 'POST',
+    headers,
     body: '{"cache":"default","key":"k"}',
   })
   t.match(await entry.json(), { value: 'v' })

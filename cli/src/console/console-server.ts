@@ -36,6 +36,8 @@ const loopback = '127.0.0.1'
 const connectionsMax = 256
 /** Maximum number of open event streams to browsers. It matches a node's limit of 64 event subscribers. */
 const streamsMax = 64
+/** How long a page waits before it reconnects, if `streamsMax` event streams are open. */
+const reconnectMs = 5_000
 /** Maximum number of consecutive ports to try. */
 const triesMax = 100
 /** Maximum size of a request that saves an entry. It fits the largest value in base64 or as escaped text. */
@@ -63,12 +65,15 @@ export class ConsoleServer {
   readonly #server: Server
   readonly #streams = new Set<ServerResponse>()
   #port = 0
-  /** Whether the console has ever held an access token. It stays true, because the feed keeps data that it has read. */
+  /**
+   * Whether the console has ever held an access token or a client certificate. It stays true, because the feed keeps
+   * data that it has read.
+   */
   #isRestricted: boolean
 
   private constructor(options: ConsoleOptions) {
     this.#options = options
-    this.#isRestricted = options.token !== undefined
+    this.#isRestricted = options.token !== undefined || hasClientCertificate()
     this.#feed = new FleetFeed(options)
     this.#server = createServer((request, response) => void this.#answer(request, response))
     this.#server.maxConnections = connectionsMax
@@ -142,7 +147,7 @@ export class ConsoleServer {
       const hasKey = this.#guard.hasKey(request, url)
       if (!this.#allows(access, hasKey)) throw keyRequired()
       if (handler === 'feed' || handler === 'events') {
-        if (this.#streams.size >= streamsMax) throw new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 10_000 })
+        if (this.#streams.size >= streamsMax) return postponeEvents(response)
         this.#keep(response)
         return handler === 'feed' ? this.#feedTo(response, hasKey) : await proxyEvents(request, response, this.#feed)
       }
@@ -155,7 +160,10 @@ export class ConsoleServer {
   }
 
   #allows(access: Access, hasKey: boolean): boolean {
-    return hasKey || access === 'public' || (access === 'read' && !this.#isRestricted)
+    if (hasKey || access === 'public') return true
+    // A local fleet that starts after the console brings its own TLS files.
+    this.#isRestricted ||= hasClientCertificate()
+    return access === 'read' && !this.#isRestricted
   }
 
   async #replyTo(request: IncomingMessage, { handler, url }: Route, hasKey: boolean): Promise<Reply> {
@@ -252,6 +260,24 @@ const fixedHeaders = {
   'cross-origin-resource-policy': 'same-origin',
 }
 const jsonType = { 'content-type': 'application/json' }
+
+/** Returns whether the console presents a client certificate to the nodes. Unreadable TLS files count as one. */
+function hasClientCertificate(): boolean {
+  try {
+    return currentTls()?.cert !== undefined
+  } catch {
+    return true
+  }
+}
+
+/**
+ * Answers with an empty event stream that asks the page to reconnect later. An `EventSource` never reconnects after an
+ * error status.
+ */
+function postponeEvents(response: ServerResponse): void {
+  response.writeHead(200, { ...fixedHeaders, 'content-type': 'text/event-stream' })
+  response.end(`retry: ${reconnectMs}\n: ${streamsMax} event streams are already open\n\n`)
+}
 
 function jsonReply(document: unknown): Reply {
   return { headers: jsonType, body: JSON.stringify(document) }

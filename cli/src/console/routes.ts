@@ -6,7 +6,8 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 
 /**
  * - `public` needs no console key.
- * - `read` shows the contents of caches. It needs the console key if the console holds an access token.
+ * - `read` shows the contents of caches. It needs the console key if the console holds an access token or a client
+ *   certificate.
  * - `change` always needs the console key.
  */
 export type Access = 'public' | 'read' | 'change'

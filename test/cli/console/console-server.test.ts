@@ -209,6 +209,18 @@ test('if the nodes require an access token, the console asks for one, and reads 
   t.notMatch(await waitForEvent(/event: picture\ndata: .*"figures".*\n/), 'private-', 'the feed hides the names')
 })
 
+test('beyond 64 event streams, a page is asked to reconnect later', async (t) => {
+  const { console, send } = await open(t)
+  const streams = await Promise.all(Array.from({ length: 64 }, () => feedOf(console)))
+  for (const path of ['/feed', '/v1/events'])
+    t.match(await send('GET', path), {
+      status: 200,
+      headers: { 'content-type': 'text/event-stream' },
+      text: /^retry: /,
+    })
+  await Promise.all(streams.map((stream) => stream.cancel()))
+})
+
 test('the proxy tries the next node after a refused connection, but not after a request may have arrived', async (t) => {
   const { nodeUrl } = await open(t)
   const [closedPort, port] = await freePorts(2)
