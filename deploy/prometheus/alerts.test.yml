@@ -9,9 +9,9 @@ tests:
         values: 1 1 0x40
       - series: up{job="ringhold", instance="b"}
         values: 1x42
-      - series: ringhold_node_info{status="alive", ring="r1", instance="b"}
+      - series: ringhold_node_info{fleet="shop", status="alive", ring="r1", instance="b"}
         values: 1x42
-      - series: ringhold_node_info{status="alive", ring="r2", instance="c"}
+      - series: ringhold_node_info{fleet="shop", status="alive", ring="r2", instance="c"}
         values: _x9 1x10
       - series: ringhold_under_replicated_tokens{instance="b"}
         values: 0 5x3 0x38
@@ -34,9 +34,9 @@ tests:
       - alertname: RingholdRingsDiffer
         eval_time: 14m
         exp_alerts:
-          - exp_labels: { severity: critical }
+          - exp_labels: { severity: critical, fleet: shop }
             exp_annotations:
-              summary: The nodes do not agree on one ring
+              summary: The nodes of the fleet shop do not agree on one ring
               description: Check that the nodes can reach each other on their peer ports. Run `ringhold members`.
       # Under-replication that is repaired within minutes must not fire an alert.
       - alertname: RingholdCopiesMissing
@@ -45,3 +45,111 @@ tests:
       - alertname: RingholdNodesLost
         eval_time: 30m
         exp_alerts: []
+
+  # Healthy fleets raise no alert, even if fleets in different jobs or namespaces have the same name.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="b", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="c", fleet="blog", status="alive", ring="r2"}
+        values: 1x60
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r3", namespace="test"}
+        values: 1x60
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r4", job="other"}
+        values: 1x60
+      - series: ringhold_under_replicated_tokens{instance="a"}
+        values: 0x60
+    promql_expr_test:
+      - expr: count by (alertname, fleet, instance) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples: []
+
+  # Two fleets that rebalance one after the other do not add up to one long under-replication.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="c", fleet="blog", status="alive", ring="r2"}
+        values: 1x60
+      - series: ringhold_under_replicated_tokens{instance="a"}
+        values: 5x3 0x10
+      - series: ringhold_under_replicated_tokens{instance="c"}
+        values: 0x3 5x3 0x6
+    promql_expr_test:
+      - expr: count by (alertname, fleet, instance) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+
+  # Each alert names the fleet that has the problem.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="b", fleet="shop", status="alive", ring="r2"}
+        values: 1x60
+      - series: ringhold_node_info{instance="c", fleet="blog", status="alive", ring="r3"}
+        values: 1x60
+      - series: ringhold_under_replicated_tokens{instance="a"}
+        values: 5x60
+      - series: ringhold_under_replicated_tokens{instance="c"}
+        values: 0x60
+      - series: ringhold_misses_total{instance="a", reason="evicted"}
+        values: 0+1x60
+      - series: ringhold_evictions_total{instance="a"}
+        values: 0+1x60
+      - series: ringhold_event_loop_busy_seconds_total{instance="a"}
+        values: 0+59x60
+      - series: ringhold_event_loop_delay_seconds_bucket{instance="a", le="0.25"}
+        values: 0x60
+      - series: ringhold_event_loop_delay_seconds_bucket{instance="a", le="1"}
+        values: 0+9x60
+      - series: ringhold_event_loop_delay_seconds_bucket{instance="a", le="+Inf"}
+        values: 0+9x60
+      - series: ringhold_deaths_total{instance="a"}
+        values: 0+1x60
+    promql_expr_test:
+      - expr: count by (alertname, fleet, instance) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - { labels: '{alertname="RingholdRingsDiffer", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdCopiesMissing", fleet="shop"}', value: 1 }
+          - { labels: '{alertname="RingholdMemoryTooSmall", fleet="shop", instance="a"}', value: 1 }
+          - { labels: '{alertname="RingholdOverloaded", fleet="shop", instance="a"}', value: 1 }
+          - { labels: '{alertname="RingholdStalls", fleet="shop", instance="a"}', value: 1 }
+          - { labels: '{alertname="RingholdNodesLost", fleet="shop", instance="a"}', value: 1 }
+
+  # The clock starts at 0. The certificate of a has 14 days left after 10 minutes, and that of b expires after 20
+  # minutes. The CA of c has 30 days left after 10 minutes.
+  - interval: 1m
+    input_series:
+      - series: ringhold_node_info{instance="a", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="b", fleet="shop", status="alive", ring="r1"}
+        values: 1x60
+      - series: ringhold_node_info{instance="c", fleet="blog", status="alive", ring="r2"}
+        values: 1x60
+      - series: ringhold_tls_certificate_expiry_timestamp_seconds{instance="a"}
+        values: 1210200x60
+      - series: ringhold_tls_certificate_expiry_timestamp_seconds{instance="b"}
+        values: 1200x60
+      - series: ringhold_tls_certificate_expiry_timestamp_seconds{instance="c"}
+        values: 9000000x60
+      - series: ringhold_tls_ca_expiry_timestamp_seconds{instance="c"}
+        values: 2592600x60
+      - series: ringhold_tls_files_rejected{instance="c"}
+        values: 0x7 1x52
+    promql_expr_test:
+      - expr: count by (alertname, fleet, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RingholdCertificateExpiring", fleet="shop", instance="b"}', value: 1 }
+      - expr: count by (alertname, fleet, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingholdCertificateExpiring", fleet="shop", instance="a"}', value: 1 }
+          - { labels: '{alertname="RingholdCertificateExpiring", fleet="shop", instance="b"}', value: 1 }
+          - { labels: '{alertname="RingholdCertificateExpired", fleet="shop", instance="b"}', value: 1 }
+          - { labels: '{alertname="RingholdCaExpiring", fleet="blog"}', value: 1 }
+          - { labels: '{alertname="RingholdTlsFilesRejected", fleet="blog", instance="c"}', value: 1 }

@@ -1,4 +1,4 @@
-/** Tests the Prometheus and Grafana files in deploy/ with a real Prometheus server and a fleet under load. */
+/** Tests the Prometheus and Grafana files in deploy/ with a real Prometheus server and two fleets under load. */
 import { execFile, spawn } from 'node:child_process'
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { Ringhold } from '@ringhold/sdk'
 import { type Test, test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
+import { startNode } from '#node/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'
 
@@ -21,7 +22,7 @@ interface Panel {
 }
 
 interface Answer {
-  readonly data?: { readonly result: readonly object[] }
+  readonly data?: { readonly result: readonly { readonly metric: Readonly<Record<string, string>> }[] }
   readonly error?: string
 }
 
@@ -31,42 +32,46 @@ test('promtool accepts the configuration, and the alerts fire when expected', as
   t.match(stdout, 'SUCCESS')
 })
 
-test('Prometheus scrapes all metrics, and every dashboard query returns data', async (t) => {
+test('Prometheus scrapes two fleets, each dashboard query keeps them apart, and they raise no ring alert', async (t) => {
   const fleet = await Fleet.start({ size: 3, spare: 0 })
   t.teardown(() => fleet.end())
-  const cache = await Ringhold.connect({ nodes: fleet.urls })
-  t.teardown(() => cache.close())
-  const load = setInterval(async () => {
-    const keys = Array.from({ length: 50 }, (_, at) => `key-${at}`)
-    await Promise.allSettled(keys.flatMap((key) => [cache.set(key, key), cache.get(key), cache.get(`${key}-2`)]))
-  }, 100)
-  t.teardown(() => clearInterval(load))
+  const other = await startNode({ name: 'n1', fleet: 'other', port: 0, peerPort: 0, logLevel: 'silent' })
+  t.teardown(() => other.cut())
+  for (const nodes of [fleet.urls, [other.clientUrl]]) {
+    const cache = await Ringhold.connect({ nodes })
+    t.teardown(() => cache.close())
+    const load = setInterval(async () => {
+      const keys = Array.from({ length: 50 }, (_, at) => `key-${at}`)
+      await Promise.allSettled(keys.flatMap((key) => [cache.set(key, key), cache.get(key), cache.get(`${key}-2`)]))
+    }, 100)
+    t.teardown(() => clearInterval(load))
+  }
 
   const metrics = await (await fetch(`${fleet.urls[0]}/metrics`)).text()
   const checked = run('promtool', ['check', 'metrics'])
   checked.child.stdin?.end(metrics)
   t.strictSame(await checked, { stdout: '', stderr: '' }, 'promtool check metrics reports no problems')
 
-  const url = await startPrometheus(t, fleet.urls)
+  const url = await startPrometheus(t, [...fleet.urls, other.clientUrl])
+  /** Returns the values of the label `fleet` in the result of a query. */
+  const fleetsOf = async (query: string) => {
+    const answer = await fetch(`${url}/api/v1/query?query=${encodeURIComponent(query)}`)
+    const { data, error } = (await answer.json()) as Answer
+    if (data === undefined) throw new Error(`${query}: ${error}`)
+    return new Set(data.result.map(({ metric }) => metric.fleet))
+  }
   const { panels } = JSON.parse(await readFile(join(deploy, 'grafana.json'), 'utf8')) as { panels: Panel[] }
   t.ok(panels.length > 10)
   for (const { title, targets } of panels) {
     for (const { expr } of targets) {
       // Substitute the variables that Grafana would fill in.
       const query = expr.replaceAll('$__rate_interval', '10s').replaceAll('$instance', '.*')
-      const asked = `${url}/api/v1/query?query=${encodeURIComponent(query)}`
-      const result = await until(
-        async () => {
-          const { data, error } = (await (await fetch(asked)).json()) as Answer
-          if (data === undefined) throw new Error(`${query}: ${error}`)
-          return data.result.length > 0 ? data.result : undefined
-        },
-        `${title} has data: ${query}`,
-        { everyMs: 500 },
-      )
-      t.ok(result.length > 0, title)
+      const hasBoth = async () => (await fleetsOf(query.replaceAll('$fleet', '.*'))).size === 2
+      await until(hasBoth, `${title} has data for both fleets: ${query}`, { everyMs: 500 })
+      t.strictSame([...(await fleetsOf(query.replaceAll('$fleet', 'other')))], ['other'], title)
     }
   }
+  t.equal((await fleetsOf('ALERTS{alertname="RingholdRingsDiffer"}')).size, 0)
 })
 
 /** Starts Prometheus with the configuration from deploy/ and the given nodes as targets. Returns its URL. */

@@ -1,10 +1,12 @@
 import { execFileSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { createServer } from 'node:https'
+import { createServer, get } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import tap, { test } from 'tap'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
@@ -93,4 +95,16 @@ test('a certificate without an extended key usage is accepted from a node, in bo
   const second = await addNode(t, [first], 'n2', tlsOf('plain'))
   await agree([first, second])
   await settle([first, second])
+})
+
+test('the metrics give the expiry of the certificate and of its CA', async (t) => {
+  const node = await addNode(t, [], 'n1', tlsOf('n1'))
+  const { cert, ca } = pemsOf('n1')
+  const [reply] = await once(get(`${node.clientUrl}/metrics`, { ca, agent: false }), 'response')
+  const secondsOf = (pem: Buffer) => Date.parse(new X509Certificate(pem).validTo) / 1_000
+  t.strictSame((await text(reply)).match(/^ringhold_tls_.*/gm), [
+    `ringhold_tls_certificate_expiry_timestamp_seconds ${secondsOf(cert)}`,
+    `ringhold_tls_ca_expiry_timestamp_seconds ${secondsOf(ca)}`,
+    'ringhold_tls_files_rejected 0',
+  ])
 })
