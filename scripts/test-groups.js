@@ -1,5 +1,5 @@
 /**
- * Generates the entry points for `npm test`: one file per test folder, which imports all tests in that folder. Grouping
+ * Generates the groups that test/suite runs: one file per test folder, which imports all tests in that folder. Grouping
  * saves time because starting a process and loading the node's packages takes longer than most tests. Each test file
  * can still be run on its own.
  */

@@ -1,0 +1,3 @@
+import { alone, runGroups } from './groups.ts'
+
+runGroups(alone, 1)

@@ -1,0 +1,3 @@
+import { realTime, runGroups } from './groups.ts'
+
+runGroups(realTime, 2)
