@@ -126,7 +126,11 @@ testEachTransport(
   async (t, transport) => {
     const nodes = await startFleet(t, 4)
     await using cache = await Ringhold.connect({ transport, nodes: urlsOf(nodes).slice(0, 2) })
-    await cache.setMany(keys.map((key) => [key, key]))
+    // The nodes may still be claiming their tokens, which takes seconds on a busy machine.
+    await cache.setMany(
+      keys.map((key) => [key, key]),
+      { timeoutMs: 30_000 },
+    )
     const [lost, ...rest] = nodes as [CacheNode, ...CacheNode[]]
     const names = new Set(rest.map(({ config }) => config.name))
     const survivors = keys.filter((key) => names.has(cache.ownerOf(key) ?? ''))
