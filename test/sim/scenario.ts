@@ -2,13 +2,14 @@
  * Helpers for simulated membership scenarios: starting a small fleet, and repeating a scenario with many random seeds.
  */
 import type { Test } from 'tap'
+import { sampledRuns } from '../sample.ts'
 import { type FleetOptions, SimFleet, type SimProcess, urlOf } from './fleet.ts'
 
 export const five = ['node-1', 'node-2', 'node-3', 'node-4', 'node-5'] as const
 
 /**
- * Runs a scenario once for each of `count` random seeds. SIM_SEEDS multiplies the count, and SIM_SEED runs a single
- * seed. `say` adds the seed to a failure message.
+ * Runs a scenario once for each of `count` random seeds, or for a fifth of them in `npm test`. SIM_SEEDS multiplies the
+ * count, and SIM_SEED runs a single seed. `say` adds the seed to a failure message.
  */
 export function underSeeds(
   t: Test,
@@ -17,7 +18,7 @@ export function underSeeds(
 ): void {
   const { SIM_SEED, SIM_SEEDS = '1' } = process.env
   const first = SIM_SEED === undefined ? 1 : Number(SIM_SEED)
-  const last = SIM_SEED === undefined ? count * Number(SIM_SEEDS) : first
+  const last = SIM_SEED === undefined ? sampledRuns(count) * Number(SIM_SEEDS) : first
   for (let seed = first; seed <= last; seed++) scenario(seed, (rule) => `${rule} (SIM_SEED=${seed})`)
   t.comment(`${last - first + 1} seeds`)
 }

@@ -40,5 +40,6 @@ export async function settle(nodes: readonly CacheNode[]): Promise<void> {
   const isSettled = ({ tokens, entries, ...rest }: CacheNode['copies']): boolean =>
     tokens.claiming + tokens.provisional + entries.strays + rest.strayTokens + rest.syncingTokens === 0 &&
     rest.underReplicatedTokens === 0
-  await until(() => nodes.every((node) => isSettled(node.copies)), 'rebalancing has finished')
+  // Reading `copies` visits every ring token, so frequent polling would slow down the nodes.
+  await until(() => nodes.every((node) => isSettled(node.copies)), 'rebalancing has finished', { everyMs: 25 })
 }

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { type Cache, Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
+import { sampledRuns } from '../../sample.ts'
 import { settle, startFleet } from './in-process-fleet.ts'
 
 const keys = ['a:1', 'a:2', 'b:1'] as const
@@ -154,5 +155,5 @@ test('no later call returns or stores an invalidated value, and undisturbed load
       if (violations.length > 0) throw new Error(violations.join('\n'))
     },
   )
-  await t.resolves(fc.assert(property, { numRuns: 60, endOnFailure: true, includeErrorInReport: true }))
+  await t.resolves(fc.assert(property, { numRuns: sampledRuns(60), endOnFailure: true, includeErrorInReport: true }))
 })

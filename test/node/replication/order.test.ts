@@ -7,6 +7,7 @@ import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { type ByteCommand, CommandView, packTags, RingholdError } from '#sdk/protocol/index.js'
 import { holds } from '../../property.ts'
+import { sampledRuns } from '../../sample.ts'
 import { type Answer, SmallNet, type SmallNode } from './small-net.ts'
 
 const kinds = ['get', 'set', 'tagged', 'if absent', 'ack one', 'delete', 'take'] as const
@@ -112,5 +113,5 @@ test('commands stay in order at any node while a new node takes over the key', a
     })
     return sent.every(({ box, expected }) => found(box.answer) === expected)
   })
-  holds(t, 'each command sees the result of the preceding ones', isInOrder, 25)
+  holds(t, 'each command sees the result of the preceding ones', isInOrder, sampledRuns(25))
 })

@@ -3,7 +3,6 @@
  * time. The test assigns token ownership directly. A message takes 1 ms unless the test overrides that.
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
-import { Ring } from '@ringhold/sdk/ring'
 import type { DataRequest } from '#node/replication/anti-entropy/peer-request-handler.js'
 import { ReplicationContext } from '#node/replication/context.js'
 import { type DataParts, dataParts } from '#node/replication/data-parts.js'
@@ -15,6 +14,7 @@ import { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Change, KeyLocation } from '#node/store/store.js'
 import { withBorrowedBuffers } from '../../sim/copies/messages.ts'
+import { ringOf } from '../../sim/copies/rings.ts'
 
 export const seed = 7
 const tickMs = 20
@@ -183,7 +183,7 @@ export class Peers {
     const expiresAt = ttlMs === undefined ? undefined : this.now + ttlMs
     const entry = {
       type: 'entry',
-      value: new TextEncoder().encode(value),
+      value: Buffer.from(value),
       contentType: 'text/plain',
       version,
       expiresAt,
@@ -258,7 +258,7 @@ export class Peers {
     const members = [...this.#members.values()]
     const view: View = new Map(members.map((member) => [member.name, member]))
     const { copies = 2 } = this.#options
-    const ring = new Ring({ members: this.#ringNames.map((name) => ({ name })), seed, copies })
+    const ring = ringOf({ members: this.#ringNames.map((name) => ({ name })), seed, copies })
     for (const node of this.nodes.values()) {
       node.core.view = view
       if (ring.checksum !== node.core.ring.checksum || node.core.ring.members.length === 0) node.core.ring = ring

@@ -4,6 +4,7 @@ import { tokenOf } from '@ringhold/sdk/ring'
 import fc from 'fast-check'
 import { test } from 'tap'
 import { holds } from '../../property.ts'
+import { sampledRuns } from '../../sample.ts'
 import { Peers, seed } from './peers.ts'
 
 const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`)
@@ -335,7 +336,7 @@ test('property: two nodes converge on the highest version of each key, and send 
         )
       )
     }),
-    40,
+    sampledRuns(40),
   )
 })
 

@@ -17,6 +17,7 @@ import type { PeerEnvelope, PeerRequest, RpcResult } from '#node/replication/wir
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
+import { ringOf } from '../../sim/copies/rings.ts'
 import { stubParts } from './stub-parts.ts'
 
 /**
@@ -132,7 +133,7 @@ export class SmallNode {
     this.name = name
     const { copies = 2, settings, memory, budgets, parts = stubParts } = net.options
     this.store = new ByteStore({ bytesMax: bytesMaxMin, secret: [0x5ec1e7, 0x0f1e1d], now: 0, budgets })
-    this.#rings = new RingOfView({ seed, copies })
+    this.#rings = new RingOfView({ seed, copies }, ringOf)
     const options = {
       self: name,
       fleet: { seed, copies },

@@ -2,6 +2,7 @@ import assert from 'node:assert'
 import fc from 'fast-check'
 import { test } from 'tap'
 import { holds } from '../../property.ts'
+import { sampledRuns } from '../../sample.ts'
 import { writeEntry } from './entries.ts'
 import { smallStore } from './small-store.ts'
 
@@ -53,6 +54,7 @@ test('paging returns exactly the matching keys of a token, in byte order', async
         )
       },
     ),
+    sampledRuns(500),
   )
 })
 

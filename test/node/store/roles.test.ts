@@ -8,6 +8,7 @@ import { test } from 'tap'
 import type { ByteStore } from '#node/store/byte-store.js'
 import type { Change, EvictedEntry, KeyLocation } from '#node/store/store.js'
 import { holds } from '../../property.ts'
+import { sampledRuns } from '../../sample.ts'
 import { writeEntry } from './entries.ts'
 import { smallStore, smallStoreBytes } from './small-store.ts'
 
@@ -212,7 +213,7 @@ test('digests depend only on the contents, not on the order or repetition of cha
     }
     return true
   })
-  holds(t, 'equal changes, equal digests', property, 150)
+  holds(t, 'equal changes, equal digests', property, sampledRuns(150))
   t.end()
 
   function applyTo(

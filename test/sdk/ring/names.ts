@@ -1,5 +1,7 @@
+import { sampledCases } from '../../sample.ts'
+
 /** Common naming schemes for nodes. A constant in the ring's scores.ts was tuned with schemes like these. */
-export const commonSchemes: readonly ((index: number) => string)[] = [
+export const commonSchemes = sampledCases<(index: number) => string>([
   (index) => `node-${index}`,
   (index) => `node-${index - 1}`,
   (index) => `node${index}`,
@@ -20,12 +22,11 @@ export const commonSchemes: readonly ((index: number) => string)[] = [
   (index) => `Server_${index}`,
   (index) => `узел-${index}`,
   (index) => `緩存🧊${index}`,
-]
+])
 
 /** Random names. They were not used for tuning, so they predict the results for untested names. */
-export const randomSchemes: readonly ((index: number) => string)[] = Array.from(
-  { length: 40 },
-  (_, salt) => (index: number) => containerId(index * 7_919 + salt),
+export const randomSchemes = sampledCases(
+  Array.from({ length: 40 }, (_, salt) => (index: number) => containerId(index * 7_919 + salt)),
 )
 
 /** All naming schemes. Balance and token movement depend only on member names, so the tests cover many schemes. */

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { test } from 'tap'
 import { maxMembers, maxWeight, Ring, type RingMember, seedOfFleet, tokenCount, tokenOf } from '#sdk/ring/index.js'
 import { holds } from '../../property.ts'
+import { sampledRuns } from '../../sample.ts'
 
 const every = (ring: Ring, holdsFor: (owners: string[], token: number) => boolean): boolean => {
   for (let token = 0; token < tokenCount; token++) if (!holdsFor(ring.owners(token), token)) return false
@@ -143,7 +144,7 @@ test('every token has min(copies, members) distinct owners', async (t) => {
       return owners.length === expected && new Set(owners).size === expected && owners.every((name) => names.has(name))
     })
   })
-  holds(t, 'distinct owners, all of them members', property, 150)
+  holds(t, 'distinct owners, all of them members', property, sampledRuns(150))
 })
 
 test('no member coordinates more than 1.05 times its weighted share', async (t) => {
@@ -152,7 +153,7 @@ test('no member coordinates more than 1.05 times its weighted share', async (t) 
     const places = members.reduce((sum, { weight }) => sum + weight, 0)
     return members.every(({ name, weight }) => (tokens.get(name) as number) <= ((tokenCount * weight) / places) * 1.05)
   })
-  holds(t, 'within its share', property, 150)
+  holds(t, 'within its share', property, sampledRuns(150))
 })
 
 test('the order in which members are listed makes no difference', async (t) => {
@@ -166,7 +167,7 @@ test('the order in which members are listed makes no difference', async (t) => {
       return one.checksum === other.checksum && one.table.every((owner, at) => owner === other.table[at])
     },
   )
-  holds(t, 'the same table and checksum', property, 100)
+  holds(t, 'the same table and checksum', property, sampledRuns(100))
 })
 
 test('when a member leaves, nearly all other tokens stay where they are', async (t) => {
@@ -182,5 +183,5 @@ test('when a member leaves, nearly all other tokens stay where they are', async 
     }
     return needless <= (tokenCount / all.length) * 0.05
   })
-  holds(t, 'at most 5 % of a share moves needlessly', property, 100)
+  holds(t, 'at most 5 % of a share moves needlessly', property, sampledRuns(100))
 })

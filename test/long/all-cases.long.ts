@@ -1,0 +1,10 @@
+/** Runs all cases of the tests that `npm test` only samples. See ../sample.ts. */
+import '../node/fleet/load-order.test.ts'
+import '../node/replication/order.test.ts'
+import '../node/replication/repair.test.ts'
+import '../node/store/byte-store.model.test.ts'
+import '../node/store/keys-of-token.test.ts'
+import '../node/store/roles.test.ts'
+import '../sdk/ring/balance.test.ts'
+import '../sdk/ring/movement.test.ts'
+import '../sdk/ring/owners.test.ts'
