@@ -4,7 +4,7 @@
  */
 
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
+import type { Socket, Server as TcpServer } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
 import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
@@ -239,7 +239,7 @@ export interface AddressLimit {
 }
 
 /** Enforces the connection limit per IP address. Call it after all other `connection` listeners have been added. */
-export function limitAddresses(server: Server, { connectionsMax, onRefused }: AddressLimit): void {
+export function limitAddresses(server: TcpServer, { connectionsMax, onRefused }: AddressLimit): void {
   const open = new Map<string, number>()
   /** Sockets already counted. The `connection` event fires again for a socket after each declined upgrade. */
   const counted = new WeakSet<Socket>()
