@@ -2,6 +2,7 @@ import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
 import { newListener } from '#node/net/listener.js'
+import { commandLog } from '#node/net/traces.js'
 import { until } from '#support/until.js'
 import { send } from '../http/wire.ts'
 
@@ -26,9 +27,19 @@ async function listening(t: Test, level: string) {
 
 test('the error log of a request includes its traceparent, if that is well formed', async (t) => {
   const { lines, url } = await listening(t, 'error')
-  for (const headers of [{ traceparent }, { traceparent: 'a\\nb' }, {}]) await send(url, { path: '/fail', headers })
+  const sent = [traceparent, `cc${traceparent.slice(2)}-more`, `ff${traceparent.slice(2)}`, 'a\\nb']
+  for (const headers of [...sent.map((traceparent) => ({ traceparent })), {}])
+    await send(url, { path: '/fail', headers })
   const traces = lines.filter(({ msg }) => msg === 'a request failed').map((line) => line.traceparent)
-  t.strictSame(traces, [traceparent, undefined, undefined])
+  t.strictSame(traces, [traceparent, traceparent, undefined, undefined, undefined])
+})
+
+test('a command is logged with its traceparent, unless that is invalid', async (t) => {
+  const logged: unknown[] = []
+  const log = commandLog(pino({ level: 'debug' }, { write: (line) => void logged.push(JSON.parse(line).traceparent) }))
+  for (const sent of [`cc${traceparent.slice(2)}-more`, traceparent.replace('00f067aa0ba902b7', '0'.repeat(16))])
+    log?.(sent, { type: 'get', cache: 'default', key: Buffer.from('k') })()
+  t.strictSame(logged, [traceparent])
 })
 
 test('at level debug, each traced request is logged without its key', async (t) => {

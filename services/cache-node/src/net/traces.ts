@@ -3,17 +3,17 @@
  * level `debug`, every traced request and command is logged.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { parseTraceparent } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SessionHandler } from '../session/handler.ts'
 
-const wellFormed = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/
 /** Only this many path segments are logged, enough for the route and cache. Keys may be secret, such as session IDs. */
 const partsShown = 4
 
-/** Returns a request's `traceparent` as a log field, or an empty object if the header is missing or malformed. */
+/** Returns a request's `traceparent` as a log field, or an empty object if the header is missing or invalid. */
 export function traceOf({ headers }: IncomingMessage): { readonly traceparent?: string } {
-  const { traceparent } = headers
-  return typeof traceparent === 'string' && wellFormed.test(traceparent) ? { traceparent } : {}
+  const traceparent = parseTraceparent(headers.traceparent)
+  return traceparent === undefined ? {} : { traceparent }
 }
 
 /** Returns a function that logs each traced HTTP request, or undefined if debug logging is off. */
@@ -37,11 +37,12 @@ export function requestLog(
 /** Returns a function that logs each traced command when it completes, or undefined if debug logging is off. */
 export function commandLog(logger: FastifyBaseLogger): SessionHandler['trace'] {
   if (!isDebugEnabled(logger)) return undefined
-  return (traceparent, { type: command, cache }) => {
+  return (received, { type: command, cache }) => {
+    const traceparent = parseTraceparent(received)
     const begunAt = performance.now()
     return () => {
       const ms = Math.round((performance.now() - begunAt) * 1000) / 1000
-      if (wellFormed.test(traceparent)) logger.debug({ traceparent, command, cache, ms }, 'command completed')
+      if (traceparent !== undefined) logger.debug({ traceparent, command, cache, ms }, 'command completed')
     }
   }
 }
