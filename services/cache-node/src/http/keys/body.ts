@@ -53,6 +53,8 @@ export function acceptOnlyJson(app: FastifyInstance, { pool, bytesMax, onParsed 
     checkCoding(request)
     const body = await readBody({ request, pool, bytesMax })
     try {
+      // Generated clients send the Content-Type even if they omit an optional body.
+      if (body.bytes.length === 0) return undefined
       const { value, text } = jsonIn(body.bytes)
       onParsed?.(value, text)
       return value
