@@ -12,16 +12,30 @@ const node = fileURLToPath(new URL('../services/cache-node', import.meta.url))
 const output = join(node, 'dist/docs.html')
 const origins = [join(node, 'dist/.tsbuildinfo'), fileURLToPath(import.meta.url)]
 
-const problem = {
-  type: 'object',
-  description: 'An error (RFC 9457). Match on the code.',
-  required: ['code', 'status', 'title'],
-  properties: {
-    code: { type: 'string', pattern: '^RINGHOLD_[A-Z_]+$' },
-    status: { type: 'integer' },
-    title: { type: 'string' },
-    detail: { type: 'string' },
+/** Describes the path parameters. The routes accept any string and check it afterwards, to return a specific code. */
+const pathParameters = {
+  cache: {
+    type: 'string',
+    pattern: '^[a-z0-9][a-z0-9_-]{0,63}$',
+    description: 'The name of a cache, which need not exist yet.',
   },
+  key: { type: 'string', minLength: 1, maxLength: 512, description: '1 to 512 bytes of UTF-8, percent-encoded.' },
+  tags: {
+    type: 'string',
+    minLength: 1,
+    description: 'A percent-encoded tag, or several that are separated by literal commas.',
+  },
+}
+
+/** The response headers that an error with a certain status can have on any route. */
+const errorHeaders = {
+  401: ['www-authenticate'],
+  403: ['www-authenticate'],
+  421: ['ringhold-ring'],
+  429: ['retry-after'],
+  502: ['retry-after'],
+  503: ['retry-after', 'ringhold-ring'],
+  504: ['retry-after'],
 }
 
 if (!existsSync(output) || origins.some((origin) => statSync(origin).mtimeMs >= statSync(output).mtimeMs)) {
@@ -32,13 +46,20 @@ if (!existsSync(output) || origins.some((origin) => statSync(origin).mtimeMs >= 
 
 async function describe() {
   // Import these packages lazily, because the output is usually up to date.
-  const [{ default: Fastify }, { default: swagger }] = await Promise.all([
+  const [{ default: Fastify }, { default: swagger }, Type, facts] = await Promise.all([
     import('fastify'),
     import('@fastify/swagger'),
+    import('typebox'),
+    factsOfNode(),
   ])
   const app = Fastify({ ajv: { customOptions: { strict: false } }, exposeHeadRoutes: false })
   const { version } = JSON.parse(readFileSync(join(node, 'package.json'), 'utf8'))
+  const headers = Object.entries(facts.responseHeaders).map(([name, { description, ...schema }]) => [
+    name,
+    { description, schema },
+  ])
   await app.register(swagger, {
+    exposeHeadRoutes: true,
     openapi: {
       openapi: '3.1.0',
       info: {
@@ -48,84 +69,153 @@ async function describe() {
         license: { name: 'MIT', identifier: 'MIT' },
       },
       components: {
-        schemas: { Problem: problem },
+        schemas: { Problem: Type.Object(facts.problemFields, { description: 'An error (RFC 9457).' }) },
+        headers: Object.fromEntries(headers),
         securitySchemes: {
-          token: { type: 'http', scheme: 'bearer', description: 'Required only if RINGHOLD_TOKENS is set.' },
+          token: {
+            type: 'http',
+            scheme: 'bearer',
+            description: 'An access token. Required only if RINGHOLD_TOKENS is set.',
+          },
         },
       },
       // The access token is optional, because a node may run without authentication.
       security: [{ token: [] }, {}],
     },
-    transform: ({ schema, url }) => ({ schema: describedOf(schema), url }),
   })
-  for (const route of await routesOfNode()) app.route({ ...route, handler: () => {} })
+  for (const { method, url, schema } of facts.routes) {
+    app.route({ method, url, schema: requestSchemaOf({ method, url, schema }, facts), handler: () => {} })
+  }
   await app.ready()
-  return withOwnReplies(app.swagger())
+  const document = app.swagger()
+  for (const route of facts.routes) {
+    const operation = document.paths[route.url.replace(/:(\w+)/g, '{$1}')][route.method.toLowerCase()]
+    if (route.schema.takes)
+      operation.requestBody = { ...route.schema.takes, content: mediaOf(route.schema.takes.content) }
+    operation.operationId = route.schema.operationId
+    operation.responses = responsesOf(route, facts)
+  }
+  // Without a format, generators for Java, Go and C# choose 32-bit integers, which overflow for TTLs and leases.
+  return JSON.parse(JSON.stringify(document), (_name, value) =>
+    value?.type === 'integer' ? { format: 'int64', ...value } : value,
+  )
 }
 
-/** Returns the node's Fastify routes, plus GET and HEAD for keys, which the node handles before Fastify's router. */
-async function routesOfNode() {
-  const [{ newNode }, { clientListener }, { readSchema }, { keyUrl }, { pino }] = await Promise.all([
-    import('../services/cache-node/dist/start-node.js'),
-    import('../services/cache-node/dist/listeners.js'),
-    import('../services/cache-node/dist/http/keys/read.js'),
-    import('../services/cache-node/dist/http/keys/exchange.js'),
+/** Returns the node's routes, and the parts of its code that describe what all routes share. */
+async function factsOfNode() {
+  const files = [
+    'start-node',
+    'listeners',
+    'auth/authorizer',
+    'http/keys/read',
+    'http/keys/exchange',
+    'http/header-schemas',
+    'http/problem-schema',
+  ]
+  const modules = await Promise.all([
     import('pino'),
+    import('@ringhold/sdk/protocol'),
+    ...files.map((file) => import(`../services/cache-node/dist/${file}.js`)),
   ])
+  const facts = Object.assign({}, ...modules)
+  const { clientListener, newNode, pino, keyUrl, readSchema, headSchema } = facts
   const { app } = clientListener(newNode({ logLevel: 'silent' }), pino({ level: 'silent' }))
-  const routes = ['GET', 'HEAD'].map((method) => ({ method, url: keyUrl, schema: readSchema }))
+  // The node handles GET and HEAD for keys before Fastify's router.
+  const routes = [
+    { method: 'GET', url: keyUrl, schema: readSchema },
+    { method: 'HEAD', url: keyUrl, schema: headSchema },
+  ]
   app.addHook('onRoute', ({ method, url, schema }) => {
-    for (const each of [method].flat()) if (each !== 'HEAD') routes.push({ method: each, url, schema })
+    for (const each of [method].flat())
+      routes.push({ method: each, url, schema: each === 'HEAD' ? headOf(schema) : schema })
   })
   await app.ready()
   await app.close()
-  return routes
+  return { ...facts, routes }
 }
 
-/**
- * Converts a route schema to the form that @fastify/swagger expects. Handlers parse headers and raw bodies themselves,
- * and document them in the custom properties `fields`, `takes` and `replies`.
- */
-function describedOf(schema = {}) {
-  const { fields = {}, takes, replies = {}, ...rest } = schema
-  const headers = Object.entries(fields).map(([name, description]) => [name, { type: 'string', description }])
+/** Returns the schema of the HEAD route that Fastify derives from a GET route. */
+function headOf({ operationId, summary, replies = {}, ...schema }) {
+  // Only a GET can upgrade a connection.
+  const { 101: _upgrade, ...others } = replies
   return {
-    ...rest,
-    ...(headers.length > 0 && { headers: { type: 'object', properties: Object.fromEntries(headers) } }),
-    ...(takes && { body: { content: { [takes]: { schema: {} } } } }),
-    response: {
-      ...Object.fromEntries(Object.entries(replies).map(([status, what]) => [status, replyOf(what)])),
-      ...rest.response,
-    },
+    ...schema,
+    replies: others,
+    fields: 101 in replies ? {} : schema.fields,
+    operationId: operationId && `${operationId}Head`,
+    summary: `${summary} (headers only)`,
   }
 }
 
-/** Builds an OpenAPI response from either a media type or, for a response without a body, a description. */
-function replyOf(what) {
-  const isMediaType = /^[\w*]+\/[^ ]+$/.test(what)
-  return isMediaType
-    ? { description: 'Done.', content: { [what]: { schema: {} } } }
-    : { description: what, type: 'null' }
+/** Converts the request part of a route's schema to the form that @fastify/swagger expects. See http/schema.ts. */
+function requestSchemaOf({ url, schema }, { keyUrl, openPaths, traceField }) {
+  const { summary, description, fields, parsedQuery: querystring = schema.querystring } = schema
+  const names = [...url.matchAll(/:(\w+)/g)].map(([, name]) => name)
+  return {
+    summary,
+    description,
+    // Generated clients have one module or class per tag.
+    tags: [url.startsWith(keyUrl) ? 'keys' : url.startsWith('/v1/caches/') ? 'caches' : 'node'],
+    params: { type: 'object', properties: Object.fromEntries(names.map((name) => [name, pathParameters[name]])) },
+    ...(querystring && { querystring }),
+    headers: { type: 'object', properties: { ...fields, ...traceField } },
+    ...(openPaths.has(url) && { security: [] }),
+  }
 }
 
-function withOwnReplies(document) {
-  for (const operations of Object.values(document.paths)) {
-    for (const operation of Object.values(operations)) {
-      operation.responses.default = {
-        description: 'An error.',
-        content: { 'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } } },
-      }
-      for (const reply of Object.values(operation.responses))
-        if (reply.description === 'Default Response') reply.description = 'Done.'
+/** Returns the OpenAPI responses of a route: the ones that it declares, and the errors that it shares with others. */
+function responsesOf({ method, url, schema }, { errorTable, openPaths }) {
+  const { response = {}, replies = {}, errors = [], fields = {} } = schema
+  const shared = [
+    ...[400, 408, 431, 500],
+    ...(openPaths.has(url) ? [] : [401, 403, 421]),
+    ...(url.startsWith('/v1/caches/') ? [429, 501, 502, 503, 504] : []),
+    // Fastify checks the Content-Type of every request that can have a body.
+    ...(method === 'GET' || method === 'HEAD' ? [] : [415]),
+  ]
+  const titlesOf = (status) =>
+    Object.values(errorTable)
+      .flatMap((error) => (error.status === status ? `${error.title}.` : []))
+      .join(' ')
+  const all = {
+    ...Object.fromEntries([...shared, ...errors].map((status) => [status, { description: titlesOf(status) }])),
+    ...mapValues(response, (body) => ({ description: 'Success.', content: { 'application/json': body } })),
+    ...mapValues(replies, (reply) =>
+      typeof reply === 'string' ? { description: 'Success.', content: { [reply]: { type: 'string' } } } : reply,
+    ),
+  }
+  return mapValues(all, ({ description, content, headers = [] }, status) => {
+    const body = status >= 400 ? { 'application/problem+json': { $ref: '#/components/schemas/Problem' } } : content
+    // A route that reads ttl-ms reports a misspelling of it, whatever the outcome.
+    const names = [
+      ...headers,
+      ...(errorHeaders[status] ?? []),
+      ...('ttl-ms' in fields ? ['ringhold-warning'] : []),
+      'cache-control',
+    ]
+    return {
+      description,
+      headers: Object.fromEntries(names.map((name) => [name, { $ref: `#/components/headers/${name}` }])),
+      ...(body && method !== 'HEAD' && { content: mediaOf(body) }),
     }
-  }
-  return document
+  })
 }
 
-function pageOf({ info, paths }) {
+function mediaOf(content) {
+  return mapValues(content, (schema) => ({ schema }))
+}
+
+function mapValues(object, convert) {
+  return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, convert(value, name)]))
+}
+
+function pageOf({ info, paths, components }) {
   const operations = Object.entries(paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, operation]) => operationOf(method.toUpperCase(), path, operation)),
+    Object.entries(methods)
+      .filter(([, { summary }]) => !summary.endsWith('(headers only)'))
+      .map(([method, operation]) => operationOf(method.toUpperCase(), path, operation)),
   )
+  const headers = Object.entries(components.headers).map(([name, { description }]) => [name, description])
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -144,24 +234,32 @@ td, th { text-align: left; vertical-align: top; padding: .2rem 1rem .2rem 0 }
 </style>
 <h1>${textOf(info.title)} HTTP API</h1>
 <p>${textOf(info.description)} Machine-readable version: <a href="/openapi.json">openapi.json</a>, OpenAPI 3.1.</p>
+<p>Every route accepts a traceparent header, and HEAD works wherever GET does, except for the event stream.</p>
 ${operations.join('\n')}
+<h2>Response headers</h2>
+${tableOf(['header', ''], headers)}
+<h2>Errors</h2>
+<p>Each route lists its own errors; openapi.json also has the ones that routes share.</p>
+${bodyOf('Body', { 'application/problem+json': { schema: components.schemas.Problem } })}
 </html>
 `
 }
 
-function operationOf(method, path, { summary = '', parameters = [], requestBody, responses }) {
-  const inputs = parameters.map(
-    ({ name, in: place, required, schema = {}, description = schema.description ?? '' }) => [
+function operationOf(method, path, { summary, description = '', parameters = [], requestBody, responses }) {
+  const inputs = parameters
+    .filter(({ name }) => name !== 'traceparent')
+    .map(({ name, in: place, required, schema = {}, description = schema.description ?? '' }) => [
       name,
       place + (required ? ', required' : ''),
       [description, valuesOf(schema)].filter(Boolean).join(' '),
-    ],
-  )
-  const replies = Object.entries(responses).map(([status, { description, content = {} }]) => {
-    return [status, Object.keys(content).join(', '), description]
-  })
+    ])
+  const replies = Object.entries(responses)
+    .filter(([status]) => status < 400 || ['404', '409', '412', '426'].includes(status))
+    .map(([status, { description, headers, content = {} }]) => {
+      return [status, Object.keys(content).join(', '), Object.keys(headers).join(', '), description]
+    })
   return `<details><summary><b>${method}</b> <code>${textOf(path)}</code> ${textOf(summary)}</summary>
-${tableOf(['parameter', 'in', ''], inputs)}${bodyOf('Body', requestBody?.content)}${tableOf(['status', 'body', ''], replies)}${bodyOf('Reply', responses[200]?.content)}</details>`
+<p>${textOf(description)}</p>${tableOf(['parameter', 'in', ''], inputs)}${bodyOf('Body', requestBody?.content)}${tableOf(['status', 'body', 'headers', ''], replies)}${bodyOf('Reply', responses[200]?.content)}</details>`
 }
 
 function valuesOf({ enum: values }) {
@@ -171,8 +269,12 @@ function valuesOf({ enum: values }) {
 function bodyOf(title, content = {}) {
   const [type, { schema } = {}] = Object.entries(content)[0] ?? []
   if (type === undefined) return ''
-  const text = schema && Object.keys(schema).length > 0 ? JSON.stringify(schema, undefined, 2) : type
+  const text = type.endsWith('json') ? JSON.stringify(schema, withoutFormat, 1) : Object.keys(content).join(', ')
   return `<p>${title}</p><pre>${textOf(text)}</pre>`
+}
+
+function withoutFormat(name, value) {
+  return name === 'format' ? undefined : value
 }
 
 function tableOf(titles, rows) {
@@ -182,5 +284,5 @@ function tableOf(titles, rows) {
 }
 
 function textOf(text) {
-  return String(text).replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`)
+  return String(text).replace(/[&<>]/g, (character) => `&#${character.charCodeAt(0)};`)
 }

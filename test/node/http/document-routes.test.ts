@@ -36,8 +36,7 @@ test('the OpenAPI document is valid OpenAPI 3.1 and covers every route', async (
       }),
     ),
   )
-  // A HEAD route needs no entry of its own, because it behaves like GET without the body.
-  const missing = routes.filter((route) => !described.has(route.replace(/^HEAD/, 'GET')))
+  const missing = routes.filter((route) => !described.has(route))
   t.strictSame(missing, [])
 })
 
@@ -48,13 +47,7 @@ test('the documented methods of each path match its Allow header', async (t) => 
     const { status, headers } = await send(node.clientUrl, { method: 'OPTIONS', path: path.replace(/{\w+}/g, 'x') })
     const allowed = headers.allow?.toLowerCase().split(', ')
     t.equal(status, 405, path)
-    t.strictSame(
-      allowed?.filter((method) => method !== 'head'),
-      Object.keys(methods)
-        .filter((method) => method !== 'head')
-        .sort(),
-      path,
-    )
+    t.strictSame(allowed, Object.keys(methods).sort(), path)
   }
 })
 

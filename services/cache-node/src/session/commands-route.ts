@@ -14,6 +14,7 @@ import {
   RingholdError,
 } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
+import * as Type from 'typebox'
 import { abortResponse, whenClosed } from '../net/connection-end.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import { isFromWire } from '../runtime/tuning/free.ts'
@@ -26,10 +27,16 @@ export interface CommandsRouteOptions {
   readonly handlerOf: (request: IncomingMessage) => SessionHandler
 }
 
+const frames = { [framesContentType]: Type.String({ format: 'binary' }) }
+
 const schema = {
+  operationId: 'executeFrames',
   summary: 'Execute binary protocol frames in one request, for SDK clients behind proxies',
-  takes: framesContentType,
-  replies: { 200: framesContentType },
+  takes: { required: false, content: frames },
+  replies: {
+    200: { description: 'The reply frames, which also report errors.', content: frames, headers: [headerNames.ring] },
+  },
+  errors: [413],
 }
 
 export const commandsRoute: FastifyPluginCallback<CommandsRouteOptions> = (app, { handlerOf }, done) => {

@@ -13,6 +13,7 @@ import { type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { RingholdError, upgradeProtocol } from '@ringhold/sdk/protocol'
 import type { FastifyPluginCallback } from 'fastify'
+import * as Type from 'typebox'
 import { repliesSent } from '../net/connection-end.ts'
 import { rawProblem } from '../net/problems.ts'
 import { serve } from '../net/tls-server.ts'
@@ -153,10 +154,14 @@ function hasBody({ headers }: IncomingMessage): boolean {
 }
 
 const schema = {
+  operationId: 'upgradeConnection',
   summary: 'Upgrade the connection to the binary protocol that the SDK uses',
-  fields: { upgrade: upgradeProtocol },
-  replies: { 101: 'The connection now uses the binary protocol.' },
-}
+  fields: { upgrade: Type.Enum([upgradeProtocol], { description: 'Send it together with "Connection: Upgrade".' }) },
+  replies: {
+    101: { description: 'The connection now uses the binary protocol.', headers: ['upgrade'] },
+    426: { description: 'The request does not ask for the upgrade.', headers: ['upgrade'] },
+  },
+} as const
 
 /** Answers a GET /v1/stream that does not request an upgrade with 426 and the name of the required protocol. */
 export const streamRoute: FastifyPluginCallback = (app, _options, done) => {

@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import * as Type from 'typebox'
 import { NoQuery } from '../schema.ts'
 
 export interface DocumentRoutesOptions {
@@ -14,14 +15,28 @@ const documents = [
     url: '/openapi.json',
     file: 'openapi.json',
     type: 'application/json',
+    body: Type.Object({}, { additionalProperties: true }),
+    operationId: 'getOpenapi',
     summary: 'Get the OpenAPI description of this API',
   },
-  { url: '/docs', file: 'docs.html', type: 'text/html', summary: 'Get the API reference as an HTML page' },
+  {
+    url: '/docs',
+    file: 'docs.html',
+    type: 'text/html',
+    body: Type.String(),
+    operationId: 'getDocs',
+    summary: 'Get the API reference as an HTML page',
+  },
 ]
 
 export const documentRoutes: FastifyPluginCallbackTypebox<DocumentRoutesOptions> = (app, { folder }, done) => {
-  for (const { url, file, type, summary } of documents) {
-    const schema = { summary, querystring: NoQuery, replies: { 200: type } }
+  for (const { url, file, type, body, ...names } of documents) {
+    const ok = {
+      description: 'The document.',
+      content: { [type]: body },
+      headers: ['content-security-policy'],
+    } as const
+    const schema = { ...names, querystring: NoQuery, replies: { 200: ok } }
     app.get(url, { schema }, async (_request, reply) => {
       const bytes = await readFile(new URL(file, folder))
       // The Content Security Policy forbids scripts and external resources.
@@ -39,9 +54,14 @@ export interface RootRouteOptions {
 }
 
 const schema = {
+  operationId: 'getRoot',
   summary: 'Redirect a browser to the console, or list the main routes',
-  replies: { 200: 'text/plain', 302: 'Redirect to the console.' },
-}
+  replies: {
+    200: 'text/plain',
+    302: { description: 'The fleet has a console.', headers: ['location'] },
+    404: { description: 'The Accept header does not list text/html.' },
+  },
+} as const
 
 /** GET / redirects a browser to the console or lists the main routes. Clients that do not accept HTML get a 404. */
 export const rootRoute: FastifyPluginCallbackTypebox<RootRouteOptions> = (app, { self, consoleUrl }, done) => {

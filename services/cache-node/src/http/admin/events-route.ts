@@ -8,6 +8,7 @@
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import * as Type from 'typebox'
 import type { EventLog, LoggedEvent } from '../../observability/event-log.ts'
 import { NoQuery } from '../schema.ts'
 
@@ -32,11 +33,21 @@ const retryMs = 1_000
 const pollMs = 5_000
 
 const schema = {
+  operationId: 'streamEvents',
   summary: 'Stream fleet events as server-sent events',
   querystring: NoQuery,
-  fields: { 'last-event-id': 'The ID of the last event received. Only later events are sent.' },
-  replies: { 200: 'text/event-stream' },
-}
+  fields: {
+    'last-event-id': Type.String({ description: 'The ID of the last event received. Only later events are sent.' }),
+  },
+  replies: {
+    200: {
+      description:
+        'Events of the types member, ring, move, evictions and cut, each with JSON data. If the stream ends, reconnect with Last-Event-ID.',
+      content: { 'text/event-stream': Type.String() },
+      headers: ['x-accel-buffering'],
+    },
+  },
+} as const
 
 export const eventsRoute: FastifyPluginCallbackTypebox<EventsRouteOptions> = (app, { events, whenRevoked }, done) => {
   const open = new Set<Readable>()

@@ -21,6 +21,7 @@ const Explanation = Type.Object({
 })
 
 const schema = {
+  operationId: 'explainKey',
   summary: 'Show which nodes own a key, whether or not the key exists',
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: NoQuery,

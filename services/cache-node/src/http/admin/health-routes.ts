@@ -1,6 +1,7 @@
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import * as Type from 'typebox'
+import { isPlaintextProbe } from '../../net/plaintext.ts'
 
 /** The reason why the node is not ready for requests, or undefined if it is ready. */
 export type Unreadiness = 'joining' | 'fenced' | 'leaving' | undefined
@@ -21,20 +22,29 @@ export interface HealthOptions {
 export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, options, done) => {
   app.get(
     '/livez',
-    { schema: { summary: 'Liveness probe: check that the process responds', response: { 200: Live } } },
+    {
+      schema: {
+        operationId: 'checkLiveness',
+        summary: 'Liveness probe: check that the process responds',
+        response: { 200: Live },
+      },
+    },
     async () => ({ status: 'live' }) as const,
   )
   app.get(
     '/readyz',
     {
       schema: {
+        operationId: 'checkReadiness',
         summary: 'Readiness probe: check that the node has joined its fleet and serves requests',
         response: { 200: Ready },
+        replies: { 503: { description: 'The node is joining, leaving or recovering from a network partition.' } },
       },
     },
-    async () => {
+    async ({ raw }) => {
       const why = options.unreadiness()
-      const warnings = [...(options.warnings?.() ?? [])]
+      // Warnings name hosts, so a port that requires TLS does not send them in plaintext.
+      const warnings = isPlaintextProbe(raw) ? [] : [...(options.warnings?.() ?? [])]
       if (why === undefined) return { status: 'ready', ...(warnings.length > 0 && { warnings }) } as const
       throw new RingholdError('RINGHOLD_NOT_READY', { detail: `the node is ${why}`, retryAfterMs: 1_000 })
     },

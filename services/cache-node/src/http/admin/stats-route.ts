@@ -140,11 +140,13 @@ const NodeStats = Type.Object({
 const querystring = Type.Object({ cache: Type.Optional(Type.String({ description: 'List only this cache.' })) }, strict)
 
 const statsSchema = {
+  operationId: 'getStats',
   summary: 'Get the statistics of this node since it started',
   querystring,
   response: { 200: NodeStats },
 }
 const cachesSchema = {
+  operationId: 'listCaches',
   summary: 'List the largest caches on this node, or page through all of them',
   querystring: Type.Object(
     {

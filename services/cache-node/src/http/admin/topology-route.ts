@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
+import { statuses } from '@ringhold/sdk/membership'
 import { headerNames, type Topology } from '@ringhold/sdk/protocol'
-import { NoQuery } from '../schema.ts'
+import * as Type from 'typebox'
+import { Count, NoQuery } from '../schema.ts'
 
 export interface TopologyRouteOptions {
   readonly feed: TopologyFeed
@@ -15,14 +17,43 @@ export interface TopologyRouteOptions {
 /** The longest time that a long poll may wait for a topology change. */
 export const waitSecondsMax = 30
 
+const Member = Type.Object({
+  name: Type.String(),
+  url: Type.String({ description: 'The URL that the node advertises to clients.' }),
+  status: Type.Enum([...statuses], { description: 'Only alive and suspect members are on the ring.' }),
+  incarnation: Count,
+  zone: Type.String(),
+  weight: Count,
+})
+
+const TopologyReply = Type.Object({
+  fleet: Type.String(),
+  ringSeed: Type.Integer({ description: 'The seed of the hash function.' }),
+  copies: Type.Integer({ description: 'The replication factor.' }),
+  tokens: Type.Integer({ description: 'The number of ring tokens.' }),
+  ring: Type.String({ description: 'Checksum of the ring.' }),
+  node: Type.String({ description: 'The node that replied.' }),
+  members: Type.Array(Member),
+})
+
+const headers = ['etag', headerNames.ring] as const
+
 const schema = {
+  operationId: 'getTopology',
   summary: 'Get the fleet members and the settings needed to compute the ring',
   querystring: NoQuery,
   fields: {
-    'if-none-match': 'The ETag of the topology that the client has. The reply is 304 if it is still current.',
-    prefer: `With If-None-Match, wait=N waits up to N seconds (at most ${waitSecondsMax}) for a change before replying.`,
+    'if-none-match': Type.String({
+      description: 'The ETag of the topology that the client has. The reply is 304 if it is still current.',
+    }),
+    prefer: Type.String({
+      description: `With If-None-Match, wait=N waits up to N seconds (at most ${waitSecondsMax}) for a change before replying.`,
+    }),
   },
-  replies: { 200: 'application/json', 304: 'The topology has not changed.' },
+  replies: {
+    200: { description: 'The current topology.', content: { 'application/json': TopologyReply }, headers },
+    304: { description: 'The topology has not changed.', headers },
+  },
 }
 
 /**

@@ -21,18 +21,20 @@ import {
   RingholdError,
   unpackTags,
 } from '@ringhold/sdk/protocol'
-import type { Static } from 'typebox'
+import type { Static, TSchema } from 'typebox'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
-import { strict, WriteQuery } from '../schema.ts'
+import { minCopiesField } from '../header-schemas.ts'
+import { problemFields } from '../problem-schema.ts'
+import { strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { batchValueOf, keepValueTexts, outcomeTextOf, storedOf } from './batch-values.ts'
 import { acceptOnlyJson } from './body.ts'
 import { includesTags, metadataOf, minCopiesIn, resultOf } from './exchange.ts'
 import { conditionOf, executeWithAnyCondition } from './preconditions.ts'
-import { type CommandFields, commandOf, countedOf, counterFields } from './write.ts'
+import { type CommandFields, Counter, commandOf, countedOf, counterFields } from './write.ts'
 
 export interface BatchRouteOptions {
   /** The name of this node. */
@@ -57,7 +59,7 @@ const BatchCommand = Type.Object(
       }),
     ),
     base64: Type.Optional(Type.String({ description: 'A binary value in base64, instead of "value".' })),
-    contentType: Type.Optional(Type.String()),
+    contentType: Type.Optional(Type.String({ description: 'The media type to store with the value.' })),
     ttlMs: Type.Optional(Type.Union([Type.Number(), Type.Null()])),
     tags: Type.Optional(Type.Array(Type.String())),
     ...counterFields,
@@ -71,15 +73,18 @@ type BatchCommand = Static<typeof BatchCommand>
 /** The result of one command in a batch: what a separate request would have returned, or its problem details. */
 const BatchOutcome = Type.Object(
   {
-    status: Type.Integer(),
-    etag: Type.Optional(Type.String()),
-    copies: Type.Optional(Type.Integer()),
-    ttlMs: Type.Optional(Type.Number()),
+    ...Type.Partial(Type.Object(problemFields)).properties,
+    status: Type.Integer({ description: 'The status that the command would get as a separate request.' }),
+    etag: Type.Optional(Type.String({ description: 'The version of the entry.' })),
+    copies: Type.Optional(Type.Integer({ description: 'The number of nodes that hold the write.' })),
+    ttlMs: Type.Optional(Type.Integer({ description: 'The remaining TTL in milliseconds.' })),
+    created: Type.Optional(Counter.properties.created),
     contentType: Type.Optional(Type.String()),
     tags: Type.Optional(Type.Array(Type.String(), { description: 'The tags of the entry, if they were requested.' })),
     value: Type.Optional(
       Type.Unknown({
-        description: 'The value, if it is UTF-8 text or JSON. JSON is embedded exactly as it is stored.',
+        description:
+          'The new value of a counter, or a value that is UTF-8 text or JSON. JSON is embedded exactly as it is stored.',
       }),
     ),
     base64: Type.Optional(Type.String({ description: 'The value in base64, if it is neither UTF-8 text nor JSON.' })),
@@ -88,13 +93,41 @@ const BatchOutcome = Type.Object(
 )
 type BatchOutcome = Static<typeof BatchOutcome>
 
+const commandTtlMs = Type.Union([validTtlMs('The TTL in milliseconds.'), Type.Null()], {
+  description: 'The TTL in milliseconds, or null for no expiry. It is required for touch and get-and-touch.',
+})
+const batchOf = <Command extends TSchema>(command: Command) =>
+  Type.Object({ commands: Type.Array(command, { maxItems: batchCommandsMax }) }, strict)
+
 const schema = {
+  operationId: 'batch',
   summary: 'Execute several commands in one request',
+  description: 'A batch is not a transaction. Each command is authorized, and succeeds or fails, by itself.',
   params: Type.Object({ cache: Type.String() }),
   querystring: WriteQuery,
-  fields: { [headerNames.include]: 'With "tags", the outcome of each get lists the tags of the entry.' },
-  body: Type.Object({ commands: Type.Array(BatchCommand, { maxItems: batchCommandsMax }) }, strict),
-  response: { 200: Type.Object({ outcomes: Type.Array(BatchOutcome) }) },
+  fields: {
+    [headerNames.include]: Type.Enum(['tags'], {
+      description: 'With "tags", the outcome of each get lists the tags of the entry.',
+    }),
+    ...minCopiesField,
+  },
+  body: batchOf(BatchCommand),
+  takes: {
+    required: true,
+    content: {
+      'application/json': batchOf(
+        Type.Object({ ...BatchCommand.properties, ttlMs: Type.Optional(commandTtlMs) }, strict),
+      ),
+    },
+  },
+  // The handler serializes the reply itself, so this schema only documents it.
+  replies: {
+    200: {
+      description: 'One outcome per command, in order. A failed command has the fields of a problem.',
+      content: { 'application/json': Type.Object({ outcomes: Type.Array(BatchOutcome) }) },
+    },
+  },
+  errors: [413],
 }
 
 /** The most commands of a batch that run concurrently. Each may fetch a value of the maximum size from another node. */

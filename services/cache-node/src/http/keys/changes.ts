@@ -3,15 +3,17 @@
  * JSON.
  */
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
-import { isTtlMs } from '@ringhold/sdk/protocol'
+import { headerNames, isTtlMs } from '@ringhold/sdk/protocol'
 import type { FastifyRequest, preValidationHookHandler } from 'fastify'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
-import { strict, WriteQuery } from '../schema.ts'
+import { writeFields } from '../header-schemas.ts'
+import { strict, validTtlMs, WriteQuery } from '../schema.ts'
 import { acceptOnlyJson } from './body.ts'
 import { keyUrl, ttlMsIn } from './exchange.ts'
 import { changeConditionOf } from './leases.ts'
-import { type CommandFields, countedOf, counterFields, type KeyWrites } from './write.ts'
+import { accepted, hit, miss, writeErrors, written } from './replies.ts'
+import { type CommandFields, Counter, countedOf, counterFields, type KeyWrites } from './write.ts'
 
 export interface KeyChangesOptions {
   readonly writes: KeyWrites
@@ -21,30 +23,56 @@ export interface KeyChangesOptions {
 
 const bodyBytesMax = 4_096
 
-const Increment = Type.Object(
-  {
-    ...counterFields,
-    ttlMs: Type.Optional(
-      Type.Number({ description: 'TTL in milliseconds if the counter is created. An existing counter keeps its TTL.' }),
-    ),
-  },
-  strict,
-)
-const Touch = Type.Object(
-  {
-    ttlMs: Type.Union([Type.Number(), Type.Null()], {
-      description: 'The new TTL in milliseconds, or null for no expiry.',
-    }),
-  },
-  strict,
-)
-
 const common = {
   // The handler ignores these parameters. It parses the cache and key from the raw request line; see exchange.ts.
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: WriteQuery,
-  fields: { 'if-match': 'An ETag. The command applies only if the entry has this version.' },
+  description: 'Requires the write permission.',
+  fields: writeFields,
+  errors: [413],
 }
+
+const counterTtlMs = validTtlMs('The TTL in milliseconds if the counter is created. An existing counter keeps its TTL.')
+const counted = (description: string) => ({ ...written(description), content: { 'application/json': Counter } })
+const increment = {
+  ...common,
+  operationId: 'increment',
+  summary: 'Atomically increment a counter',
+  body: Type.Object({ ...counterFields, ttlMs: Type.Optional(Type.Number()) }, strict),
+  takes: {
+    required: false,
+    content: { 'application/json': Type.Object({ ...counterFields, ttlMs: Type.Optional(counterTtlMs) }, strict) },
+  },
+  fields: { [headerNames.ttl]: validTtlMs('The default for "ttlMs" in the body.'), ...writeFields },
+  replies: {
+    200: counted('The counter was changed.'),
+    201: counted('The counter was created.'),
+    202: accepted,
+    ...writeErrors,
+  },
+  errors: [409, 413],
+}
+
+const newTtlMs = Type.Union([validTtlMs('The new TTL in milliseconds.'), Type.Null()], {
+  description: 'The new TTL in milliseconds, or null for no expiry.',
+})
+const touch = {
+  ...common,
+  operationId: 'touch',
+  summary: 'Change the TTL of an entry',
+  body: Type.Object({ ttlMs: Type.Union([Type.Number(), Type.Null()]) }, strict),
+  takes: { required: true, content: { 'application/json': Type.Object({ ttlMs: newTtlMs }, strict) } },
+  replies: { 202: accepted, 204: written('The TTL was changed.'), 404: miss, ...writeErrors },
+}
+
+const valueReplies = { 200: hit, 202: accepted, 404: miss, ...writeErrors }
+const getAndTouch = {
+  ...touch,
+  operationId: 'getAndTouch',
+  summary: 'Read a value and change its TTL',
+  replies: valueReplies,
+}
+const take = { ...common, operationId: 'take', summary: 'Atomically read and delete a value', replies: valueReplies }
 
 export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app, { writes, pool }, done) => {
   acceptOnlyJson(app, { pool, bytesMax: bodyBytesMax })
@@ -55,12 +83,6 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
   const run = (request: FastifyRequest, fields: CommandFields) =>
     writes.run(request, () => ({ ...fields, condition: changeConditionOf(request.headers) }))
 
-  const increment = {
-    ...common,
-    summary: 'Atomically increment a counter',
-    body: Increment,
-    replies: { 200: 'application/json', 201: 'application/json' },
-  }
   // An increment may have no body, in which case it adds 1.
   const preValidation: preValidationHookHandler = (request, _reply, next) => {
     request.body ??= {}
@@ -75,23 +97,15 @@ export const keyChanges: FastifyPluginCallbackTypebox<KeyChangesOptions> = (app,
     return writes.answer(reply, executed, outcome.type === 'counted' ? countedOf(outcome) : undefined)
   })
 
-  const touch = {
-    ...common,
-    summary: 'Change the TTL of an entry',
-    body: Touch,
-    replies: { 204: 'The TTL was changed.' },
-  }
   app.patch(keyUrl, { schema: touch }, async (request, reply) => {
     const executed = await run(request, { type: 'touch', ...request.body })
     return writes.answer(reply, executed)
   })
-  const getAndTouch = { ...touch, summary: 'Read a value and change its TTL', replies: { 200: '*/*' } }
   app.post(`${keyUrl}/get-and-touch`, { schema: getAndTouch }, async (request, reply) => {
     const executed = await run(request, { type: 'get-and-touch', ...request.body })
     return writes.answer(reply, executed)
   })
 
-  const take = { ...common, summary: 'Atomically read and delete a value', replies: { 200: '*/*' } }
   app.post(`${keyUrl}/take`, { schema: take }, async (request, reply) => {
     const executed = await run(request, { type: 'take' })
     return writes.answer(reply, executed)

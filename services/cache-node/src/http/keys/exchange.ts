@@ -85,7 +85,7 @@ export type RestExecute = (
 ) => CommandResult | Promise<CommandResult> | undefined
 
 /**
- * Returns 'direct' if the client does its own routing. A node that is not the key's coordinator rejects such a request
+ * Returns 'direct' if the client does its own routing. A node that does not own the key rejects such a request
  * instead of forwarding it.
  */
 export function originOf(headers: IncomingHttpHeaders): Origin {

@@ -13,7 +13,7 @@ import type { CommandResult } from '../../replication/commands/executor.ts'
 import { conditionOf } from './preconditions.ts'
 
 /** The longest lease that a client may request. A request waits up to `timeoutMs` for another client's lease. */
-const leaseMsMax = 60_000
+export const leaseMsMax = 60_000
 const timeoutMs = 10_000
 /** How long the coordinator may delay its reply to a lease request while another client holds the lease. */
 const waitMs = 500

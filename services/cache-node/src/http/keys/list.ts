@@ -17,26 +17,28 @@ export interface KeysRoutesOptions {
 const params = Type.Object({ cache: Type.String() })
 const prefix = Type.Optional(Type.String({ description: 'Include only keys that start with this prefix.' }))
 
-const limit = Type.Optional(
-  Type.String({
-    pattern: '^\\d{1,5}$',
-    title: 'an integer from 1 to 10000',
-    description: 'Maximum number of keys per page, from 1 to 10000.',
-  }),
-)
-
-const stale = Type.Optional(
-  Type.String({
-    pattern: '^(true|false)$',
-    title: 'true or false',
-    description: 'Whether to include the keys of stale values and cached misses, which only getOrSet can read.',
-  }),
-)
+const cursor = Type.Optional(Type.String({ description: 'The cursor that the previous page returned.' }))
+const limit = Type.Optional(Type.String({ pattern: '^\\d{1,5}$', title: 'an integer from 1 to 10000' }))
+const stale = Type.Optional(Type.String({ pattern: '^(true|false)$', title: 'true or false' }))
 
 const listSchema = {
+  operationId: 'listKeys',
+  description: 'Requires the read permission.',
   summary: 'List the keys of a cache across the fleet, one page at a time',
   params,
-  querystring: Type.Object({ prefix, limit, cursor: Type.Optional(Type.String()), stale }, strict),
+  querystring: Type.Object({ prefix, limit, cursor, stale }, strict),
+  parsedQuery: Type.Object({
+    prefix,
+    limit: Type.Optional(
+      Type.Integer({ minimum: 1, maximum: 10_000, description: 'The most keys per page. Default: 1000.' }),
+    ),
+    cursor,
+    stale: Type.Optional(
+      Type.Boolean({
+        description: 'Whether to include the keys of stale values and cached misses, which only getOrSet can read.',
+      }),
+    ),
+  }),
   response: {
     200: Type.Object({
       keys: Type.Array(Type.String()),
@@ -45,24 +47,34 @@ const listSchema = {
   },
 }
 const countSchema = {
+  operationId: 'countKeys',
+  description: 'Requires the read permission.',
   summary: 'Count the keys of a cache across the fleet',
   params,
   querystring: Type.Object({ prefix }, strict),
   response: { 200: Type.Object({ count: Count }) },
 }
+const deleted = { 204: { description: 'The entries were deleted.' } }
 const clearSchema = {
+  operationId: 'clearCache',
+  description: 'Requires the admin permission.',
   summary: 'Delete all keys of a cache, or all keys with a prefix',
   params,
   querystring: Type.Object({ prefix }, strict),
-  replies: { 204: 'The entries were deleted.' },
+  parsedQuery: Type.Object({
+    prefix: Type.Optional(Type.String({ minLength: 1, description: 'Delete only keys that start with this prefix.' })),
+  }),
+  replies: deleted,
 }
 
 const invalidateSchema = {
+  operationId: 'invalidateTags',
+  description: 'Requires the write permission.',
   summary: 'Delete all entries that have a tag',
-  replies: { 204: 'The entries were deleted.' },
+  replies: deleted,
   params: Type.Object({
     cache: Type.String(),
-    tags: Type.String({ description: 'One or more tags, separated by commas.' }),
+    tags: Type.String(),
   }),
   querystring: NoQuery,
 }

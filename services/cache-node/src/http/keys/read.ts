@@ -16,6 +16,7 @@ import {
   RingholdError,
   type Version,
 } from '@ringhold/sdk/protocol'
+import type { FastifySchema } from 'fastify'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
 import { abortResponse, detectHangUp, isAborted } from '../../net/connection-end.ts'
@@ -26,6 +27,7 @@ import { checkCoding, checkHead } from '../../net/strictness.ts'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
 import type { Origin } from '../../replication/ownership/decide.ts'
+import { etags, routeField } from '../header-schemas.ts'
 import {
   conditionFailed,
   includesTags,
@@ -40,8 +42,9 @@ import {
   replyHeaders,
   tagsFieldOf,
 } from './exchange.ts'
-import { acquireLease, leaseMsOf } from './leases.ts'
+import { acquireLease, leaseMsMax, leaseMsOf } from './leases.ts'
 import { answerTo, type ReadAnswer } from './preconditions.ts'
+import { entryHeaders, failedCondition, hit as hitReply, miss, nodeHeaders } from './replies.ts'
 import { ValueSink } from './value-sink.ts'
 
 export interface KeyReadsOptions extends ReplyingNode {
@@ -86,22 +89,58 @@ interface Read {
   readonly leaseMs: number | undefined
 }
 
-/** The schema of the read route, for the OpenAPI document only. The fast path validates requests itself. */
-export const readSchema = {
-  summary: 'Read a value',
+/** The schema of HEAD for a key, for the OpenAPI document only. The fast path validates requests itself. */
+export const headSchema = {
+  operationId: 'headValue',
+  summary: 'Check whether a key exists, and read its version, TTL and content type',
+  description: 'Requires the read permission.',
   params: Type.Object({ cache: Type.String(), key: Type.String() }),
   querystring: Type.Object({
     copy: Type.Optional(
-      Type.Literal('own', { description: 'Read the local copy on this node instead of asking the coordinator.' }),
+      Type.Enum(['own'], { description: 'Read the local copy on this node instead of asking the coordinator.' }),
     ),
   }),
   fields: {
-    'if-none-match': 'An ETag. The reply is 304 if the entry still has this version.',
-    'if-match': 'An ETag. The reply is 412 if the entry has another version.',
-    [headerNames.include]: `With "tags", the reply has the tags of the entry in its ${headerNames.tags} header.`,
+    'if-none-match': etags('ETags or *. The reply is 304 if the entry has such a version.'),
+    'if-match': etags('ETags or *. The reply is 412 if the entry has another version.'),
+    [headerNames.include]: Type.Enum(['tags'], {
+      description: `With "tags", the reply has the tags of the entry in its ${headerNames.tags} header.`,
+    }),
+    ...routeField,
   },
-  replies: { 200: '*/*', 304: 'The entry still has the version given in If-None-Match.' },
-}
+  replies: {
+    200: { description: 'The key exists.', headers: [...entryHeaders, headerNames.tags] },
+    304: {
+      description: 'The entry has a version that If-None-Match lists.',
+      headers: [...entryHeaders, headerNames.tags],
+    },
+    404: miss,
+    412: { ...failedCondition, headers: [...nodeHeaders, 'etag', headerNames.tags] },
+  },
+  errors: [415],
+} satisfies FastifySchema
+
+/** The schema of GET for a key, for the OpenAPI document only. */
+export const readSchema = {
+  ...headSchema,
+  operationId: 'getValue',
+  summary: 'Read a value',
+  description: 'Requires the read permission, and the write permission to acquire a lease.',
+  fields: {
+    ...headSchema.fields,
+    [headerNames.lease]: Type.Integer({
+      minimum: 1,
+      maximum: leaseMsMax,
+      description:
+        'On a miss, acquire a lease for this many milliseconds, or wait for the client that holds one. This prevents a cache stampede.',
+    }),
+  },
+  replies: {
+    ...headSchema.replies,
+    200: { ...hitReply, headers: [...entryHeaders, headerNames.tags] },
+    404: { ...miss, headers: [...nodeHeaders, headerNames.lease] },
+  },
+} satisfies FastifySchema
 
 export class KeyReads implements FastPath {
   readonly url = keyUrl

@@ -17,11 +17,13 @@ import type { FastifyRequest } from 'fastify'
 import * as Type from 'typebox'
 import type { BufferPool } from '../../net/buffer-pool.ts'
 import { quoted } from '../../net/validation-errors.ts'
-import { WriteQuery } from '../schema.ts'
+import { tagsField, writeFields } from '../header-schemas.ts'
+import { anyValue, validTtlMs, WriteQuery } from '../schema.ts'
 import { type Body, readBody } from './body.ts'
 import { keyUrl, minCopiesIn, ttlMsIn } from './exchange.ts'
 import { leaseConditionOf } from './leases.ts'
 import { conditionOf } from './preconditions.ts'
+import { accepted, writeErrors, written } from './replies.ts'
 import type { KeyWrites } from './write.ts'
 
 export interface KeyRoutesOptions {
@@ -40,27 +42,39 @@ const common = {
 
 const putSchema = {
   ...common,
+  operationId: 'putValue',
   summary: 'Store the request body as the value of a key',
-  takes: '*/*',
+  description: 'Requires the write permission. The Content-Type can be any media type, and reads return it unchanged.',
+  takes: { required: false, content: anyValue },
   fields: {
-    'content-type': 'Stored with the value and returned by reads.',
-    [headerNames.ttl]:
-      'TTL in milliseconds, greater than 0. Without it, the default TTL of the cache applies, if there is one. A misspelling such as ttl or ttl_ms is ignored, and reported in the ringhold-warning header of the reply.',
-    [headerNames.tags]: 'Tags for the entry, separated by commas. A tag may be percent-encoded.',
-    'if-none-match': 'With *, write only if the key does not exist.',
-    'if-match': 'With an ETag, write only if the entry has this version. With *, write only if the key exists.',
-    [headerNames.minCopies]: 'The reply is 503 if fewer than this many nodes stored the value.',
+    [headerNames.ttl]: validTtlMs('The TTL in milliseconds. Without it, the default TTL of the cache applies, if any.'),
+    ...tagsField,
+    ...writeFields,
   },
-  replies: { 201: 'Created.', 202: 'Accepted, with ack=none.', 204: 'Replaced.' },
+  replies: {
+    201: written('The entry was created.'),
+    202: accepted,
+    204: written('The entry was replaced.'),
+    ...writeErrors,
+  },
+  errors: [413],
 }
 const deleteSchema = {
   ...common,
+  operationId: 'deleteKey',
   summary: 'Delete a key',
+  description: 'Requires the write permission.',
   fields: {
-    'if-match': 'An ETag. The key is deleted only if it has this version.',
-    [headerNames.minCopies]: 'The reply is 503 if fewer than this many nodes recorded the delete.',
+    ...writeFields,
+    [headerNames.lease]: Type.Integer({ minimum: 0, description: 'Release this lease, and leave the key unchanged.' }),
   },
-  replies: { 202: 'Accepted, with ack=none.', 204: 'Deleted.' },
+  replies: {
+    202: { ...accepted, description: 'The lease was released, or the command was accepted with ack=none.' },
+    204: written('The entry was deleted.'),
+    404: written('The key was already absent.'),
+    ...writeErrors,
+  },
+  errors: [413],
 }
 
 const noBytes = Buffer.alloc(0)

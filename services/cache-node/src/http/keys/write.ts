@@ -43,20 +43,31 @@ interface Target {
   readonly key: Uint8Array
 }
 
-/** An integer in JSON. Values beyond 2^53 are written as strings, because JSON parsers would round them. */
-const JsonInteger = Type.Union([
-  Type.Integer({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER }),
-  Type.String({ pattern: '^-?\\d{1,19}$', title: 'a string with an integer of up to 19 digits' }),
-])
-type JsonInteger = Static<typeof JsonInteger>
+/** Returns the schema of an integer. Values beyond 2^53 are strings, because JSON parsers would round them. */
+const jsonInteger = (description: string) =>
+  Type.Union(
+    [
+      Type.Integer({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER }),
+      Type.String({ pattern: '^-?\\d{1,19}$', title: 'a string with an integer of up to 19 digits' }),
+    ],
+    { description },
+  )
+type JsonInteger = Static<ReturnType<typeof jsonInteger>>
 
 /** The schema of an increment's operands. */
 export const counterFields = {
-  by: Type.Optional(JsonInteger),
-  initial: Type.Optional(JsonInteger),
-  min: Type.Optional(JsonInteger),
-  max: Type.Optional(JsonInteger),
+  by: Type.Optional(jsonInteger('The amount to add. Default: 1.')),
+  initial: Type.Optional(jsonInteger('The starting value if the key is absent. Default: 0.')),
+  min: Type.Optional(jsonInteger('The lowest result that is allowed.')),
+  max: Type.Optional(jsonInteger('The highest result that is allowed.')),
 }
+
+/** The schema of the reply to an increment. */
+export const Counter = Type.Object({
+  value: jsonInteger('The new value. It is a string beyond 2^53.'),
+  ttlMs: Type.Optional(Type.Integer({ description: 'The remaining TTL in milliseconds, if the counter expires.' })),
+  created: Type.Boolean({ description: 'Whether the key was absent.' }),
+})
 
 /** A command as a route or a batch has parsed it, without its cache and key. */
 export type CommandFields = {
@@ -213,11 +224,7 @@ function bigintOf(number: JsonInteger | undefined): bigint | undefined {
 }
 
 /** Converts the result of an increment to its JSON reply. A value beyond 2^53 becomes a string. */
-export function countedOf({ value, ttlMs, created }: Counted): {
-  value: number | string
-  ttlMs?: number
-  created: boolean
-} {
+export function countedOf({ value, ttlMs, created }: Counted): Static<typeof Counter> {
   const number = Number(value)
   return {
     value: Number.isSafeInteger(number) ? number : String(value),

@@ -1,0 +1,23 @@
+/** The schema of an error reply (RFC 9457), for the OpenAPI document. */
+import { missReasons, type Problem } from '@ringhold/sdk/protocol'
+import type { TSchema } from 'typebox'
+import * as Type from 'typebox'
+
+const text = (description: string) => Type.String({ description })
+
+/** The fields of a problem. A failed command in a batch has them too. */
+export const problemFields = {
+  type: text('A URN that contains the code.'),
+  title: text('The meaning of the code.'),
+  status: Type.Integer({ description: 'The HTTP status.' }),
+  detail: text('What went wrong in this request.'),
+  advice: text('What to do about it.'),
+  // This is not an enum, because a generated client would then fail on the codes of a later version.
+  code: Type.String({ pattern: '^RINGHOLD_[A-Z_]+$', description: 'The error code. Match on it, not on the text.' }),
+  retryable: Type.Boolean({ description: 'Whether the same request may succeed a moment later.' }),
+  executed: Type.Enum(['no', 'unknown'], { description: 'With "no", it is safe to retry even a write.' }),
+  node: Type.Optional(text('The node that replied.')),
+  ring: Type.Optional(text('The checksum of the ring on that node.')),
+  owner: Type.Optional(text('For RINGHOLD_WRONG_OWNER, the node that coordinates the key.')),
+  reason: Type.Optional(Type.Enum([...missReasons], { description: 'Why the key is absent, if the node remembers.' })),
+} satisfies Record<keyof Problem, TSchema>
