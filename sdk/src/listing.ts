@@ -6,9 +6,9 @@ import { type CallOptions, type CallSettings, strictSettingsOf } from './call-op
 import { storedPrefixesOf } from './commands.ts'
 import type { Engine } from './engine.ts'
 import { badOption } from './fleet/fleet.ts'
-import { encodeTag, errorOf, RingholdError } from './protocol/index.ts'
+import { encodeTag, errorOf, RingholdError, withUnknownOutcome } from './protocol/index.ts'
 import { offAbort, onAbort } from './time/aborts.ts'
-import { clearInterval, setInterval, setTimeout } from './time/timers.ts'
+import { clearInterval, now, setInterval, setTimeout } from './time/timers.ts'
 import { type CommandTrace, tracedHttp } from './tracing/channels.ts'
 import type { Connection } from './transport/connection.ts'
 
@@ -150,9 +150,14 @@ function send(
 /** Sends the request to one node after another, until a node answers it or the call is aborted. */
 async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: AbortSignal): Promise<unknown> {
   let failure = new RingholdError('RINGHOLD_NO_NODES')
+  /** The time spent on attempts that got no reply, or undefined if there were none. */
+  let silentMs: number | undefined
   while (!signal.aborted) {
     for (const node of candidatesOf(engine)) {
+      if (signal.aborted) break
+      const sentMs = now()
       const answer = await sendToNode(engine, node, request, signal)
+      if (answer.type !== 'answered' && answer.type !== 'refused') silentMs = (silentMs ?? 0) + now() - sentMs
       if (answer.type === 'aborted') continue
       if (answer.type !== 'answered') failure = answer.error
       else if (answer.reply.status < 300) return answer.reply.status === 204 ? undefined : jsonOf(answer.reply.body)
@@ -164,6 +169,8 @@ async function sendToAnyNode(engine: Engine, request: ListingRequest, signal: Ab
     void engine.refresh()
     await new Promise((resolve) => setTimeout(resolve, backoffMs))
   }
+  if (failure.code === 'RINGHOLD_QUOTA_EXCEEDED' && (silentMs ?? 0) < request.settings.timeoutMs / 2)
+    throw silentMs === undefined ? failure : withUnknownOutcome(failure)
   throw new RingholdError('RINGHOLD_TIMEOUT', { cause: failure })
 }
 

@@ -12,9 +12,10 @@ import { Task } from './call/deadlocks.ts'
 import { type CallSettings, callSettingsOf } from './call-options.ts'
 import { type CacheContext, getCommand, getWithTagsCommand, type SetOptions, setCommand } from './commands.ts'
 import { badOption } from './fleet/fleet.ts'
+import { RingholdError, withUnknownOutcome } from './protocol/index.ts'
 import { setDecoder } from './results.ts'
 import { withTimeout } from './time/aborts.ts'
-import { setImmediate, setTimeout } from './time/timers.ts'
+import { now, setImmediate, setTimeout } from './time/timers.ts'
 
 const reservedNames = ['ifAbsent', 'ifPresent', 'ifVersion', 'ack'] as const
 
@@ -67,13 +68,20 @@ export async function update<T>(
     engine.updateMutex.take(`${cache}/${id}`, round.task, () =>
       repeat(context, round, { ...call, signal, failOpen: false }),
     )
+  const startedMs = now()
   try {
     const result = withTimeout(engine, work, limit)
     if (Task.isAnyRunning) await checkForDeadlock(round, result)
     return await result
   } catch (error) {
     if (round.isComputing) throw error
-    engine.failOpen(error, undefined, { ack: 'all', failOpen: call.failOpen })
+    // Without a conflict to explain a timeout, the time went into retries of rate-limited commands.
+    const isUnexplained = error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT' && round.number === 0
+    const rateLimit = isUnexplained ? engine.recovery.rateLimitSince(startedMs) : undefined
+    engine.failOpen(rateLimit ? withUnknownOutcome(rateLimit) : error, undefined, {
+      ack: 'all',
+      failOpen: call.failOpen,
+    })
     return compute(undefined)
   }
 }

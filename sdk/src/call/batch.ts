@@ -10,7 +10,7 @@
  */
 import type { CallSettings, ManyOptions } from '../call-options.ts'
 import type { Engine, ResultDecoder } from '../engine.ts'
-import { type Command, type OutcomeOf, RingholdError } from '../protocol/index.ts'
+import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from '../protocol/index.ts'
 import { now, soon } from '../time/timers.ts'
 import { isTraced, traced } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
@@ -96,6 +96,13 @@ function lastOfEachKey<C extends Command>(commands: readonly C[]): readonly C[] 
   return last.size === commands.length ? commands : [...last.values()]
 }
 
+/** Returns whether a command ran out of time. A rate-limited command is retried, and fails only at its deadline. */
+function isPastDeadline(error: unknown): error is RingholdError {
+  return (
+    error instanceof RingholdError && (error.code === 'RINGHOLD_TIMEOUT' || error.code === 'RINGHOLD_QUOTA_EXCEEDED')
+  )
+}
+
 class Batch<C extends Command, R> {
   readonly failures = new Map<string, RingholdError>()
   readonly #calls: readonly Call<C, R>[]
@@ -124,8 +131,7 @@ class Batch<C extends Command, R> {
       this.#reject(error)
     }
     this.#lateCalls.delete(call)
-    if (error instanceof RingholdError && error.code === 'RINGHOLD_TIMEOUT' && this.#sharesTimeout(call.settings))
-      this.#timeOut(error)
+    if (isPastDeadline(error) && this.#sharesTimeout(call.settings)) this.#timeOut(error)
     this.#ended(call)
   }
 
@@ -222,9 +228,12 @@ class Batch<C extends Command, R> {
   /** Fails the commands that have not been started, and those in flight that were started after a wait. */
   #timeOut(cause?: RingholdError): void {
     if (this.#timedOut !== undefined || !this.#hasWaited) return
+    const isRateLimited = cause?.code === 'RINGHOLD_QUOTA_EXCEEDED'
     const detail = `the multi-key call was given up, because a key got no response within ${this.#settings.timeoutMs} ms`
-    const unsent = new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no', cause })
-    const sent = new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'unknown', cause })
+    const unsent = isRateLimited
+      ? new RingholdError(cause.code, { ...cause.facts, executed: 'no' })
+      : new RingholdError('RINGHOLD_TIMEOUT', { detail, executed: 'no', cause })
+    const sent = withUnknownOutcome(unsent)
     this.#timedOut = AbortSignal.abort(unsent)
     for (const call of this.#lateCalls) {
       if (this.#sharesTimeout(call.settings)) call.end(cancel(call) || call.mayHaveRun ? sent : unsent)

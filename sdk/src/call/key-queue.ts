@@ -12,6 +12,8 @@
  * calls in flight also bounds its queues.
  */
 
+import type { RingholdError } from '../protocol/index.ts'
+
 /** The fields of a call that are needed to keep calls on the same key in order. */
 export interface QueuedCall {
   /** The position of this call in the order in which the client started its calls. */
@@ -34,6 +36,8 @@ export interface KnownRoute<C> {
 export type WaitResult = 'alone' | 'sent' | 'ended'
 
 export class KeyQueue<C extends QueuedCall> {
+  /** The error of the latest failed attempt on this key, which explains why the queued calls are waiting. */
+  lastError: RingholdError | undefined = undefined
   readonly #inFlight = new Set<C>()
   readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
   readonly #onDrained: () => void

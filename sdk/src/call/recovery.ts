@@ -44,6 +44,8 @@ export class Recovery {
   readonly #queues = new Map<string, KeyQueue<Call>>()
   /** Number of keys that currently have a per-key queue. */
   queuedKeys = 0
+  /** The latest refusal because of the access token's rate limit, and when it arrived. */
+  #rateLimit: { readonly error: RingholdError; readonly atMs: number } | undefined
 
   constructor(options: RecoveryOptions) {
     this.#options = options
@@ -54,6 +56,11 @@ export class Recovery {
     return !skipsQueue && this.#queues.has(queueIdOf(command))
   }
 
+  /** Returns the latest refusal because of the rate limit, or undefined if there was none since the given time. */
+  rateLimitSince(ms: number): RingholdError | undefined {
+    return this.#rateLimit !== undefined && this.#rateLimit.atMs >= ms ? this.#rateLimit.error : undefined
+  }
+
   /** Handles a failed attempt by retrying the call or rejecting it. */
   async recover(call: Call, failure: Unanswered): Promise<void> {
     const { fleet, counters } = this.#options
@@ -62,10 +69,12 @@ export class Recovery {
     const ringSent = call.routes?.ring.checksum ?? ''
     this.#note(call, failure)
     call.peer = undefined
-    call.lastError = failure.error
+    // A node reports a timeout for a retry that arrives after its deadline. The rate limit remains the cause of the delay.
+    if (failure.error.code !== 'RINGHOLD_TIMEOUT' || !isRateLimit(call.lastError)) call.lastError = failure.error
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
     // From here on, this client's other calls on the same key queue behind this one.
     const queue = call.skipsQueue ? undefined : this.#enter(call)
+    if (queue !== undefined) queue.lastError = call.lastError
     // A retry is safe only if every node that could receive it deduplicates writes. A new client may not have completed
     // its handshakes with them yet.
     if (call.mayHaveRun && !isIdempotent(call.command)) await fleet.handshakeAll()
@@ -73,7 +82,7 @@ export class Recovery {
     const ringNow = fleet.routes?.ring.checksum ?? ''
     const situation = { call: this.#routed(call), ringSent, ringNow, random: Math.random() }
     const decision = decide({ ...failure, node }, situation)
-    if (decision.type === 'give-up') {
+    if (decision.type === 'give-up' || isOutcomeForgotten(failure.error)) {
       const isPermanent = failure.type === 'reply' && !failure.error.retryable
       const mayBeApplied = call.mayHaveRun && call.command.type !== 'get'
       call.end(mayBeApplied ? withUnknownOutcome(failure.error) : failure.error, isPermanent ? peer : undefined)
@@ -135,10 +144,17 @@ export class Recovery {
     }
   }
 
-  /** Records that a call has timed out, and returns the error to reject it with. */
+  /**
+   * Records that a call's deadline has passed, and returns the error to reject it with. That is the node's refusal if
+   * the rate limit of the access token used up the call's time, and otherwise a timeout.
+   */
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
     const { peer, lastError: cause, settings } = call
+    const delay = cause ?? (call.onEnd && this.#queues.get(queueIdOf(call.command))?.lastError)
+    // An unanswered attempt counts as a timeout only if the node had at least half of the call's time to respond.
+    if (isRateLimit(delay) && (peer === undefined || call.leftMs < settings.timeoutMs / 2))
+      return isSent ? withUnknownOutcome(delay) : delay
     if (peer !== undefined) {
       this.#noteSilence(peer, call.sentMs)
       peer.connection.distrust(call.sentMs)
@@ -158,6 +174,7 @@ export class Recovery {
     const { url, breaker } = peer
     if (failure.type === 'reply') {
       breaker.succeeded()
+      if (isRateLimit(failure.error)) this.#rateLimit = { error: failure.error, atMs: now() }
       const { availability } = this.#options.fleet
       if (failure.error.code === 'RINGHOLD_NOT_READY') {
         peer.lastError = failure.error
@@ -277,6 +294,18 @@ export class Recovery {
 /** Returns whether a command leaves the same state when it is executed twice, even without deduplication. */
 function isIdempotent(command: Command): boolean {
   return capabilityOf(command) === 0 && conditionOf(command) === undefined
+}
+
+function isRateLimit(error: RingholdError | undefined): error is RingholdError & { code: 'RINGHOLD_QUOTA_EXCEEDED' } {
+  return error?.code === 'RINGHOLD_QUOTA_EXCEEDED'
+}
+
+/**
+ * Returns whether a node refused a write because its deduplication table no longer has the outcome. Every retry would
+ * get the same answer. The refusal shares its code with temporary failures, so only its text identifies it.
+ */
+function isOutcomeForgotten({ code, facts: { detail = '' } }: RingholdError): boolean {
+  return code === 'RINGHOLD_OWNER_TIMEOUT' && /^(the write is older than|an earlier attempt has executed) /.test(detail)
 }
 
 function queueIdOf({ cache, key }: Command): string {
