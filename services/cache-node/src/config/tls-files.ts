@@ -5,6 +5,7 @@
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { allowsUsage } from '../peers/peer-certificate.ts'
 
 /** The path of a PEM file, with the variable that sets it and the file's contents. */
 export interface PemFile {
@@ -27,14 +28,6 @@ export interface TlsFacts {
   readonly caValidToMs: number | undefined
   /** Problems that affect only connections between nodes, so that a single node can still use the files. */
   readonly warnings: readonly string[]
-}
-
-/** The object identifiers of the extended key usages for TLS (RFC 5280 §4.2.1.12). */
-const usageIds = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const
-
-/** Returns whether extended key usages allow one side of TLS. A certificate without that extension allows both. */
-export function allowsUsage(usages: readonly string[] | undefined, side: keyof typeof usageIds): boolean {
-  return usages === undefined || usages.includes(usageIds[side])
 }
 
 /** Throws RINGHOLD_BAD_CONFIG, naming the file and its problem, if a node cannot serve TLS with the files. */

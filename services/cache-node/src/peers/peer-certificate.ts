@@ -8,7 +8,14 @@
 import type { Socket } from 'node:net'
 import { type DetailedPeerCertificate, TLSSocket } from 'node:tls'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { allowsUsage } from '../config/tls-files.ts'
+
+/** The object identifiers of the extended key usages for TLS (RFC 5280 §4.2.1.12). */
+const usageIds = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const
+
+/** Returns whether extended key usages allow one side of TLS. A certificate without that extension allows both. */
+export function allowsUsage(usages: readonly string[] | undefined, side: keyof typeof usageIds): boolean {
+  return usages === undefined || usages.includes(usageIds[side])
+}
 
 /**
  * Returns the error with which to reject a peer's connection in a fleet that has its own CA, or undefined if the peer
