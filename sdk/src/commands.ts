@@ -16,12 +16,15 @@ import {
   checkTtlMs,
   conditionVersionsMax,
   type DeleteCommand,
+  digestChars,
   type GetCommand,
   type IncrementCommand,
   type Limits,
+  longKeyBytesMax,
   packTags,
   RingholdError,
   type SetCommand,
+  shortenedStartOf,
   type TakeCommand,
   type TouchCommand,
   utf8BytesPerUnit,
@@ -375,15 +378,11 @@ function badCondition(detail: string): RingholdError {
   return new RingholdError('RINGHOLD_BAD_CONDITION', { detail })
 }
 
-/** The longest key that the SDK accepts. A longer string is probably a value that was passed as the key by mistake. */
-export const longKeyBytesMax = 1_048_576
-const digestChars = 65
-
 /**
  * Returns the key under which an entry is stored. Throws RINGHOLD_BAD_KEY for an invalid key.
  *
  * That is the key itself unless it is longer than nodes accept, such as a URL with a long query. A long key is stored
- * as its first 447 bytes (in whole characters), `#`, and the hexadecimal SHA-256 of all its UTF-8 bytes.
+ * in a shortened form (protocol/long-key.ts).
  */
 export function storedKeyOf(key: unknown, limits: Limits): string {
   if (typeof key === 'string' && key.length * utf8BytesPerUnit > limits.keyBytesMax) return shortened(key, limits)
@@ -409,11 +408,4 @@ export function storedPrefixesOf(prefix: string, limits: Limits): string[] {
   if (bytes.length <= limits.keyBytesMax - digestChars) return [prefix]
   const start = shortenedStartOf(bytes, limits)
   return bytes.length > limits.keyBytesMax ? [start] : [prefix, start]
-}
-
-/** Returns the part of a shortened key that precedes the hash. */
-function shortenedStartOf(key: Buffer, limits: Limits): string {
-  let end = limits.keyBytesMax - digestChars
-  while (((key[end] as number) & 0xc0) === 0x80) end--
-  return `${key.toString('utf8', 0, end)}#`
 }

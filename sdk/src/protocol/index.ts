@@ -103,6 +103,7 @@ export {
   timestampMarginMs,
   ttlMsMax,
 } from './limits.ts'
+export { digestChars, longKeyBytesMax, shortenedStartOf } from './long-key.ts'
 export {
   type Hello,
   type News,
