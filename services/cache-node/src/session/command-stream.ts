@@ -1,4 +1,4 @@
-/** Runs a binary protocol session over an upgraded socket. */
+/** Runs a binary protocol session over an upgraded socket. Redis connections use the same transport. */
 import type { Duplex } from 'node:stream'
 import type { LoopCounter } from '../net/time-slice.ts'
 import { useSharedReadBuffer } from '../runtime/tuning/shared-read-buffer.ts'
@@ -22,9 +22,11 @@ export interface CommandStreamOptions {
   readonly now: () => number
 }
 
-export class CommandStream implements SessionTransport {
-  readonly session: Session
-  readonly handler: SessionHandler
+/** Receives the events of a socket. */
+export type SocketReader = Pick<Session, 'receive' | 'receiveBorrowed' | 'drained' | 'finish' | 'abort'>
+
+/** A client's socket, with backpressure and the measurements that its timeouts need. */
+export class SocketTransport implements SessionTransport {
   readonly openedMs: number
   readonly #socket: Duplex
   readonly #now: () => number
@@ -38,29 +40,29 @@ export class CommandStream implements SessionTransport {
   #stuckSinceMs: number | undefined
   #drainedBytes = 0
 
-  /** `head` holds any bytes that arrived after the upgrade request. */
-  constructor({ socket, handler, loop, now }: CommandStreamOptions, head: Uint8Array) {
+  constructor(socket: Duplex, now: () => number) {
     this.#socket = socket
-    this.handler = handler
     this.#now = now
     this.openedMs = now()
     this.#receivedMs = this.openedMs
-    this.session = new Session({ handler, port: this, loop, now })
+  }
+
+  /** Starts passing the socket's events to a reader. */
+  listen(reader: SocketReader): void {
+    const socket = this.#socket
     socket.on('data', (chunk: Uint8Array) => {
       this.#receivedMs = this.#now()
-      this.session.receive(chunk)
+      reader.receive(chunk)
     })
     useSharedReadBuffer(socket, (chunk) => {
       this.#receivedMs = this.#now()
-      this.session.receiveBorrowed(chunk)
+      reader.receiveBorrowed(chunk)
     })
-    socket.on('drain', () => this.session.drained())
-    socket.on('end', () => this.session.finish())
+    socket.on('drain', () => reader.drained())
+    socket.on('end', () => reader.finish())
     // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.session.abort())
-    this.session.sendHello()
-    if (head.length > 0) this.session.receive(head)
+    socket.on('close', () => reader.abort())
   }
 
   /** Returns how long the client has sent nothing. Time during which the node has paused reading does not count. */
@@ -120,5 +122,20 @@ export class CommandStream implements SessionTransport {
 
   destroy(): void {
     this.#socket.destroy()
+  }
+}
+
+export class CommandStream extends SocketTransport {
+  readonly session: Session
+  readonly handler: SessionHandler
+
+  /** `head` holds any bytes that arrived after the upgrade request. */
+  constructor({ socket, handler, loop, now }: CommandStreamOptions, head: Uint8Array) {
+    super(socket, now)
+    this.handler = handler
+    this.session = new Session({ handler, port: this, loop, now })
+    this.listen(this.session)
+    this.session.sendHello()
+    if (head.length > 0) this.session.receive(head)
   }
 }

@@ -27,7 +27,7 @@ import {
   writeRing,
   writeSignal,
 } from '@ringhold/sdk/protocol'
-import { CommandBuffers, ReplyBuffers } from '../net/buffer-pools.ts'
+import { type BufferPools, CommandBuffers, ReplyBuffers } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { FrameBuffer } from './frame-buffer.ts'
 import type { SessionHandler } from './handler.ts'
@@ -66,6 +66,11 @@ const bytesBetweenChecks = 65_536
  * lets the client process the first replies while the remaining commands execute.
  */
 export const checksBetweenFlushes = 4
+
+/** Returns the high-water mark that currently applies to a connection's output, in bytes. */
+export function highWaterMarkOf({ unpooledBytes, unpooledBytesMax }: BufferPools): number {
+  return unpooledBytes > unpooledBytesMax ? outputBytesTight : outputBytes
+}
 
 export class Session {
   readonly #options: SessionOptions
@@ -257,8 +262,7 @@ export class Session {
   }
 
   #mayGoOn(): boolean {
-    const { unpooledBytes, unpooledBytesMax } = this.#options.handler.pools
-    const bytes = unpooledBytes > unpooledBytesMax ? outputBytesTight : outputBytes
+    const bytes = highWaterMarkOf(this.#options.handler.pools)
     if (this.#writer.length >= bytes) this.#flush()
     if (!this.#isClosed && this.#responder.inFlight < waitingMax && !this.#options.port.isFull(bytes)) return true
     // A session under backpressure leaves the buffer pools' wait queues.
