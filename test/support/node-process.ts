@@ -88,11 +88,20 @@ export class NodeProcess {
    * Resolves with the node's advertised URLs once it logs "ready". This needs a log level of `info` or more verbose.
    */
   async ready(): Promise<{ readonly client: string; readonly peer: string }> {
+    return JSON.parse(await this.#readyLine()).urls
+  }
+
+  /** Resolves with the bound port for Redis clients once the node logs "ready". RINGHOLD_RESP_PORT must be set. */
+  async respPort(): Promise<number> {
+    return JSON.parse(await this.#readyLine()).respPort
+  }
+
+  async #readyLine(): Promise<string> {
     const line = () => /^.*"msg":"ready".*$(?=\n)/m.exec(this.stdout)?.[0]
     await until(() => line() ?? !this.isRunning, `the node is ready: ${this.output}`)
     const found = line()
     if (found === undefined) throw new Error(`the node exited before it was ready: ${this.output}`)
-    return JSON.parse(found).urls
+    return found
   }
 
   signal(signal: NodeJS.Signals): void {

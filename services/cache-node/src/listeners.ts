@@ -1,4 +1,4 @@
-/** Builds a node's two HTTP listeners, one for clients and one for peers, and registers their routes. */
+/** Builds a node's listeners: one HTTP listener for clients, one for peers, and optionally one for Redis clients. */
 import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
@@ -21,10 +21,12 @@ import { keyRoutes } from './http/keys/routes.ts'
 import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
 import { detectHangUp } from './net/connection-end.ts'
-import { newListener } from './net/listener.ts'
+import { type ListenerOptions, newListener } from './net/listener.ts'
 import { AcceptBacklog } from './net/load-shedding.ts'
 import { commandLog, traceOf } from './net/traces.ts'
 import type { CacheNode } from './node.ts'
+import { RespListener, type RespListenerOptions } from './resp/listener.ts'
+import type { SharedTimer } from './runtime/shared-timer.ts'
 import { commandsRoute } from './session/commands-route.ts'
 import type { SessionHandler } from './session/handler.ts'
 import { Streams } from './session/streams.ts'
@@ -76,14 +78,8 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     onFault: (error, request) => logger.error({ err: error, ...traceOf(request) }, 'a request failed'),
   })
   const whenRevoked = gate.whenRevoked.bind(gate)
-  const { certificates, config } = node
-  const tls = certificates && config.tls && { ...config.tls, certificates }
-  const { connectionsPerAddress } = config
-  const addressLimit = connectionsPerAddress && {
-    connectionsMax: connectionsPerAddress,
-    onRefused: (address: string) => gate.audit.refused('too many connections', { address }),
-  }
-  const app = newListener({ self, logger, shortcut, refusal, tls, ...(addressLimit && { addressLimit }) })
+  const { config } = node
+  const app = newListener({ self, logger, shortcut, refusal, ...connectionRulesOf(node) })
   app.addHook('preClose', (done) => {
     streams.sendGoodbye()
     done()
@@ -140,6 +136,51 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   app.register(explainRoute, { explain: (cache, key) => explanationOf(node, cache, key) })
   app.register(healthRoutes, healthOf(node))
   return { app, streams }
+}
+
+/** Returns the TLS settings and the connection limit, which are the same on all ports for clients. */
+function connectionRulesOf({ certificates, config, gate }: CacheNode): Pick<ListenerOptions, 'tls' | 'addressLimit'> {
+  const { connectionsPerAddress } = config
+  const onRefused = (address: string) => gate.audit.refused('too many connections', { address })
+  return {
+    tls: certificates && config.tls && { ...config.tls, certificates },
+    addressLimit: connectionsPerAddress ? { connectionsMax: connectionsPerAddress, onRefused } : undefined,
+  }
+}
+
+/** Creates the listener for Redis clients. Only tests pass `overrides`. */
+export function respListener(
+  node: CacheNode,
+  logger: FastifyBaseLogger,
+  timer: Pick<SharedTimer, 'every'>,
+  overrides: Partial<RespListenerOptions> = {},
+): RespListener {
+  const { config, executor, clock, counters } = node
+  let release: string | undefined
+  return new RespListener({
+    backend: {
+      self: config.name,
+      caches: config.caches,
+      scans: node.scans,
+      begin: (command, sink, receivedAt) => executor.begin(command, 'plain', sink, receivedAt),
+      tokenOf: (key) => node.ring.tokenOfRange(key),
+      isAlone: () => node.ring.members.length === 1,
+      now: () => clock.now(),
+      onFault: (error) => logger.error({ err: error }, 'a Redis command failed'),
+    },
+    gate: node.gate,
+    pools: node.pools,
+    timer,
+    // Some clients send INFO on every connection, so this avoids `statsOf`, which visits all ring tokens.
+    facts: () => {
+      const now = clock.now()
+      const { hits, misses } = counters
+      release ??= statsOf(node).release
+      return { ...node.store.stats(now), hits, misses, release, fleet: config.fleet, uptimeMs: now - node.startedAt }
+    },
+    ...connectionRulesOf(node),
+    ...overrides,
+  })
 }
 
 /** Creates the listener for other nodes, which accepts gossip and replication streams. */
@@ -234,9 +275,15 @@ export interface ListenAddress {
 const acceptBacklog = 511
 
 /** Starts listening and returns the bound port. Rejects with RINGHOLD_PORT_IN_USE or RINGHOLD_BAD_CONFIG. */
-export async function listenOn(app: FastifyInstance, { host, port, variable }: ListenAddress): Promise<number> {
+export async function listenOn(
+  listener: FastifyInstance | RespListener,
+  { host, port, variable }: ListenAddress,
+): Promise<number> {
+  const address = { host, port, backlog: acceptBacklog }
   try {
-    await app.listen({ host, port, backlog: acceptBacklog, listenTextResolver: (address) => `${variable} ${address}` })
+    if (listener instanceof RespListener) return await listener.listen(address)
+    await listener.listen({ ...address, listenTextResolver: (bound) => `${variable} ${bound}` })
+    return (listener.server.address() as AddressInfo).port
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     if (code === 'EADDRINUSE') {
@@ -250,5 +297,4 @@ export async function listenOn(app: FastifyInstance, { host, port, variable }: L
     const detail = `cannot listen on RINGHOLD_HOST ${host}, ${variable} ${port} (${code})`
     throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail, cause })
   }
-  return (app.server.address() as AddressInfo).port
 }

@@ -44,7 +44,7 @@ export async function runNode(): Promise<void> {
         await endLog()
       })
       await node.start()
-      parentPort?.postMessage({ client: node.clientUrl, peer: node.peerUrl })
+      parentPort?.postMessage({ client: node.clientUrl, peer: node.peerUrl, respPort: node.respPort })
     } catch (error) {
       fail(error)
     }

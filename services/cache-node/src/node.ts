@@ -1,7 +1,7 @@
 /**
  * One cache node. This file wires the store, membership, replication and listeners together, and runs the lifecycle:
  *
- *      start   listen on both ports ─► join ─► claim tokens ─► ready
+ *      start   listen on all ports ─► join ─► claim tokens ─► ready
  *      stop    leave ─► hand over ─► drain ─► depart ─► closed
  *
  * The node listens before it joins, so nodes that start at the same time find each other in any order.
@@ -20,7 +20,14 @@ import type { NodeConfig } from './config/config.ts'
 import { WatchedFiles } from './config/watched-files.ts'
 import type { Durations } from './http/admin/metrics-route.ts'
 import { TopologyFeed } from './http/admin/topology-route.ts'
-import { type ClientListener, clientListener, type Listener, listenOn, peerListener } from './listeners.ts'
+import {
+  type ClientListener,
+  clientListener,
+  type Listener,
+  listenOn,
+  peerListener,
+  respListener,
+} from './listeners.ts'
 import { type DetectorCounts, Membership, type PeerMessage } from './membership/membership.ts'
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
@@ -42,6 +49,7 @@ import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
 import type { ReplicationStatus } from './replication/status.ts'
 import { isHandedOver } from './replication/status.ts'
+import type { RespListener, RespStats } from './resp/listener.ts'
 import { Maintenance } from './runtime/maintenance.ts'
 import { NodeClock } from './runtime/node-clock.ts'
 import { SharedTimer } from './runtime/shared-timer.ts'
@@ -91,6 +99,8 @@ export class CacheNode {
   readonly #copies: ReplicationEngine
   readonly #clients: ClientListener
   readonly #peers: Listener
+  /** The listener for Redis clients, if RINGHOLD_RESP_PORT is set. */
+  readonly #resp: RespListener | undefined
   readonly #pool: PeerBufferPool
   readonly #keyring: Keyring
   readonly #secretFile: WatchedFiles | undefined
@@ -196,6 +206,7 @@ export class CacheNode {
     })
     this.#clients = clientListener(this, logger)
     this.#peers = peerListener(this, logger)
+    this.#resp = config.respPort === undefined ? undefined : respListener(this, logger, this.#timer)
   }
 
   get ring() {
@@ -219,6 +230,16 @@ export class CacheNode {
   /** The advertised URL for peers; empty until the node listens. */
   get peerUrl(): string {
     return this.self?.urls.peer ?? ''
+  }
+
+  /** The bound port for Redis clients. Undefined if the listener is off, or not listening yet. */
+  get respPort(): number | undefined {
+    return this.#resp?.port
+  }
+
+  /** Statistics of the listener for Redis clients, or undefined if it is off. */
+  get resp(): RespStats | undefined {
+    return this.#resp?.stats
   }
 
   get gossiper(): Gossiper | undefined {
@@ -274,7 +295,7 @@ export class CacheNode {
 
   /** Bytes waiting in client output buffers. */
   get unsentBytes(): number {
-    return this.#clients.streams.unsentBytes
+    return this.#clients.streams.unsentBytes + (this.#resp?.unsentBytes ?? 0)
   }
 
   answers(now: number): Readiness {
@@ -294,6 +315,8 @@ export class CacheNode {
     if (this.#keyring.isEmpty && !config.isInsecure && !(await isLocal(host))) throw missingSecretError(host)
     const peerPort = await listenOn(this.#peers.app, { host, port: config.peerPort, variable: 'RINGHOLD_PEER_PORT' })
     const clientPort = await listenOn(this.#clients.app, { host, port: config.port, variable: 'RINGHOLD_PORT' })
+    if (this.#resp !== undefined)
+      await listenOn(this.#resp, { host, port: config.respPort as number, variable: 'RINGHOLD_RESP_PORT' })
     // While TLS is optional during a migration, advertise http URLs so that clients and nodes without TLS can connect.
     const scheme = config.tls?.isOptional === false ? 'https' : 'http'
     const urls = {
@@ -341,7 +364,7 @@ export class CacheNode {
       if (files !== undefined) this.#stopWatching.push(files.watch(this.#timer, logger))
     this.replicator.start()
     await this.#gossiper.join()
-    logger.info({ urls, ring: this.ring.checksum, members: this.view.size }, 'ready')
+    logger.info({ urls, respPort: this.respPort, ring: this.ring.checksum, members: this.view.size }, 'ready')
   }
 
   /**
@@ -363,7 +386,7 @@ export class CacheNode {
     await this.#gossiper?.leave()
     await this.#handOver()
     this.feed.close()
-    await closeWithin(this.#clients, drainMsMax)
+    await Promise.all([closeWithin(this.#clients, drainMsMax), this.#resp?.close(drainMsMax)])
     await this.#gossiper?.depart()
     await this.#close([this.#peers], drainMsMax)
     this.#options.logger.info('stopped')
@@ -395,7 +418,7 @@ export class CacheNode {
     this.replicator.close()
     this.#gossiper?.close()
     this.gossipServer.destroy()
-    await Promise.all(listeners.map((listener) => closeWithin(listener, drainMs)))
+    await Promise.all([...listeners.map((listener) => closeWithin(listener, drainMs)), this.#resp?.close(drainMs)])
   }
 
   #readSecretFile(): WatchedFiles | undefined {

@@ -36,7 +36,7 @@ const convergeMsMax = 60_000
 
 interface Thread {
   readonly worker: Worker
-  readonly urls: { readonly client: string; readonly peer: string }
+  readonly urls: { readonly client: string; readonly peer: string; readonly respPort: number | undefined }
   /** The shared memory on which a frozen node's thread blocks. Undefined unless the node is frozen. */
   latch?: Int32Array | undefined
 }
@@ -86,6 +86,17 @@ export class TestFleet {
   /** The client URLs of the running nodes, to pass as the `nodes` option of `Ringhold.connect`. */
   get urls(): string[] {
     return Object.values(this.nodes)
+  }
+
+  /**
+   * The URLs for Redis clients of the running nodes, keyed by node name. It is empty unless `env` has
+   * `RINGHOLD_RESP_PORT: '0'`.
+   */
+  get redisUrls(): Readonly<Record<string, string>> {
+    const listening = [...this.#threads].filter(([, { urls }]) => urls.respPort !== undefined)
+    return Object.fromEntries(
+      listening.map(([name, { urls }]) => [name, `redis://${new URL(urls.client).hostname}:${urls.respPort}`]),
+    )
   }
 
   /**

@@ -1,0 +1,125 @@
+/** What a Redis command is, and what it is given when it runs. */
+import type { AccessRequest } from '../../auth/principal.ts'
+import type { Backend } from '../execution/backend.ts'
+import { Key } from '../execution/key.ts'
+import type { Work } from '../execution/steps.ts'
+import { notAnInteger } from '../wire/errors.ts'
+import type { Protocol } from '../wire/reply.ts'
+import type { Request } from '../wire/request.ts'
+import type { Fold } from './expiry.ts'
+
+export interface Command {
+  /** The lowercase name. A subcommand's name has the form `client|id`. */
+  readonly name: string
+  /** The number of arguments including the name. A negative number is a minimum, as in Redis. */
+  readonly arity: number
+  /** A description for `COMMAND DOCS` and the `HELP` subcommands. */
+  readonly summary: string
+  /** The operation that the client must be allowed to run on the cache. Default: any authenticated client may. */
+  readonly access?: AccessRequest['type']
+  /** Which arguments are keys: the first one, all of them, or every other one. Default: none. */
+  readonly keys?: 'first' | 'all' | 'pairs'
+  /** Whether a client may run the command before it has authenticated. */
+  readonly isOpen?: boolean
+  /** Whether the command runs at once inside `MULTI`, instead of being queued. */
+  readonly isImmediate?: boolean
+  readonly subcommands?: readonly Command[]
+  /** Validates the arguments and returns the work to do. Throws a CommandError or a RingholdError to refuse. */
+  readonly run: (call: Call) => Work
+}
+
+/** The figures that `INFO` and `CONFIG GET` report. */
+export interface ServerFacts {
+  readonly release: string
+  readonly fleet: string
+  readonly runId: string
+  readonly port: number
+  readonly uptimeMs: number
+  readonly connections: number
+  readonly connectionsMax: number
+  readonly acceptedConnections: number
+  readonly refusedConnections: number
+  readonly commands: number
+  readonly errors: number
+  readonly hits: number
+  readonly misses: number
+  readonly bytes: number
+  readonly bytesMax: number
+  readonly evictions: number
+  readonly expirations: number
+  readonly caches: ReadonlyMap<string, { readonly entries: number; readonly replicas: number }>
+}
+
+/** The state of a connection, which commands read and change. */
+export interface ClientState {
+  readonly id: number
+  readonly backend: Backend
+  /** The selected cache. */
+  cache: string
+  name: string | undefined
+  protocol: Protocol
+  /** The commands that have been queued since `MULTI`, or undefined outside of it. */
+  transaction: Transaction | undefined
+  /** Whether the connection closes once the commands so far have been answered. */
+  isQuitting: boolean
+  readonly access: {
+    readonly isAuthenticated: boolean
+    /** Whether the node has authentication turned off. */
+    readonly isUnrestricted: boolean
+    /** Switches to an access token, or to none. Returns false, and keeps the current one, if it is not accepted. */
+    authenticate(token: string): boolean
+    reset(): void
+    /** Writes the clearing of a cache to the audit log. */
+    auditClear(cache: string): void
+  }
+  readonly facts: () => ServerFacts
+}
+
+export interface Transaction {
+  readonly calls: Call[]
+  /** The cache of the next queued command, which a queued `SELECT` changes. */
+  cache: string
+  memoryBytes: number
+  /** Whether a command was refused instead of being queued. `EXEC` then runs nothing. */
+  isAborted: boolean
+}
+
+/** One invocation of a command. */
+export class Call {
+  readonly command: Command
+  readonly request: Request
+  readonly client: ClientState
+  readonly cache: string
+  /**
+   * Inside `MULTI`, the `EXPIRE` commands that were folded into this write, by the index of their key. An `EXPIRE` has
+   * its own fold here.
+   */
+  folds: Map<number, Fold> | undefined = undefined
+
+  constructor(command: Command, request: Request, client: ClientState, cache: string) {
+    this.command = command
+    this.request = request
+    this.client = client
+    this.cache = cache
+  }
+
+  /** The distance between the indexes of the call's keys, which start at 1. It is 0 if the call has no keys. */
+  get keyStep(): number {
+    const { keys } = this.command
+    return keys === undefined ? 0 : keys === 'first' ? this.request.count : keys === 'all' ? 1 : 2
+  }
+
+  key(index = 1): Key {
+    const { request } = this
+    const key = new Key(this.cache, request.bytes, request.from(index), request.to(index))
+    key.token = this.client.backend.tokenOf(key)
+    return key
+  }
+
+  /** Returns an argument as a signed 64-bit integer, or throws Redis' error. */
+  integer(index: number): bigint {
+    const integer = this.request.integer(index)
+    if (integer === undefined) throw notAnInteger()
+    return integer
+  }
+}

@@ -1,0 +1,149 @@
+/** The commands that set up and check a connection. */
+import { InTurn, type Work } from '../execution/steps.ts'
+import { CommandError, syntaxError, wrongArity } from '../wire/errors.ts'
+import { ok, type Protocol, type Reply, status } from '../wire/reply.ts'
+import type { Request } from '../wire/request.ts'
+import type { Call, ClientState, Command } from './command.ts'
+import { databases } from './databases.ts'
+import { redisVersion } from './server.ts'
+import { withSubcommands } from './subcommands.ts'
+
+export const clientNameBytesMax = 1_024
+/** No access token is longer, because HTTP headers could not carry it. */
+const tokenBytes = 16_384
+
+const pong = status('PONG')
+
+export const connectionCommands: readonly Command[] = [
+  { name: 'hello', arity: -1, isOpen: true, summary: 'Chooses the protocol version and authenticates.', run: hello },
+  { name: 'auth', arity: -2, isOpen: true, summary: 'Authenticates with an access token.', run: auth },
+  {
+    name: 'ping',
+    arity: -1,
+    summary: 'Replies with PONG or with its argument.',
+    run: ({ request }) => {
+      if (request.count > 2) throw wrongArity('ping')
+      return request.count === 2 ? request.view(1) : pong
+    },
+  },
+  { name: 'echo', arity: 2, summary: 'Replies with its argument.', run: ({ request }) => request.view(1) },
+  {
+    name: 'quit',
+    arity: -1,
+    isOpen: true,
+    isImmediate: true,
+    summary: 'Closes the connection.',
+    run: ({ client }) => {
+      client.isQuitting = true
+      return ok
+    },
+  },
+  {
+    name: 'reset',
+    arity: 1,
+    isOpen: true,
+    isImmediate: true,
+    summary: 'Returns the connection to its initial state.',
+    run: ({ client }) => {
+      client.cache = databases[0] as string
+      client.name = undefined
+      client.transaction = undefined
+      client.access.reset()
+      return inProtocol(client, 2, status('RESET'))
+    },
+  },
+  withSubcommands({ name: 'client', summary: 'Identifies the connection.' }, [
+    { name: 'id', arity: 2, summary: 'Returns the number of the connection.', run: ({ client }) => client.id },
+    {
+      name: 'getname',
+      arity: 2,
+      summary: 'Returns the name of the connection.',
+      run: ({ client }) => client.name ?? null,
+    },
+    {
+      name: 'setname',
+      arity: 3,
+      summary: 'Names the connection.',
+      run: ({ client, request }) => {
+        client.name = nameOf(request, 2)
+        return ok
+      },
+    },
+    { name: 'setinfo', arity: 4, summary: 'Accepts the name or version of the client library.', run: setInfo },
+  ]),
+]
+
+function hello({ request, client }: Call): Work {
+  const version = request.count > 1 ? request.integer(1) : BigInt(client.protocol)
+  if (version === undefined) throw new CommandError('ERR Protocol version is not an integer or out of range')
+  if (version !== 2n && version !== 3n) throw new CommandError('NOPROTO unsupported protocol version')
+  let { name } = client
+  let tokenAt = 0
+  for (let index = 2; index < request.count; index++) {
+    if (request.is(index, 'auth') && index + 2 < request.count) {
+      index += 2
+      tokenAt = index
+    } else if (request.is(index, 'setname') && index + 1 < request.count) name = nameOf(request, ++index)
+    else throw new CommandError(`ERR Syntax error in HELLO option '${request.text(index)}'`)
+  }
+  if (tokenAt > 0) authenticate(client, request, tokenAt)
+  if (!client.access.isAuthenticated) {
+    throw new CommandError(
+      'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> ' +
+        '<pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
+    )
+  }
+  client.name = name
+  const proto = version === 2n ? 2 : 3
+  const fields = { server: 'redis', version: redisVersion, proto, id: client.id, mode: 'standalone', role: 'master' }
+  return inProtocol(client, proto, new Map<string, Reply>([...Object.entries(fields), ['modules', []]]))
+}
+
+/** Switches the protocol, starting with the given reply. Earlier commands are still answered in the old protocol. */
+function inProtocol(client: ClientState, protocol: Protocol, reply: Reply): Work {
+  client.protocol = protocol
+  return new InTurn((output) => {
+    output.protocol = protocol
+    return reply
+  })
+}
+
+function auth({ request, client }: Call): Reply {
+  if (request.count > 3) throw syntaxError()
+  if (request.count === 2 && client.access.isUnrestricted) {
+    throw new CommandError(
+      'ERR AUTH <password> called without any password configured for the default user. Are you sure your ' +
+        'configuration is correct?',
+    )
+  }
+  authenticate(client, request, request.count - 1)
+  return ok
+}
+
+/** Authenticates with the password, which is an access token. The user name is ignored. */
+function authenticate({ access }: ClientState, request: Request, tokenAt: number): void {
+  if (!access.authenticate(request.text(tokenAt, tokenBytes)))
+    throw new CommandError('WRONGPASS invalid username-password pair or user is disabled.')
+}
+
+/** Returns a connection's name, or undefined for the empty name. */
+function nameOf(request: Request, index: number): string | undefined {
+  const bytes = request.lengthOf(index)
+  if (bytes > clientNameBytesMax)
+    throw new CommandError(`ERR the client name has ${bytes} bytes, but the limit is ${clientNameBytesMax}`)
+  checkVisible(request.view(index), 'Client names')
+  return request.text(index, bytes) || undefined
+}
+
+function setInfo({ request }: Call): Reply {
+  const attribute = request.text(2)
+  if (!request.is(2, 'lib-name') && !request.is(2, 'lib-ver'))
+    throw new CommandError(`ERR Unrecognized option '${attribute}'`)
+  checkVisible(request.view(3), attribute)
+  return ok
+}
+
+function checkVisible(bytes: Uint8Array, subject: string): void {
+  if (bytes.some((byte) => byte < 0x21 || byte > 0x7e))
+    throw new CommandError(`ERR ${subject} cannot contain spaces, newlines or special characters.`)
+}

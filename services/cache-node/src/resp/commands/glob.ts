@@ -1,0 +1,80 @@
+/**
+ * Redis' glob patterns, which match bytes: `*`, `?`, `[abc]`, `[^a-c]` and `\` to escape. Matching takes at most the
+ * square of the key's length, whatever the pattern.
+ */
+import { defaultLimits, digestChars } from '@ringhold/sdk/protocol'
+
+const [star, question, open, close, backslash, caret, dash] = [...'*?[]\\^-'].map((sign) => sign.charCodeAt(0))
+
+/** One element of a pattern: any run of bytes, one given byte, or a table of the bytes that match. */
+type Element = 'run' | number | Uint8Array
+
+const anyByte = new Uint8Array(256).fill(1)
+
+export class Glob {
+  /** ASCII text with which the stored form of every matching key starts. */
+  readonly prefix: string = ''
+  readonly #elements: Element[] = []
+  readonly #matchesEmpty: boolean
+
+  constructor(pattern: Uint8Array) {
+    const elements = this.#elements
+    this.#matchesEmpty = pattern.length === 0 || (pattern.length === 1 && pattern[0] === star)
+    // The rest of a longer pattern does not matter, because its start already needs more bytes than any listed key has.
+    for (let at = 0; at < pattern.length && elements.length <= 2 * defaultLimits.keyBytesMax + 2; at++) {
+      const byte = pattern[at] as number
+      if (byte === open) at = this.#addClass(pattern, at + 1)
+      else if (byte === question) elements.push(anyByte)
+      else if (byte === backslash && at + 1 < pattern.length) elements.push(pattern[++at] as number)
+      else if (byte !== star) elements.push(byte)
+      else if (elements.at(-1) !== 'run') elements.push('run')
+    }
+    for (const element of elements.slice(0, defaultLimits.keyBytesMax - digestChars)) {
+      if (typeof element !== 'number' || element >= 0x80) break
+      this.prefix += String.fromCharCode(element)
+    }
+  }
+
+  matches(key: Uint8Array): boolean {
+    if (key.length === 0) return this.#matchesEmpty
+    const elements = this.#elements
+    let next = 0
+    /** The element after the last `*`, and the offset in the key at which that `*` currently ends. */
+    let afterRun = -1
+    let runEnd = 0
+    for (let at = 0; at < key.length; ) {
+      const element = elements[next++]
+      const byte = key[at] as number
+      if (element === 'run') {
+        if (next === elements.length) return true
+        afterRun = next
+        runEnd = at
+      } else if (element === byte || (typeof element === 'object' && element[byte] === 1)) at++
+      else if (afterRun < 0) return false
+      else {
+        next = afterRun
+        at = ++runEnd
+      }
+    }
+    return next === elements.length || (next === elements.length - 1 && elements[next] === 'run')
+  }
+
+  /** Adds the class that starts at `from`, and returns the offset of its `]`. An unclosed class ends with the pattern. */
+  #addClass(pattern: Uint8Array, from: number): number {
+    const isNegated = pattern[from] === caret
+    const listed = isNegated ? 0 : 1
+    const table = new Uint8Array(256).fill(1 - listed)
+    let at = isNegated ? from + 1 : from
+    for (; at < pattern.length && pattern[at] !== close; at++) {
+      const byte = pattern[at] as number
+      if (byte === backslash && at + 1 < pattern.length) table[pattern[++at] as number] = listed
+      else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
+        at += 2
+        const other = pattern[at] as number
+        table.fill(listed, Math.min(byte, other), Math.max(byte, other) + 1)
+      } else table[byte] = listed
+    }
+    this.#elements.push(table)
+    return at
+  }
+}

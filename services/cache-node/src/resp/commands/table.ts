@@ -1,0 +1,112 @@
+/** The table of all commands, and `COMMAND`, which describes it. */
+import { CommandError, HttpRequestError, wrongArity } from '../wire/errors.ts'
+import { type Reply, status } from '../wire/reply.ts'
+import type { Request } from '../wire/request.ts'
+import type { Command } from './command.ts'
+import { connectionCommands } from './connection.ts'
+import { counterCommands } from './counters.ts'
+import { databaseCommands } from './databases.ts'
+import { keyCommands } from './keys.ts'
+import { serverCommands } from './server.ts'
+import { stringCommands } from './strings.ts'
+import { withSubcommands } from './subcommands.ts'
+import { transactionCommands } from './transactions.ts'
+
+/** How many characters of an unknown command's arguments its error quotes. */
+const quotedChars = 128
+
+const commandCommand: Command = withSubcommands(
+  { name: 'command', summary: 'Describes the supported commands.', run: () => commands.map(infoOf) },
+  [
+    { name: 'count', arity: 2, summary: 'Counts the commands.', run: () => commands.length },
+    { name: 'list', arity: 2, summary: 'Lists the names of the commands.', run: () => [...byName.keys()] },
+    {
+      name: 'info',
+      arity: -2,
+      summary: 'Returns the arity, flags and key positions of commands.',
+      run: ({ request }) => namedIn(request).map((command) => (command === undefined ? null : infoOf(command))),
+    },
+    {
+      name: 'docs',
+      arity: -2,
+      summary: 'Returns the descriptions of commands.',
+      run: ({ request }) => docsOf(namedIn(request).filter((command) => command !== undefined)),
+    },
+  ],
+)
+
+/** The commands by the name of their group in Redis' documentation. */
+const groups: Readonly<Record<string, readonly Command[]>> = {
+  string: [...stringCommands, ...counterCommands],
+  generic: [...keyCommands, ...databaseCommands],
+  transactions: transactionCommands,
+  connection: connectionCommands,
+  server: [...serverCommands, commandCommand],
+}
+
+export const commands: readonly Command[] = Object.values(groups).flat()
+
+const byName = new Map(commands.flatMap((each) => [each, ...(each.subcommands ?? [])]).map((each) => [each.name, each]))
+/** The commands by the hash of their name, so that finding one creates no string. */
+const byHash = new Map(commands.map((each) => [hashOf(Buffer.from(each.name), 0, each.name.length), each]))
+const longestName = Math.max(...commands.map(({ name }) => name.length))
+
+/**
+ * Returns the command or subcommand that a request names. Throws Redis' errors if there is none, and an
+ * HttpRequestError for the two names that Redis treats as signs of HTTP.
+ */
+export function commandOf(request: Request): Command {
+  const from = request.from(0)
+  const command = byHash.get(hashOf(request.bytes, from, Math.min(request.to(0), from + longestName)))
+  if (command === undefined || !request.is(0, command.name)) throw unknownCommand(request)
+  if (command.subcommands === undefined || request.count === 1) return command
+  const subcommand = byName.get(`${command.name}|${request.text(1).toLowerCase()}`)
+  if (subcommand !== undefined) return subcommand
+  throw new CommandError(`ERR unknown subcommand '${request.text(1)}'. Try ${command.name.toUpperCase()} HELP.`)
+}
+
+/** Throws Redis' error if a request has the wrong number of arguments for its command. */
+export function checkArity({ name, arity }: Command, { count }: Request): void {
+  if (arity > 0 ? count !== arity : count < -arity) throw wrongArity(name)
+}
+
+/** Returns a hash that ignores the case of letters. */
+function hashOf(bytes: Uint8Array, from: number, to: number): number {
+  let hash = 0
+  for (let at = from; at < to; at++) hash = (Math.imul(hash, 31) + ((bytes[at] as number) | 0x20)) & 0x3fff_ffff
+  return hash
+}
+
+function unknownCommand(request: Request): Error {
+  if (request.is(0, 'post') || request.is(0, 'host:')) return new HttpRequestError()
+  let quoted = ''
+  for (let index = 1; index < request.count && quoted.length < quotedChars; index++)
+    quoted += `'${request.text(index, quotedChars - quoted.length)}' `
+  return new CommandError(`ERR unknown command '${request.text(0)}', with args beginning with: ${quoted}`)
+}
+
+/** Returns the commands that the arguments of a `COMMAND` subcommand name, or all commands if there are none. */
+function namedIn(request: Request): readonly (Command | undefined)[] {
+  if (request.count === 2) return commands
+  if (request.count - 2 > byName.size) throw new CommandError(`ERR at most ${byName.size} commands can be named`)
+  return Array.from({ length: request.count - 2 }, (_, at) => byName.get(request.text(at + 2).toLowerCase()))
+}
+
+function infoOf({ name, arity, access, keys, isOpen, subcommands = [] }: Command): Reply {
+  const isRead = access === 'get' || access === 'keys' || access === 'count'
+  const flags = access === undefined ? (isOpen ? ['no_auth'] : []) : [isRead ? 'readonly' : 'write']
+  const positions = keys === undefined ? [0, 0, 0] : [1, keys === 'first' ? 1 : -1, keys === 'pairs' ? 2 : 1]
+  const none = new Set<Reply>()
+  return [name, arity, new Set(flags.map(status)), ...positions, none, none, none, subcommands.map(infoOf)]
+}
+
+function docsOf(listed: readonly Command[]): Reply {
+  return new Map(
+    listed.map(({ name, summary, subcommands }) => {
+      const [parent] = name.split('|')
+      const group = Object.keys(groups).find((each) => groups[each]?.some((command) => command.name === parent))
+      const docs = new Map<string, Reply>(Object.entries({ summary, group: group as string }))
+      return [name, subcommands === undefined ? docs : docs.set('subcommands', docsOf(subcommands))]
+    }),
+  )
+}

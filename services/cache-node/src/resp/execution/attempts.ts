@@ -1,0 +1,150 @@
+/**
+ * Executes one of Ringhold's commands, and retries it while the fleet is changing, because Redis clients do not retry.
+ *
+ * A command that was certainly not executed is simply started again. A forwarded write whose reply was lost is sent
+ * again with the idempotency key and the reserved version of its first attempt, so it takes effect at most once. Any
+ * other write with an unknown outcome fails.
+ */
+import { setTimeout as pause } from 'node:timers/promises'
+import { type CommandView, type Hit, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/executed.ts'
+import type { HitSink } from '../../replication/hit-sink.ts'
+import type { Backend, Caller } from './backend.ts'
+
+/** How long after a command was accepted the node may start another attempt. A failover takes less. */
+export const retryMsMax = 5_000
+/** How often a write whose reply was lost is sent again. */
+export const resendsMax = 4
+/** The delay before the first retry, and the value at which it stops doubling. */
+const firstBackoffMs = 10
+const lastBackoffMs = 200
+
+/** Receives the result of a command. */
+export interface Receiver {
+  readonly caller: Caller
+  /** The monotonic time at which the Redis command was accepted. */
+  readonly acceptedAt: number
+  /**
+   * Either this method or `reject` is called once, possibly before `submit` returns. A later call comes from inside the
+   * replication engine, so it must not submit another command synchronously.
+   */
+  resolve(outcome: Outcome): void
+  reject(error: unknown): void
+}
+
+/**
+ * Starts a command. Returns true, and does not call the receiver, if the command was a local hit that went to `sink`.
+ * `now` is the time that a read may use instead of reading the clock.
+ */
+export function submit(
+  backend: Backend,
+  command: CommandView,
+  receiver: Receiver,
+  sink?: HitSink,
+  now?: number,
+): boolean {
+  let result: ReturnType<Backend['begin']>
+  command.caller = receiver.caller
+  try {
+    result = backend.begin(command, sink, now)
+  } catch (error) {
+    new Attempts(backend, command, receiver).fail(error)
+    return false
+  }
+  if (result instanceof DeferredResult) result.deliverTo(new Attempts(backend, command, receiver))
+  else if (result !== undefined) receiver.resolve(result.outcome)
+  return result === undefined
+}
+
+/** Runs an operation that is safe to repeat, such as a scan, and retries it like a command. */
+export async function withRetries<Result>(
+  backend: Backend,
+  { caller, acceptedAt }: Pick<Receiver, 'caller' | 'acceptedAt'>,
+  operation: () => Promise<Result>,
+): Promise<Result> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await operation()
+    } catch (error) {
+      if (!mayRetry(error, caller, backend.now() - acceptedAt)) throw error
+      await pause(backoffMs(retries))
+      caller.checkHangUp()
+    }
+  }
+}
+
+/** Returns whether a conditional write found the key in another state than it expected, and changed nothing. */
+export function isConflict({ type }: Outcome): boolean {
+  return type === 'condition-failed' || type === 'miss' || type === 'absent'
+}
+
+/** The attempts of a command that did not complete synchronously. */
+class Attempts implements CommandCallback {
+  readonly #backend: Backend
+  readonly #command: CommandView
+  readonly #receiver: Receiver
+  #retries = 0
+  /** The number of attempts that may have taken effect. */
+  #doubts = 0
+
+  constructor(backend: Backend, command: CommandView, receiver: Receiver) {
+    this.#backend = backend
+    this.#command = command
+    this.#receiver = receiver
+  }
+
+  succeed({ outcome, by }: CommandResult): void {
+    if (this.#doubts > 0 && this.#command.condition !== undefined && isConflict(outcome)) {
+      // The earlier attempt may be the very write that changed the key.
+      const detail = 'the reply to a conditional write was lost, and the key has changed since'
+      this.#receiver.reject(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail }))
+    } else this.#receiver.resolve(outcome.type === 'hit' && by !== this.#backend.self ? copyOf(outcome) : outcome)
+  }
+
+  fail(error: unknown): void {
+    const command = this.#command
+    const { caller, acceptedAt } = this.#receiver
+    const isCoded = error instanceof RingholdError
+    if (isCoded && command.isWrite && error.executed === 'unknown') this.#doubts++
+    // Routing keeps the reserved version in a command that it has forwarded without getting a reply.
+    const isSafe = this.#doubts === 0 || (command.reserved !== 0 && this.#doubts <= resendsMax)
+    if (isSafe && mayRetry(error, caller, this.#backend.now() - acceptedAt))
+      setTimeout(() => this.#retry(), backoffMs(this.#retries++))
+    else if (!isCoded) this.#receiver.reject(error)
+    else if (this.#doubts > 0) this.#receiver.reject(withUnknownOutcome(error))
+    else this.#receiver.reject(new RingholdError(error.code, { ...error.facts, executed: 'no' }))
+  }
+
+  #retry(): void {
+    const command = this.#command
+    this.#receiver.caller.checkHangUp()
+    if (this.#doubts === 0) {
+      // A new idempotency key is safe, and the old one could have left the deduplication window.
+      command.client = 0
+      command.sequence = 0
+    }
+    let result: CommandResult | DeferredResult
+    try {
+      result = this.#backend.begin(command) as CommandResult | DeferredResult
+    } catch (error) {
+      this.fail(error)
+      return
+    }
+    if (result instanceof DeferredResult) result.deliverTo(this)
+    else this.succeed(result)
+  }
+}
+
+function mayRetry(error: unknown, caller: Caller, elapsedMs: number): boolean {
+  return error instanceof RingholdError && error.retryable && !caller.destroyed && elapsedMs < retryMsMax
+}
+
+/** Returns an exponential backoff with jitter. */
+function backoffMs(retries: number): number {
+  return Math.min(lastBackoffMs, firstBackoffMs * 2 ** retries) * (0.5 + Math.random() / 2)
+}
+
+/** Copies a hit that came from another node, because it points into the receive buffer of the peer connection. */
+function copyOf({ type, value, contentType, version, ttlMs, tags }: Hit): Hit {
+  return { type, value: Buffer.from(value), contentType, version, ttlMs, tags: tags && Buffer.from(tags) }
+}

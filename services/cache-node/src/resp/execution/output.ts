@@ -1,0 +1,98 @@
+/** A connection's replies on their way to the socket. The store copies the value of a hit straight into this buffer. */
+import { FrameWriter } from '@ringhold/sdk/protocol'
+import type { PoolUser } from '../../net/buffer-pool.ts'
+import { type BufferPools, ReplyBuffers } from '../../net/buffer-pools.ts'
+import type { HitSink } from '../../replication/hit-sink.ts'
+import { highWaterMarkOf, type SessionTransport } from '../../session/session.ts'
+import { CommandError } from '../wire/errors.ts'
+import { bytesOf, encode, framingBytes, type Protocol, type Reply, writeBulkFrame } from '../wire/reply.ts'
+
+/** A value larger than this needs a buffer from the shared pool, and waits if none is free. */
+const smallValueBytes = 16_384
+const nowhere = new Uint8Array(0)
+
+export interface OutputOptions {
+  readonly transport: SessionTransport
+  readonly pools: BufferPools
+  readonly user: PoolUser
+  /** The counter of error replies. */
+  readonly counters: { errors: number }
+}
+
+export class Output implements HitSink {
+  protocol: Protocol = 2
+  target: Uint8Array = nowhere
+  at = 0
+  length = 0
+  contentType = ''
+  version = 0
+  expiresAt: number | undefined = undefined
+  now = 0
+  isWhole = false
+  tags: Uint8Array | undefined = undefined
+  isPutOff = false
+  readonly #options: OutputOptions
+  readonly #buffers: ReplyBuffers
+  readonly #writer: FrameWriter
+  /** Whether the last check found that the client keeps up, and nothing has been sent since. */
+  #isKeepingUp = false
+
+  constructor(options: OutputOptions) {
+    this.#options = options
+    this.#buffers = new ReplyBuffers(options.pools, options.user)
+    this.#writer = new FrameWriter(undefined, this.#buffers)
+  }
+
+  /** Returns whether the client reads its replies fast enough to get more. Flushes a full buffer first. */
+  hasCapacity(): boolean {
+    if (this.#isKeepingUp && !this.#writer.isLent) return true
+    const { transport, pools } = this.#options
+    const bytes = highWaterMarkOf(pools)
+    if (this.#writer.length >= bytes) this.flush()
+    this.#isKeepingUp = !transport.isFull(bytes)
+    return this.#isKeepingUp
+  }
+
+  write(reply: Reply): void {
+    if (reply instanceof CommandError) this.#options.counters.errors++
+    this.#writer.reserve(bytesOf(reply))
+    encode(this.#writer, reply, this.protocol)
+  }
+
+  onFound(): void {
+    const writer = this.#writer
+    const bytes = this.length + framingBytes
+    this.isPutOff = this.length > smallValueBytes && !writer.reserveOrWait(bytes)
+    if (this.isPutOff) this.target = nowhere
+    else {
+      writer.reserve(bytes)
+      this.at = writeBulkFrame(writer, this.length)
+      this.target = writer.buffer
+    }
+  }
+
+  flush(): void {
+    const writer = this.#writer
+    if (writer.length === 0) return
+    const { transport } = this.#options
+    this.#isKeepingUp = false
+    this.target = nowhere
+    if (writer.isLent) {
+      const { bytes, buffer } = writer.handOver()
+      const give = (): void => this.#buffers.give(buffer)
+      if (transport.send(bytes, give)) give()
+    } else if (transport.send(writer.bytes)) writer.clear()
+    else writer.take()
+  }
+
+  /** Leaves the wait queue of the buffer pool. */
+  stopWaiting(): void {
+    this.#buffers.leave()
+  }
+
+  /** Discards the unsent replies and returns their buffer. */
+  close(): void {
+    this.#writer.clear()
+    this.stopWaiting()
+  }
+}

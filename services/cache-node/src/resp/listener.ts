@@ -1,0 +1,178 @@
+/** The listener for Redis clients. It accepts connections, enforces their limits and timeouts, and drains them. */
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import type { Server as HttpServer } from 'node:http'
+import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net'
+import type { Authorizer } from '../auth/authorizer.ts'
+import type { BufferPools } from '../net/buffer-pools.ts'
+import { type AddressLimit, connectionsMax, limitAddresses } from '../net/listener.ts'
+import { Overload, overloadTickMs } from '../net/load-shedding.ts'
+import { LoopCounter } from '../net/time-slice.ts'
+import type { TlsOptions } from '../net/tls-server.ts'
+import type { SharedTimer } from '../runtime/shared-timer.ts'
+import type { ServerFacts } from './commands/command.ts'
+import { Connection, defaultRespTimeouts, type RespTimeouts, type Shared } from './connection.ts'
+import type { Backend } from './execution/backend.ts'
+import { Updates } from './execution/updates.ts'
+import { InputBudget } from './input-budget.ts'
+import { tlsAcceptor } from './tls.ts'
+
+/** The figures of `INFO` that the listener does not count itself. */
+export type NodeFacts = Omit<ServerFacts, keyof RespStats | 'runId' | 'port' | 'connectionsMax'>
+
+export interface RespListenerOptions {
+  readonly backend: Backend
+  readonly gate: Authorizer
+  readonly pools: BufferPools
+  readonly timer: Pick<SharedTimer, 'every'>
+  readonly facts: () => NodeFacts
+  /** TLS settings. Default: plaintext. */
+  readonly tls?: TlsOptions | undefined
+  /** Limits the connections per IP address. Default: no limit. */
+  readonly addressLimit?: AddressLimit | undefined
+  /** Only tests override the remaining options. */
+  readonly timeouts?: RespTimeouts
+  readonly connectionsMax?: number
+  readonly overload?: Pick<Overload, 'tick' | 'sheds'>
+}
+
+/** The number of open connections, and counters since the start. */
+export interface RespStats {
+  readonly connections: number
+  readonly acceptedConnections: number
+  readonly refusedConnections: number
+  readonly commands: number
+  readonly errors: number
+}
+
+/** The idle time after which TCP probes a connection. Idle connections have no timeout, so this finds dead clients. */
+const keepAliveMs = 60_000
+
+export class RespListener {
+  readonly #options: RespListenerOptions
+  readonly #server: Server
+  readonly #shared: Shared
+  readonly #overload: Pick<Overload, 'tick' | 'sheds'>
+  readonly #connectionsMax: number
+  /** All accepted sockets, including those that have not finished the TLS handshake. */
+  readonly #sockets = new Set<Socket>()
+  readonly #connections = new Set<Connection>()
+  readonly #counters = { acceptedConnections: 0, refusedConnections: 0, commands: 0, errors: 0 }
+  #stopTasks: (() => void)[] = []
+  #port: number | undefined
+  #isLeaving = false
+
+  constructor(options: RespListenerOptions) {
+    const { backend, gate, pools, tls, addressLimit, timeouts = defaultRespTimeouts } = options
+    const loop = new LoopCounter()
+    const runId = randomBytes(20).toString('hex')
+    this.#options = options
+    this.#overload = options.overload ?? new Overload({ loop, now: backend.now })
+    this.#connectionsMax = options.connectionsMax ?? connectionsMax
+    this.#shared = {
+      backend,
+      gate,
+      pools,
+      loop,
+      timeouts,
+      updates: new Updates(backend),
+      budget: new InputBudget(pools.commands.bytes),
+      overload: this.#overload,
+      counters: this.#counters,
+      facts: () => ({
+        ...options.facts(),
+        ...this.stats,
+        runId,
+        port: this.#port ?? 0,
+        connectionsMax: this.#connectionsMax,
+      }),
+    }
+    const serve = (socket: Socket): void => this.#serve(socket)
+    const begin = tls === undefined ? serve : tlsAcceptor(tls, timeouts.handshakeMs, serve)
+    const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
+    this.#server = createServer(settings, (socket) => {
+      if (this.#admit(socket)) begin(socket)
+    })
+    if (addressLimit !== undefined) limitAddresses(this.#server as HttpServer, addressLimit)
+  }
+
+  /** The bound port, or undefined until the listener is listening. */
+  get port(): number | undefined {
+    return this.#port
+  }
+
+  get stats(): RespStats {
+    return { connections: this.#connections.size, ...this.#counters }
+  }
+
+  /** Bytes waiting in the output buffers of all connections. */
+  get unsentBytes(): number {
+    let bytes = 0
+    for (const connection of this.#connections) bytes += connection.unsentBytes
+    return bytes
+  }
+
+  /** Starts listening and returns the bound port. Rejects with the error of the system call. */
+  async listen(address: ListenOptions): Promise<number> {
+    const { timer, backend } = this.#options
+    await once(this.#server.listen(address), 'listening')
+    // Accepting can fail, for example when the process runs out of file descriptors. The listener keeps working.
+    this.#server.on('error', backend.onFault)
+    this.#overload.tick()
+    this.#stopTasks = [
+      timer.every(overloadTickMs, () => this.#overload.tick()),
+      // The check runs after this iteration's reads, so that a pause of the process does not count against clients.
+      timer.every(this.#shared.timeouts.checkMs, () => setImmediate(() => this.#checkTimeouts())),
+    ]
+    this.#port = (this.#server.address() as AddressInfo).port
+    return this.#port
+  }
+
+  /**
+   * Stops accepting connections, and closes each open one once it has answered what it has received. After half of
+   * `ms`, connections start no more requests. After `ms`, they are closed regardless.
+   */
+  async close(ms: number): Promise<void> {
+    if (!this.#server.listening) return
+    const closed = once(this.#server.close(), 'close')
+    const destroyAll = (): void => {
+      for (const socket of this.#sockets) socket.destroy()
+    }
+    const quitAll = (): void => {
+      for (const connection of this.#connections) connection.quit()
+    }
+    const timers = [setTimeout(quitAll, ms / 2), setTimeout(destroyAll, ms)]
+    this.#isLeaving = true
+    if (ms === 0) destroyAll()
+    for (const connection of this.#connections) connection.leave()
+    await closed
+    for (const timer of timers) clearTimeout(timer)
+    for (const stop of this.#stopTasks) stop()
+  }
+
+  /** Returns whether a new connection is within the limits. If not, it is closed. */
+  #admit(socket: Socket): boolean {
+    // Socket errors need no handling, because a `close` event always follows.
+    socket.on('error', () => {})
+    if (socket.destroyed || this.#sockets.size >= this.#connectionsMax) {
+      this.#counters.refusedConnections++
+      if (!socket.destroyed) socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())
+      return false
+    }
+    this.#sockets.add(socket)
+    socket.once('close', () => this.#sockets.delete(socket))
+    return true
+  }
+
+  #serve(socket: Socket): void {
+    const connection = new Connection(socket, ++this.#counters.acceptedConnections, this.#shared)
+    this.#connections.add(connection)
+    socket.once('close', () => this.#connections.delete(connection))
+    if (this.#isLeaving) connection.leave()
+  }
+
+  #checkTimeouts(): void {
+    const now = this.#options.backend.now()
+    for (const connection of this.#connections) connection.checkTimeouts(now)
+  }
+}

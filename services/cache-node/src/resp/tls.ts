@@ -1,0 +1,38 @@
+/** TLS for the Redis port, with the same certificates and rules as the client port. */
+import type { Socket } from 'node:net'
+import { createServer } from 'node:tls'
+import type { TlsOptions } from '../net/tls-server.ts'
+
+/** The first byte of a TLS handshake record (RFC 8446 §5.1). */
+const handshakeByte = 0x16
+
+/**
+ * Returns a function that takes a new connection, and passes it to `serve` once it is secure. A plaintext client is
+ * served only while TLS is optional, and otherwise gets an error that it can read.
+ */
+export function tlsAcceptor(
+  { certificates, isMutual, isOptional }: TlsOptions,
+  handshakeMs: number,
+  serve: (socket: Socket) => void,
+): (socket: Socket) => void {
+  const identity = { ...certificates.options, requestCert: isMutual, rejectUnauthorized: isMutual }
+  const server = createServer({ ...identity, handshakeTimeout: handshakeMs }, serve)
+  server.on('tlsClientError', (_error, socket) => socket.destroy())
+  certificates.onChange(() => server.setSecureContext(certificates.options))
+  return (socket) => {
+    const deadline = setTimeout(() => socket.destroy(), handshakeMs)
+    socket.once('close', () => clearTimeout(deadline))
+    socket.once('readable', () => {
+      const first: Buffer | null = socket.read()
+      if (first === null) socket.destroy()
+      else if (first[0] !== handshakeByte && !isOptional)
+        socket.resume().end('-ERR this port requires TLS; use a URL that starts with rediss://\r\n')
+      else {
+        clearTimeout(deadline)
+        socket.unshift(first)
+        if (first[0] === handshakeByte) server.emit('connection', socket)
+        else serve(socket)
+      }
+    })
+  }
+}

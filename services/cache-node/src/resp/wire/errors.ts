@@ -1,0 +1,38 @@
+/** Error replies. Their first word is the error class, by which Redis clients choose an exception type. */
+import type { RingholdError } from '@ringhold/sdk/protocol'
+
+/** Thrown to answer a command with an error. The message is the reply's text, with one character per byte. */
+export class CommandError extends Error {}
+
+/** Thrown for input after which the connection cannot continue. The client gets the message, and is disconnected. */
+export class ProtocolError extends CommandError {
+  constructor(detail: string) {
+    super(`ERR Protocol error: ${detail}`)
+  }
+}
+
+/** Thrown for input that is part of an HTTP request, which a web page could have sent. */
+export class HttpRequestError extends Error {}
+
+export function syntaxError(): CommandError {
+  return new CommandError('ERR syntax error')
+}
+
+export function notAnInteger(): CommandError {
+  return new CommandError('ERR value is not an integer or out of range')
+}
+
+export function wrongArity(command: string): CommandError {
+  return new CommandError(`ERR wrong number of arguments for '${command}' command`)
+}
+
+/** Converts one of Ringhold's errors to a reply. Errors that Redis has too get Redis' text. */
+export function commandErrorOf(error: RingholdError): CommandError {
+  const { code, executed, retryable } = error
+  if (code === 'RINGHOLD_NOT_A_NUMBER') return notAnInteger()
+  if (code === 'RINGHOLD_OUT_OF_RANGE') return new CommandError('ERR increment or decrement would overflow')
+  const text = `${code}: ${Buffer.from(error.message).toString('latin1')}`
+  if (code === 'RINGHOLD_FORBIDDEN') return new CommandError(`NOPERM ${text}`)
+  if (executed === 'unknown') return new CommandError(`ERR ${text} The command may have taken effect.`)
+  return new CommandError(`${retryable ? 'TRYAGAIN' : 'ERR'} ${text}`)
+}

@@ -1,0 +1,174 @@
+/**
+ * Splits a connection's input into requests. A request is an array of bulk strings in both RESP2 and RESP3, or an
+ * inline command (inline.ts):
+ *
+ *      *2\r\n $3\r\n GET\r\n $1\r\n k\r\n
+ *
+ * The parser continues where the last chunk ended, so its work is linear however the input is split. It allocates
+ * memory only for bytes that have arrived, and never overwrites them, so a request stays valid until it is answered.
+ */
+import { highestLimits } from '@ringhold/sdk/protocol'
+import { ProtocolError } from './errors.ts'
+import { parseInline } from './inline.ts'
+import { memoryOf, Request } from './request.ts'
+
+/** The largest request. It fits the largest value, or an `MSET` of many smaller ones. */
+export const requestBytesMax = 16_777_216
+export const argumentsMax = 1_048_576
+export const inlineBytesMax = 65_536
+/** The limits for a client that has yet to authenticate, which are the same as in Redis. */
+export const unauthenticatedArgumentsMax = 10
+export const unauthenticatedBytesMax = 16_384
+
+/** The most digits of a length. Longer numbers exceed every limit. */
+const lengthDigits = 10
+/** A buffer larger than this is replaced when only a small part of it is unread. */
+const largeBufferBytes = 131_072
+const [tlsHandshake, lineFeed, carriageReturn, dollar, asterisk, minus, zero] = [0x16, 10, 13, 0x24, 0x2a, 0x2d, 0x30]
+const nothing = new Uint8Array(0)
+
+export class RequestParser {
+  #bytes: Uint8Array = nothing
+  /** The offsets of the current request, of the first byte that is not parsed yet, and of the end of the input. */
+  #start = 0
+  #at = 0
+  #end = 0
+  /** The number of arguments that the current request still lacks, or 0 before its header. */
+  #missing = 0
+  #offsets: number[] = []
+  /** The number that `#readLength` parsed last. */
+  #length = 0
+
+  /** The number of received bytes that are not part of a returned request yet. */
+  get unreadBytes(): number {
+    return this.#end - this.#start
+  }
+
+  /** The memory that the unread input occupies, in bytes. */
+  get memoryBytes(): number {
+    return this.unreadBytes === 0 ? 0 : memoryOf(this.unreadBytes, this.#offsets.length >>> 1)
+  }
+
+  /** Copies a chunk of input. */
+  feed(chunk: Uint8Array): void {
+    if (this.#end + chunk.length > this.#bytes.length) this.#move(2 * this.unreadBytes + chunk.length)
+    this.#bytes.set(chunk, this.#end)
+    this.#end += chunk.length
+  }
+
+  /**
+   * Returns the next request, or undefined if it has not arrived completely. Throws a ProtocolError or an
+   * HttpRequestError as soon as the input is known to be invalid; the parser must not be used afterwards.
+   */
+  next(isAuthenticated: boolean): Request | undefined {
+    if (this.#start === this.#end) return undefined
+    const request = this.#bytes[this.#start] === asterisk ? this.#array(isAuthenticated) : this.#inline()
+    if (request !== undefined) this.#start = this.#at
+    if (this.#start === this.#end) this.clear()
+    else if (this.#bytes.length > largeBufferBytes && this.unreadBytes < this.#bytes.length / 4)
+      this.#move(2 * this.unreadBytes)
+    return request
+  }
+
+  /** Discards all unread input. */
+  clear(): void {
+    this.#bytes = nothing
+    this.#start = 0
+    this.#at = 0
+    this.#end = 0
+    if (this.#missing > 0) this.#offsets = []
+    this.#missing = 0
+  }
+
+  /** Moves the unread input to a new buffer of the given size. */
+  #move(size: number): void {
+    // Parsing needs a plain Uint8Array, because creating a subarray of a Buffer is several times slower.
+    const { buffer, byteOffset } = Buffer.allocUnsafe(size)
+    const bytes = new Uint8Array(buffer, byteOffset, size)
+    if (this.unreadBytes > 0) bytes.set(this.#bytes.subarray(this.#start, this.#end))
+    this.#bytes = bytes
+    this.#at -= this.#start
+    this.#end -= this.#start
+    this.#start = 0
+  }
+
+  #array(isAuthenticated: boolean): Request | undefined {
+    if (this.#missing === 0) {
+      const next = this.#readLength('invalid multibulk length')
+      if (next < 0) return undefined
+      this.#checkCount(isAuthenticated)
+      this.#at = next
+      this.#missing = Math.max(0, this.#length)
+    }
+    const bytes = this.#bytes
+    const start = this.#start
+    const offsets = this.#offsets
+    for (; this.#missing > 0; this.#missing--) {
+      if (this.#at === this.#end) return undefined
+      if (bytes[this.#at] !== dollar)
+        throw new ProtocolError(`expected '$', got '${String.fromCharCode(bytes[this.#at] as number)}'`)
+      const from = this.#readLength('invalid bulk length')
+      if (from < 0) return undefined
+      const to = from + this.#length
+      this.#checkSize(to + 2 - start, isAuthenticated)
+      if (to + 2 > this.#end) return undefined
+      if (bytes[to] !== carriageReturn || bytes[to + 1] !== lineFeed) throw new ProtocolError('invalid CRLF in request')
+      offsets.push(from - start, to - start)
+      this.#at = to + 2
+    }
+    this.#offsets = []
+    return new Request(bytes, start, offsets)
+  }
+
+  /**
+   * Parses the number that follows the type byte at `#at` into `#length`. Returns the offset of the next line, or -1 if
+   * the line is incomplete.
+   */
+  #readLength(problem: string): number {
+    const bytes = this.#bytes
+    const end = this.#end
+    const isNegative = this.#at + 1 < end && bytes[this.#at + 1] === minus
+    const first = this.#at + (isNegative ? 2 : 1)
+    let length = 0
+    let at = first
+    for (; at < end && bytes[at] !== carriageReturn; at++) {
+      const digit = (bytes[at] as number) - zero
+      const isLeadingZero = at === first ? isNegative && digit === 0 : length === 0
+      if (digit < 0 || digit > 9 || isLeadingZero || at - first === lengthDigits) throw new ProtocolError(problem)
+      length = length * 10 + digit
+    }
+    if (at + 1 >= end) return -1
+    if (at === first || bytes[at + 1] !== lineFeed) throw new ProtocolError(problem)
+    this.#length = isNegative ? -length : length
+    return at + 2
+  }
+
+  #checkCount(isAuthenticated: boolean): void {
+    const count = this.#length
+    if (count <= unauthenticatedArgumentsMax) return
+    if (count > argumentsMax)
+      throw new ProtocolError(`invalid multibulk length: ${count} arguments exceed the limit of ${argumentsMax}`)
+    if (!isAuthenticated) throw new ProtocolError('unauthenticated multibulk length')
+  }
+
+  #checkSize(requestBytes: number, isAuthenticated: boolean): void {
+    const length = this.#length
+    const { valueBytesMax } = highestLimits
+    if (length < 0) throw new ProtocolError('invalid bulk length')
+    if (length > valueBytesMax)
+      throw new ProtocolError(`invalid bulk length: ${length} bytes exceed the limit of ${valueBytesMax}`)
+    if (length > unauthenticatedBytesMax && !isAuthenticated) throw new ProtocolError('unauthenticated bulk length')
+    if (requestBytes > requestBytesMax)
+      throw new ProtocolError(`the request exceeds the limit of ${requestBytesMax} bytes; split it into smaller ones`)
+  }
+
+  #inline(): Request | undefined {
+    const bytes = this.#bytes
+    const start = this.#start
+    if (bytes[start] === tlsHandshake) throw new ProtocolError('this port does not use TLS; use a redis:// URL')
+    const last = Math.min(this.#end, start + inlineBytesMax)
+    while (this.#at < last && bytes[this.#at] !== lineFeed) this.#at++
+    if (this.#at - start === inlineBytesMax) throw new ProtocolError('too big inline request')
+    return this.#at === this.#end ? undefined : parseInline(bytes.subarray(start, this.#at++))
+  }
+}

@@ -1,0 +1,103 @@
+/** Replies as plain values, and their encoding in RESP2 and RESP3. */
+import type { FrameWriter } from '@ringhold/sdk/protocol'
+import { CommandError } from './errors.ts'
+
+export type Protocol = 2 | 3
+
+/** Text that is sent as it is. */
+export class Raw {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+}
+
+/** Text for people to read, which is a verbatim string in RESP3. */
+export class Verbatim {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+}
+
+/**
+ * A reply. Bytes and strings are bulk strings, and a string has one character per byte. `null` is the reply for a
+ * missing value. A Map or a Set is a flat array in RESP2.
+ */
+export type Reply =
+  | Uint8Array
+  | string
+  | number
+  | bigint
+  | null
+  | Raw
+  | Verbatim
+  | CommandError
+  | Reply[]
+  | Map<string, Reply>
+  | Set<Reply>
+
+export function status(text: string): Raw {
+  return new Raw(`+${text}\r\n`)
+}
+
+/** Returns the start of an array whose elements follow as separate replies. */
+export function arrayOf(count: number): Raw {
+  return new Raw(`*${count}\r\n`)
+}
+
+export const ok = status('OK')
+/** The reply of a step that contributes only to a later reply. */
+export const silence = new Raw('')
+
+/** An upper bound for the bytes that surround a value, or that encode a number. */
+export const framingBytes = 32
+
+/** Returns an upper bound for the size of an encoded reply. */
+export function bytesOf(reply: Reply): number {
+  if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return framingBytes
+  if (reply instanceof Raw || reply instanceof Verbatim) return framingBytes + reply.text.length
+  if (reply instanceof Uint8Array || typeof reply === 'string') return framingBytes + reply.length
+  if (reply instanceof CommandError) return framingBytes + reply.message.length
+  let bytes = framingBytes
+  for (const element of reply) bytes += bytesOf(element)
+  return bytes
+}
+
+/** Appends a reply. The caller must have reserved `bytesOf(reply)`. */
+export function encode(writer: FrameWriter, reply: Reply, protocol: Protocol): void {
+  if (reply instanceof Raw) writer.latin1(reply.text)
+  else if (reply instanceof Uint8Array) {
+    const at = writeBulkFrame(writer, reply.length)
+    writer.buffer.set(reply, at)
+  } else if (reply === null) writer.latin1(protocol === 3 ? '_\r\n' : '$-1\r\n')
+  else if (typeof reply === 'number' || typeof reply === 'bigint') writer.latin1(`:${reply}\r\n`)
+  else if (typeof reply === 'string') writer.latin1(`$${reply.length}\r\n${reply}\r\n`)
+  else if (reply instanceof CommandError) writer.latin1(`-${printable(reply.message)}\r\n`)
+  else if (reply instanceof Verbatim) {
+    if (protocol === 3) writer.latin1(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`)
+    else encode(writer, reply.text, protocol)
+  } else {
+    const elements = reply instanceof Map ? [...reply].flat() : [...reply]
+    if (protocol === 2 || Array.isArray(reply)) writer.latin1(`*${elements.length}\r\n`)
+    else writer.latin1(`${reply instanceof Map ? '%' : '~'}${reply.size}\r\n`)
+    for (const element of elements) encode(writer, element, protocol)
+  }
+}
+
+/** Appends a bulk string without its content, and returns the offset in `writer.buffer` at which the content goes. */
+export function writeBulkFrame(writer: FrameWriter, length: number): number {
+  writer.u8(0x24)
+  writer.latin1(String(length))
+  writer.u16(0x0a0d)
+  const at = writer.skip(length)
+  writer.u16(0x0a0d)
+  return at
+}
+
+/** Replaces control characters, because an error can quote a client's bytes and must stay one line of text. */
+function printable(text: string): string {
+  return text.replace(/[^ -~\x80-\xff]/g, ' ')
+}

@@ -1,0 +1,75 @@
+/** One parsed request: a command name and its arguments, as ranges of a buffer that is never overwritten. */
+import { parseInteger } from './integer.ts'
+
+/** The heap memory that a request and each of its arguments take in addition to their bytes. */
+const requestOverheadBytes = 192
+const argumentOverheadBytes = 16
+
+/** Returns the memory that a request with this many bytes and arguments occupies while the node holds it. */
+export function memoryOf(bytes: number, count: number): number {
+  return bytes + requestOverheadBytes + count * argumentOverheadBytes
+}
+
+export class Request {
+  readonly bytes: Uint8Array
+  /** The number of arguments, including the command name at index 0. It is 0 for an empty line. */
+  readonly count: number
+  /** The memory that the request occupies, in bytes. */
+  readonly memoryBytes: number
+  readonly #base: number
+  readonly #offsets: readonly number[]
+
+  /** `offsets` has the start and the end of each argument, counted from `base`. */
+  constructor(bytes: Uint8Array, base: number, offsets: readonly number[]) {
+    this.bytes = bytes
+    this.count = offsets.length >>> 1
+    this.memoryBytes = memoryOf(offsets[offsets.length - 1] ?? 0, this.count)
+    this.#base = base
+    this.#offsets = offsets
+  }
+
+  /** Returns the offset in `bytes` at which an argument starts. */
+  from(index: number): number {
+    return this.#base + (this.#offsets[2 * index] as number)
+  }
+
+  /** Returns the offset in `bytes` at which an argument ends. */
+  to(index: number): number {
+    return this.#base + (this.#offsets[2 * index + 1] as number)
+  }
+
+  lengthOf(index: number): number {
+    return this.to(index) - this.from(index)
+  }
+
+  /** Returns an argument's bytes without copying them. */
+  view(index: number): Uint8Array {
+    return this.bytes.subarray(this.from(index), this.to(index))
+  }
+
+  /** Returns the start of an argument as a string with one character per byte. */
+  text(index: number, chars = 128): string {
+    return latin1Of(this.view(index).subarray(0, chars))
+  }
+
+  /** Returns whether an argument is the given lowercase word, in any case. */
+  is(index: number, word: string): boolean {
+    if (this.lengthOf(index) !== word.length) return false
+    const from = this.from(index)
+    for (let at = 0; at < word.length; at++) {
+      const byte = this.bytes[from + at] as number
+      if ((byte >= 0x41 && byte <= 0x5a ? byte | 0x20 : byte) !== word.charCodeAt(at)) return false
+    }
+    return true
+  }
+
+  /** Returns an argument as a signed 64-bit integer, or undefined if it is not one. */
+  integer(index: number): bigint | undefined {
+    return parseInteger(this.bytes, this.from(index), this.to(index))
+  }
+}
+
+/** Returns bytes as a string with one character per byte. */
+export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1')
+}
