@@ -37,7 +37,7 @@ interface Compared {
 /** Runs `npm run bench` briefly with only Ringhold's client, and returns its single comparison. */
 async function peers(t: Test, folder: string, words: readonly string[]): Promise<Compared> {
   const json = join(folder, 'results.json')
-  const brief = ['--only', 'ringhold', '--seconds', '0.02', '--json', json]
+  const brief = ['--only', 'ringhold', '--seconds', '0.02', '--rounds', '1', '--json', json]
   const { stdout } = await run('env', [...plainNode, 'bench/peers/main.js', ...brief, ...words], { cwd: root })
   t.match(stdout, /op\/s +client µs\/op +server µs\/op +p50 ms +p99 ms/)
   return JSON.parse(readFileSync(json, 'utf8')).compared[0]
@@ -72,7 +72,7 @@ test("npm run bench --against runs the other build's SDK and nodes at every secu
     },
   })
   const { ratios } = await peers(t, folder, [
-    ...['--servers', '1', '--parts', 'security', '--scenario', 'writes, 64', '--rounds', '1'],
+    ...['--servers', '1', '--parts', 'security', '--scenario', 'writes, 64'],
     ...['--against', join(folder, 'other')],
   ])
   t.equal(readFileSync(log, 'utf8'), 'node node node sdk sdk sdk ')
