@@ -45,6 +45,8 @@ test('the documented methods of each path match its Allow header', async (t) => 
   const { paths } = JSON.parse((await send(node.clientUrl, { path: '/openapi.json' })).body.toString()) as Document
   for (const [path, methods] of Object.entries(paths)) {
     const { status, headers } = await send(node.clientUrl, { method: 'OPTIONS', path: path.replace(/{\w+}/g, 'x') })
+    const query = await send(node.clientUrl, { method: 'QUERY', path: path.replace(/{\w+}/g, 'x') })
+    t.equal(query.headers.allow, headers.allow, `QUERY ${path}`)
     const allowed = headers.allow?.toLowerCase().split(', ')
     t.equal(status, 405, path)
     t.strictSame(allowed, Object.keys(methods).sort(), path)

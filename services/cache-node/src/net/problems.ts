@@ -2,7 +2,7 @@
  * Converts every error into an application/problem+json reply, whether it comes from Ringhold, Fastify or Node's HTTP
  * parser, and answers requests that match no route.
  */
-import { STATUS_CODES } from 'node:http'
+import { METHODS, STATUS_CODES } from 'node:http'
 import { etagOf, headerNames, problemOf, RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyError, FastifyInstance, FastifyReply } from 'fastify'
 import { traceOf } from './traces.ts'
@@ -137,6 +137,8 @@ export function answerUnknownRoutes(app: FastifyInstance, self: string, beside: 
     for (const each of [method].flat()) known.add(each)
     methodsOf.set(url, known)
   })
+  // Fastify would answer a QUERY without a body with 400, although no route supports that method.
+  if (METHODS.includes('QUERY')) app.addHttpMethod('QUERY', { hasBody: false, overrideExisting: true })
   app.setNotFoundHandler((request, reply) => {
     const path = request.url.split('?', 1)[0] as string
     for (const [pattern, methods] of methodsOf) {
