@@ -1,0 +1,80 @@
+/**
+ * Tests /openapi.json with two outside tools against a real fleet. It needs Python 3.11 or later, and installs the tools
+ * into a temporary virtual environment.
+ */
+import { execFile } from 'node:child_process'
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, join, resolve } from 'node:path'
+import { test } from 'tap'
+import { lineOf } from '#node/auth/token-list.js'
+import { Ringhold } from '#sdk/index.js'
+import { addNode, agree, settle } from '../node/fleet/in-process-fleet.ts'
+
+const sources = resolve(import.meta.dirname, '../../contract')
+const token = 'the-access-token-of-this-test'
+
+test('outside tools can use a fleet through its OpenAPI document', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'ringhold-contract-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const env = {
+    ...process.env,
+    PATH: [join(folder, 'venv/bin'), process.env.PATH].join(delimiter),
+    PYTHONPATH: folder,
+    RINGHOLD_TOKEN: token,
+    SCHEMATHESIS_HOOKS: 'fuzzing_hooks',
+  }
+  /** Runs a program and returns its output. Rejects with the output if the program fails. */
+  const run = (program: string, ...args: string[]) =>
+    new Promise<string>((resolve, reject) => {
+      execFile(program, args, { cwd: folder, env, maxBuffer: 2 ** 24 }, (error, stdout, stderr) =>
+        error ? reject(new Error(`${error.message}\n${stdout}`)) : resolve(stdout + stderr),
+      )
+    })
+  await run('python3', '-m', 'venv', 'venv')
+  await run('pip', 'install', '--quiet', '--no-compile', '--no-deps', '-r', join(sources, 'requirements.txt'))
+
+  const tokens = join(folder, 'tokens')
+  writeFileSync(tokens, lineOf('test', token, ['admin']))
+  const config = { tokens, secrets: ['the secret of this test fleet'] }
+  const first = await addNode(t, [], 'n1', config)
+  const nodes = [first, await addNode(t, [first], 'n2', config), await addNode(t, [first], 'n3', config)]
+  await agree(nodes)
+  await settle(nodes)
+  const document = `${first.clientUrl}/openapi.json`
+
+  await t.test('a generated Python client can put, get, delete, increment and batch', async (t) => {
+    await using cache = await Ringhold.connect({ nodes: [first.clientUrl], cache: 'python', token, timeoutMs: 30_000 })
+    await cache.set('bytes', Uint8Array.of(0, 255))
+    await cache.set('text', 'größe')
+    await cache.set('json', { id: 1 })
+    const report = await run('openapi-python-client', 'generate', '--url', document, '--meta', 'none')
+    t.strictSame(report.match(/(?<=^WARNING parsing )\S+ \S+/gm)?.sort(), [
+      'POST /v1/commands',
+      'PUT /v1/caches/{cache}/keys/{key}',
+    ])
+    const steps = await run('python', join(sources, 'use_client.py'), first.clientUrl, token)
+    t.equal(steps, 'put\nget\ndelete\nincrement\nbatch\nothers\n')
+  })
+
+  await t.test('Schemathesis finds no server error and no undocumented reply', async (t) => {
+    copyFileSync(join(sources, 'fuzzing_hooks.py'), join(folder, 'fuzzing_hooks.py'))
+    const conformance = ['status_code', 'content_type', 'response_headers', 'response_schema', 'allow_header']
+    const checks = [
+      'not_a_server_error',
+      'unsupported_method',
+      'ignored_auth',
+      ...conformance.map((name) => `${name}_conformance`),
+    ]
+    const report = await run(
+      'schemathesis',
+      ...['run', document, '--header', `Authorization: Bearer ${token}`, '--checks', checks.join()],
+      ...['--phases', 'coverage,fuzzing', '--max-examples', '10', '--seed', '1'],
+      ...['--suppress-health-check', 'all', '--request-timeout', '60', '--no-shrink'],
+      // The event stream never ends. test/node/http/openapi.test.ts checks its reply.
+      ...['--exclude-path', '/v1/events'],
+    )
+    t.comment(report)
+    t.match(report, /\d{3,} generated, \d+ passed/)
+  })
+})
