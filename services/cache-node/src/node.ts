@@ -17,7 +17,8 @@ import { Authorizer } from './auth/authorizer.ts'
 import { AdvertisedNames, advertisedUrl, isLocal } from './config/addresses.ts'
 import { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
-import { WatchedFiles } from './config/watched-files.ts'
+import { watchSecretFile } from './config/secret-file.ts'
+import type { WatchedFiles } from './config/watched-files.ts'
 import type { Durations } from './http/admin/metrics-route.ts'
 import { TopologyFeed } from './http/admin/topology-route.ts'
 import {
@@ -38,7 +39,7 @@ import { CommandSamples } from './observability/hot-keys.ts'
 import { Observer } from './observability/observer.ts'
 import { type GossipProtocol, gossipProtocol } from './peers/gossip-protocol.ts'
 import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
-import { Keyring, readSecrets } from './peers/keyring.ts'
+import { Keyring } from './peers/keyring.ts'
 import { PeerServer } from './peers/peer-server.ts'
 import { Replicator } from './peers/replicator.ts'
 import { type Counters, newCounters } from './replication/commands/execution.ts'
@@ -164,7 +165,7 @@ export class CacheNode {
       memory: this.#pool,
       settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax) },
     })
-    this.#secretFile = this.#readSecretFile()
+    this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
     this.replicator = new Replicator({
       self: config.name,
       fleet: config.fleet,
@@ -419,16 +420,6 @@ export class CacheNode {
     this.#gossiper?.close()
     this.gossipServer.destroy()
     await Promise.all([...listeners.map((listener) => closeWithin(listener, drainMs)), this.#resp?.close(drainMs)])
-  }
-
-  #readSecretFile(): WatchedFiles | undefined {
-    const { secretFile } = this.config
-    const name = 'RINGHOLD_SECRET_FILE'
-    if (secretFile === undefined) return undefined
-    return new WatchedFiles({
-      paths: { [name]: secretFile },
-      use: ({ [name]: text = '' }) => this.#keyring.replace(readSecrets(name, text)),
-    })
   }
 
   #viewChanged(): void {
