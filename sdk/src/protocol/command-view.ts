@@ -9,6 +9,7 @@ import { readContentType } from './frame-content-type.ts'
 import { commandHeadBytes, conditionTypes, frameFlags, frameTypes, wideOperands } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
 import { conditionVersionsMax } from './limits.ts'
+import type { Names } from './names.ts'
 
 const nothing = new Uint8Array(0)
 /** Offset of the content type code within the body of a command frame. */
@@ -345,42 +346,6 @@ function readCondition(reader: FrameReader): Condition {
   const [lease] = versions
   if (lease === undefined || count > 1) throw reader.bad('the condition "lease" requires exactly one lease id')
   return { type, versions: [lease] }
-}
-
-const nameSlots = 16
-
-/**
- * Decodes cache names and caches the resulting strings, because thousands of commands per second use the same few
- * names.
- */
-export class Names {
-  readonly #names: string[] = new Array<string>(nameSlots).fill('')
-
-  /** Reads a cache name of `length` characters from the current frame. */
-  read(reader: FrameReader, length: number): string {
-    const { at } = reader
-    if (at + length > reader.end) return reader.latin1(length)
-    reader.at = at + length
-    return this.textOf(reader.bytes, at, length)
-  }
-
-  /** Decodes the cache name at the given offset. The caller must have checked the bounds. */
-  textOf(bytes: Uint8Array, at: number, length: number): string {
-    if (length === 0) return ''
-    const slot = (length * 7 + (bytes[at + length - 1] as number)) % nameSlots
-    const known = this.#names[slot] as string
-    if (matchesAt(known, bytes, at, length)) return known
-    let text = ''
-    for (let index = at; index < at + length; index++) text += String.fromCharCode(bytes[index] as number)
-    this.#names[slot] = text
-    return text
-  }
-}
-
-function matchesAt(text: string, bytes: Uint8Array, at: number, length: number): boolean {
-  if (text.length !== length) return false
-  for (let index = 0; index < length; index++) if (text.charCodeAt(index) !== bytes[at + index]) return false
-  return true
 }
 
 /** Maximum number of frames that `KeysAhead` inspects at a time. */

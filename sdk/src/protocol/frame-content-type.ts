@@ -3,8 +3,11 @@
 import { knownContentTypes, namedContentType } from './frame-layout.ts'
 import type { FrameReader } from './frame-reader.ts'
 import type { FrameWriter } from './frame-writer.ts'
+import { Names } from './names.ts'
 
 const [bytesType, jsonType, textType] = knownContentTypes
+/** The content types that were last read as strings. Every Buffer and every value of a codec has one. */
+const namedTypes = new Names()
 
 /** Returns the one-byte code of a content type, or `namedContentType` if it has no code of its own. */
 export function contentTypeNumber(contentType: string): number {
@@ -27,7 +30,7 @@ export function writeContentType(writer: FrameWriter, number: number, contentTyp
 
 /** Returns the content type for a code. If the code is `namedContentType`, the string is read from the frame. */
 export function readContentType(reader: FrameReader, number: number): string {
-  if (number === namedContentType) return reader.latin1(reader.u8())
+  if (number === namedContentType) return namedTypes.read(reader, reader.u8())
   const known = knownContentTypes[number]
   if (known === undefined) throw reader.bad(`unknown content type code ${number}`)
   return known

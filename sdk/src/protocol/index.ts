@@ -45,7 +45,7 @@ export {
   type Written,
 } from './command.ts'
 export { isCommand, type Sending, writeCommand } from './command-frame.ts'
-export { CommandView, framesAheadMax, KeysAhead, Names, readCommand } from './command-view.ts'
+export { CommandView, framesAheadMax, KeysAhead, readCommand } from './command-view.ts'
 export { FrameKey, type PlainSet, readPlainSet } from './compat.ts'
 export {
   type ErrorCode,
@@ -104,6 +104,7 @@ export {
   ttlMsMax,
 } from './limits.ts'
 export { digestChars, longKeyBytesMax, shortenedStartOf } from './long-key.ts'
+export { Names } from './names.ts'
 export {
   type Hello,
   type News,
