@@ -129,7 +129,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     members: () => membersOf(node),
     process: processStats,
     durations: node.durations,
-    certificates,
+    certificates: node.certificates,
   })
   app.register(eventsRoute, { events: node.events, whenRevoked })
   app.register(documentRoutes, { folder: new URL('.', import.meta.url) })
