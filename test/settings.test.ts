@@ -11,6 +11,7 @@ import { bytesOf, secretWarnings } from '#node/config/values.js'
 import { startNode } from '#node/index.js'
 import { type RingholdOptions, settingsOf } from '#sdk/options.js'
 import { Credentials } from '#sdk/transport/credentials.js'
+import { until } from '#support/until.js'
 import { called } from './cli/ringhold.ts'
 
 const mebibyte = 2 ** 20
@@ -181,6 +182,17 @@ test('a secret that begins with # stays valid until its rotation is complete', a
   t.strictSame(readSecretFile(Buffer.from(`${other}\n`), both).secrets, [other])
 })
 
+test('a node with a commented UTF-16 secret file joins a node that has the secret', async (t) => {
+  const secretFile = temporaryFile(t)
+  writeFileSync(secretFile, `\ufeff# cache secret for production\r\n${secret}\r\n`, 'utf16le')
+  const shared = { port: 0, peerPort: 0, logLevel: 'silent' } as const
+  const first = await startNode({ ...shared, name: 'n1', secrets: [secret] })
+  t.teardown(() => first.cut())
+  const second = await startNode({ ...shared, name: 'n2', secretFile, seeds: [first.peerUrl] })
+  t.teardown(() => second.cut())
+  await until(() => first.ring.members.length === 2, 'a ring of both nodes')
+})
+
 test('ringhold token keeps the comments, encoding and line ending of the file', async (t) => {
   const path = temporaryFile(t)
   for (const [name, encode] of Object.entries(encodings)) {
@@ -194,7 +206,7 @@ test('ringhold token keeps the comments, encoding and line ending of the file', 
 
 test('the CLI accepts quotes, spaces and host:port in its flags and variables', async (t) => {
   const tokens = temporaryFile(t)
-  writeFileSync(tokens, lineOf('shop', token, ['read']))
+  writeFileSync(tokens, `\ufeff${lineOf('shop', token, ['read'])}\r\n`, 'utf16le')
   const node = await startNode({ port: 0, peerPort: 0, logLevel: 'silent', secrets: [secret], tokens })
   t.teardown(() => node.cut())
   const { host } = new URL(node.clientUrl)

@@ -34,10 +34,11 @@ export function watchSecretFile(path: string | undefined, keyring: Pick<Keyring,
   let file: SecretFile | undefined
   return new WatchedFiles({
     paths: { RINGHOLD_SECRET_FILE: path },
-    use: ({ RINGHOLD_SECRET_FILE: text = '' }) => {
-      file = readSecretFile(Buffer.from(text), file)
+    use: (_texts, bytes) => {
+      file = readSecretFile(bytes.RINGHOLD_SECRET_FILE as Buffer, file)
       keyring.replace(file.secrets)
     },
+    warnings: () => file?.warnings ?? [],
   })
 }
 

@@ -8,15 +8,18 @@ import { readFile } from 'node:fs/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import { decodeText } from './text-file.ts'
 
 /** How often watched files are checked for changes. */
 export const filePollMs = 2_000
 
+type Contents = Readonly<Record<string, Buffer>>
+
 export interface WatchedFilesOptions {
   /** The file paths, keyed by the environment variable that sets each one. */
   readonly paths: Readonly<Record<string, string>>
-  /** Applies the file contents, which are keyed like `paths`. Throws if they are invalid. */
-  readonly use: (byVariable: Readonly<Record<string, string>>) => void
+  /** Applies the file contents, given as text and as bytes and keyed like `paths`. Throws if they are invalid. */
+  readonly use: (texts: Readonly<Record<string, string>>, bytes: Contents) => void
   /** Returns the problems of the contents in use. They are logged when watching starts, and after each change. */
   readonly warnings?: () => readonly string[]
 }
@@ -33,21 +36,21 @@ export class WatchedFiles {
   constructor(options: WatchedFilesOptions) {
     this.#options = options
     const { paths, use } = options
-    const byVariable: Record<string, string> = {}
+    const byVariable: Record<string, Buffer> = {}
     for (const [name, path] of Object.entries(paths)) {
       try {
-        byVariable[name] = readFileSync(path, 'utf8')
+        byVariable[name] = readFileSync(path)
       } catch (cause) {
         throw badFile(`${name}=${path} cannot be read: ${(cause as Error).message}`, cause)
       }
     }
     try {
-      use(byVariable)
+      use(textsOf(byVariable), byVariable)
     } catch (cause) {
       if (cause instanceof RingholdError) throw cause
       throw badFile(`${namesOf(paths)}: ${(cause as Error).message}`, cause)
     }
-    this.#used = JSON.stringify(byVariable)
+    this.#used = snapshotOf(byVariable)
   }
 
   /** Whether the last reload failed, so that the files on disk are not the ones in use. */
@@ -68,11 +71,11 @@ export class WatchedFiles {
     let contents = ''
     try {
       const byVariable = await this.#read()
-      contents = JSON.stringify(byVariable)
+      contents = snapshotOf(byVariable)
       // Files that are replaced during the read can yield a mix of old and new contents. The next poll picks them up.
-      if (contents !== this.#used && contents !== JSON.stringify(await this.#read())) return
+      if (contents !== this.#used && contents !== snapshotOf(await this.#read())) return
       if (contents !== this.#used) {
-        use(byVariable)
+        use(textsOf(byVariable), byVariable)
         this.#used = contents
         logger.info({ files }, 'reloaded changed files')
         this.#warn(logger)
@@ -86,9 +89,9 @@ export class WatchedFiles {
     }
   }
 
-  async #read(): Promise<Record<string, string>> {
-    const entries: [string, string][] = []
-    for (const [name, path] of Object.entries(this.#options.paths)) entries.push([name, await readFile(path, 'utf8')])
+  async #read(): Promise<Contents> {
+    const entries: [string, Buffer][] = []
+    for (const [name, path] of Object.entries(this.#options.paths)) entries.push([name, await readFile(path)])
     return Object.fromEntries(entries)
   }
 
@@ -96,6 +99,15 @@ export class WatchedFiles {
     const { paths, warnings } = this.#options
     for (const warning of warnings?.() ?? []) logger.warn({ files: namesOf(paths) }, warning)
   }
+}
+
+function textsOf(contents: Contents): Record<string, string> {
+  return Object.fromEntries(Object.entries(contents).map(([name, bytes]) => [name, decodeText(bytes)]))
+}
+
+/** Returns a string that is equal for equal contents. */
+function snapshotOf(contents: Contents): string {
+  return JSON.stringify(Object.values(contents).map((bytes) => bytes.toString('base64')))
 }
 
 function namesOf(paths: Readonly<Record<string, string>>): string {
