@@ -1,0 +1,96 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect } from 'node:tls'
+import { pino } from 'pino'
+import { type Test, test } from 'tap'
+import { makeCertificates } from '#cli/fleet/certificates.js'
+import { lineOf } from '#node/auth/token-list.js'
+import { commands } from '#node/resp/commands/table.js'
+import { defaultRespTimeouts } from '#node/resp/connection.js'
+import { addNode } from '../fleet/in-process-fleet.ts'
+import { listenerOn, RedisClient } from './redis-client.ts'
+
+const scopes = ['none', 'read', 'write', 'admin'] as const
+/** One use of every command that needs authentication, by the scope that it needs. */
+const uses = {
+  none: 'PING,ECHO a,SELECT 0,TIME,INFO,CLIENT ID,COMMAND COUNT,CONFIG GET save,MULTI,DISCARD,EXEC',
+  read: 'GET k,MGET k,STRLEN k,EXISTS k,TOUCH k,TYPE k,TTL k,PTTL k,EXPIRETIME k,PEXPIRETIME k,SCAN 0,KEYS *,DBSIZE',
+  write:
+    'SET k 2,SETEX k 9 2,PSETEX k 9 2,SETNX n 2,GETSET k 2,GETEX k EX 9,GETDEL k,MSET k 2,APPEND k 2,INCR k,DECR k,' +
+    'INCRBY k 2,DECRBY k 2,INCRBYFLOAT k 2,DEL k,UNLINK k,EXPIRE k 9,PEXPIRE k 9,EXPIREAT k 9,PEXPIREAT k 9,PERSIST k',
+  admin: 'FLUSHDB,FLUSHALL',
+}
+
+async function guardedNode(t: Test, rights: Readonly<Record<string, string>>) {
+  const tokens = join(t.testdir(), 'tokens')
+  const lines = Object.entries(rights).map(([name, words]) => lineOf(name, `${name}-token`, words.split(' ')))
+  writeFileSync(tokens, lines.join('\n'))
+  const node = await addNode(t, [], 'n1', { respPort: 0, tokens })
+  const clientOf = async (name: string): Promise<RedisClient> => {
+    const client = new RedisClient(t, node.respPort)
+    t.equal(await client.one(`AUTH ${name}-token`), '+OK')
+    return client
+  }
+  return { node, tokens, clientOf }
+}
+
+test('every command needs an access token with its scope, and a refused command changes nothing', async (t) => {
+  const names = Object.values(uses).flatMap((list) => list.split(',').map((use) => use.split(' ')[0]?.toLowerCase()))
+  t.strictSame(names.sort(), commands.flatMap(({ name, isOpen }) => (isOpen ? [] : name)).sort())
+  const { node, clientOf } = await guardedNode(t, Object.fromEntries(scopes.map((scope) => [scope, scope])))
+  const admin = await clientOf('admin')
+  for (const [rank, holder] of [undefined, ...scopes].entries()) {
+    const client = holder === undefined ? new RedisClient(t, node.respPort) : await clientOf(holder)
+    for (const [at, scope] of scopes.entries()) {
+      await admin.all('FLUSHDB', 'SET k 1 EXAT 9000000000')
+      const replies = (await client.all(...uses[scope].split(','))).map(String)
+      const refusals = replies.filter((reply) => reply.startsWith(holder === undefined ? '-NOAUTH' : '-NOPERM'))
+      t.equal(refusals.length, at < rank ? 0 : replies.length, `${holder} runs ${scope} commands`)
+      if (at >= rank) t.strictSame(await admin.all('GET k', 'EXPIRETIME k', 'DBSIZE'), ['1', 9e9, 1])
+    }
+  }
+})
+
+test('scopes per cache, quotas and revocation apply, and refusals and clears are audited', async (t) => {
+  const { node, tokens, clientOf } = await guardedNode(t, { shop: 'admin db1:read', slow: 'write 1/s' })
+  const audited: unknown[] = []
+  node.gate.audit.refused = (code) => void audited.push(code)
+  node.gate.audit.done = (...facts) => void audited.push(facts.join(' '))
+  const shop = await clientOf('shop')
+  t.match(await shop.all('AUTH wrong', 'FLUSHALL', 'FLUSHDB'), [/^-WRONGPASS/, /^-NOPERM/, /OK/])
+  t.strictSame(audited, ['RINGHOLD_UNAUTHORIZED', 'RINGHOLD_FORBIDDEN', 'clear default shop'])
+  t.match(await shop.all('MULTI', 'SELECT 1', 'SET k 1', 'EXEC'), [/OK/, /QUEUED/, /^-NOPERM/, /^-EXECABORT/])
+  const slow = await clientOf('slow')
+  t.match(await slow.one('MSET a 1 b 1 c 1 d 1'), /RINGHOLD_QUOTA_EXCEEDED/)
+  t.equal(await shop.one('DBSIZE'), 0)
+  t.match(await slow.all('RESET', 'PING', 'HELLO 3', 'HELLO 2 AUTH any slow-token'), [
+    /RESET/,
+    /NOAUTH/,
+    /NOAUTH/,
+    ['server'],
+  ])
+  const { port } = await listenerOn(t, node, { timeouts: { ...defaultRespTimeouts, requestMs: 1, checkMs: 1 } })
+  await t.resolves(new RedisClient(t, port).closed, 'a client that does not authenticate is disconnected')
+  writeFileSync(tokens, lineOf('slow', 'slow-token', ['write', '1/s']))
+  await node.gate.files?.reload(pino({ level: 'silent' }))
+  await shop.closed
+  t.equal(await slow.one('PING'), '+PONG')
+})
+
+test('the Redis port follows the TLS settings of the client port', async (t) => {
+  const folder = t.testdir()
+  await makeCertificates(folder, [['n1']])
+  const files = { cert: join(folder, 'n1.pem'), key: join(folder, 'n1-key.pem'), ca: join(folder, 'ca.pem') }
+  const [cert, key, ca] = Object.values(files).map((path) => readFileSync(path))
+  for (const isStrict of [true, false]) {
+    const tls = { ...files, isMutual: isStrict, isOptional: !isStrict }
+    const { respPort: port } = await addNode(t, [], 'n1', { respPort: 0, tls })
+    const secure = (identity: object) =>
+      new RedisClient(t, connect({ host: '127.0.0.1', port, servername: 'n1', ca, ...identity }))
+    t.strictSame(await secure({ cert, key }).all('SET k 1', 'GET k'), ['+OK', '1'])
+    t.equal(await secure({}).one('PING'), isStrict ? 'closed' : '+PONG')
+    const plain = new RedisClient(t, port)
+    t.match(await plain.one('PING'), isStrict ? /requires TLS/ : /PONG/)
+    if (!isStrict) t.equal(await plain.one('GET k'), '1')
+  }
+})
