@@ -33,6 +33,45 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'store/hybrid-clock#versionMax',
     ],
   },
+  'node/resp/parser': {
+    'malformed and oversized requests are refused before their content arrives': [
+      'resp/wire/parser#requestBytesMax',
+      'resp/wire/parser#argumentsMax',
+      'resp/wire/parser#inlineBytesMax',
+      'resp/wire/parser#unauthenticatedArgumentsMax',
+      'resp/wire/parser#unauthenticatedBytesMax',
+    ],
+  },
+  'node/resp/limits': {
+    'a transaction, a client name or a listing beyond its limit gets an error': [
+      'resp/commands/transactions#transactionBytesMax',
+      'resp/commands/databases#listingBytesMax',
+      'resp/commands/connection#clientNameBytesMax',
+    ],
+    'a client that does not read gets backpressure, and is disconnected in the end': [
+      'resp/connection#readAheadBytesMax',
+      'resp/connection#stuckMs',
+    ],
+    'large requests beyond the memory budget wait, and a stalled request is dropped for them': [
+      'resp/input-budget#allowanceBytes',
+      'resp/connection#stalledMs',
+      'resp/connection#requestMs',
+    ],
+    'fleet errors are retried until the deadline, and a write in doubt is never applied twice': [
+      'resp/execution/attempts#retryMsMax',
+      'resp/execution/attempts#resendsMax',
+    ],
+  },
+  'node/resp/commands': {
+    "a cache's default TTL and size limit apply, and FLUSHALL leaves named caches alone": [
+      'resp/commands/databases#databasesMax',
+    ],
+    'large values of other nodes arrive in order, beyond the limits on steps and memory in flight': [
+      'resp/execution/pipeline#stepsMax',
+      'resp/execution/pipeline#heldReplyBytesMax',
+      'resp/connection#inFlightBytesMax',
+    ],
+  },
   'node/auth/audit': {
     'kinds of audit lines beyond the limit are counted as one kind': ['auth/audit#kindsMax'],
   },
