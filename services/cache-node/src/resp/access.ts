@@ -1,5 +1,4 @@
 /** A connection's access token and permissions. It uses the same authorizer as HTTP, with the password as the token. */
-import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { Authorizer } from '../auth/authorizer.ts'
@@ -71,7 +70,7 @@ export class Access {
   }
 
   #use(authorization: string | undefined): boolean {
-    const credentials = { headers: { authorization }, socket: this.#socket } as IncomingMessage
+    const credentials = { headers: { authorization }, socket: this.#socket }
     try {
       this.#principal = this.#gate.principalOf(credentials)
     } catch (error) {

@@ -46,7 +46,7 @@ export interface RespTimeouts {
   readonly stuckMs: number
   /** How long a silent client may hold input memory for which other clients are waiting. */
   readonly stalledMs: number
-  /** How long a closing connection discards input, so that a TCP reset does not destroy its last replies. */
+  /** How long a client may be silent without closing its side, after the node has sent its last reply. */
   readonly lingerMs: number
   /** The interval between timeout checks. A timeout can fire this much later. */
   readonly checkMs: number
@@ -57,7 +57,7 @@ export const defaultRespTimeouts: RespTimeouts = {
   requestMs: 30_000,
   stuckMs: 10_000,
   stalledMs: 3_000,
-  lingerMs: 500,
+  lingerMs: 1_000,
   checkMs: 1_000,
 }
 
@@ -298,7 +298,23 @@ export class Connection implements Caller, InputHolder {
   #end(): void {
     this.#close()
     this.#setPaused(false)
-    this.#socket.end(() => setTimeout(() => this.destroy(), this.#shared.timeouts.lingerMs).unref())
+    this.#socket.end(() => this.#linger(this.#shared.backend.now()))
+  }
+
+  /**
+   * Discards input until the client closes or falls silent. A client that is still sending an oversized request would
+   * otherwise get a TCP reset instead of the error.
+   */
+  #linger(since: number): void {
+    const { backend, timeouts } = this.#shared
+    const check = (): void => {
+      const now = backend.now()
+      const isSending = this.#transport.silentMs(now) < timeouts.lingerMs && now - since < timeouts.requestMs
+      if (isSending && !this.destroyed) this.#linger(since)
+      else this.destroy()
+    }
+    // The check runs after the next reads, so that a pause of this process does not count as silence.
+    setTimeout(() => setImmediate(check), timeouts.lingerMs).unref()
   }
 
   #close(): void {

@@ -1,7 +1,6 @@
 /** The listener for Redis clients. It accepts connections, enforces their limits and timeouts, and drains them. */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import type { Server as HttpServer } from 'node:http'
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
@@ -93,7 +92,7 @@ export class RespListener {
     this.#server = createServer(settings, (socket) => {
       if (this.#admit(socket)) begin(socket)
     })
-    if (addressLimit !== undefined) limitAddresses(this.#server as HttpServer, addressLimit)
+    if (addressLimit !== undefined) limitAddresses(this.#server, addressLimit)
   }
 
   /** The bound port, or undefined until the listener is listening. */
