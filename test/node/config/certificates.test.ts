@@ -55,10 +55,11 @@ const unusable: readonly (readonly [string, Partial<Pems>, RegExp])[] = [
   ['an error page as the CA', { ca: 'Not Found\n' }, /TLS_CA=\S+ contains no certificate/],
   ['a key as the CA', { ca: own.key }, /TLS_CA=\S+ contains no certificate/],
   ['an indented CA', { ca: own.ca.replace(/^/gm, '  ') }, /TLS_CA=\S+ contains no certificate/],
-  ['a truncated bundle', { ca: own.ca + other.ca.slice(0, 200) }, /TLS_CA=\S+ has a damaged .* line \d\d/],
-  ['a bundle that ends in a BEGIN line', { ca: own.ca + other.ca.slice(0, 15) }, /TLS_CA=\S+ has a damaged/],
-  ['a bundle without its start', { ca: other.ca.slice(200) + own.ca }, /TLS_CA=\S+ has a damaged .* line 1;/],
-  ['garbage inside a bundle', { ca: other.ca.replace('MII', '!!!') + own.ca }, /TLS_CA=\S+ has a damaged/],
+  [
+    'a bundle in which our CA is truncated',
+    { ca: other.ca + own.ca.slice(0, 200) },
+    /TLS_CA=\S+ has a damaged .* line \d\d/,
+  ],
   ['a bundle joined without a newline', { ca: other.ca.trim() + own.ca }, /TLS_CA=\S+ has a damaged/],
   ['an empty certificate', { cert: '\n' }, /TLS_CERT=\S+ is empty/],
   ['a truncated certificate', { cert: own.cert.slice(0, -40) }, /TLS_CERT=\S+ has a damaged/],
@@ -86,6 +87,28 @@ test('unusable files stop a start, and on reload the previous files stay and the
     const [line, ...more] = taken()
     t.match(line, reason, title)
     t.strictSame([more, certificates.options === options, files.isRejected], [[], true, true], title)
+  }
+})
+
+test('a bundle in which another CA is damaged starts a node with a warning, but is not reloaded', async (t) => {
+  const bundles = {
+    truncated: own.ca + other.ca.slice(0, 200),
+    'ends in a BEGIN line': own.ca + other.ca.slice(0, 15),
+    'lacks its start': other.ca.slice(200) + own.ca,
+    'has garbage inside': other.ca.replace('MII', '!!!') + own.ca,
+  }
+  for (const [title, ca] of Object.entries(bundles)) {
+    const paths = write(own)
+    const running = new Certificates(paths)
+    write({ ...own, ca }, paths.folder)
+    await running.files.reload(recorder().logger)
+    t.ok(running.files.isRejected, title)
+    const started = new Certificates(paths)
+    t.equal(started.options.ca, own.ca, title)
+    t.match(warningsOf(started), [/TLS_CA=\S+ has a damaged .* trusts only the intact/], title)
+    write({ ...renewed, ca }, paths.folder)
+    await started.files.reload(recorder().logger)
+    t.equal(started.options.cert, renewed.cert, 'the certificate can still be renewed')
   }
 })
 

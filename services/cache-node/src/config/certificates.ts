@@ -4,7 +4,7 @@
  */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { RingholdError } from '@ringhold/sdk/protocol'
-import { checkTlsFiles, type TlsFacts, validityProblemOf } from './tls-files.ts'
+import { checkTlsFiles, salvagedCa, type TlsFacts, validityProblemOf } from './tls-files.ts'
 import { WatchedFiles } from './watched-files.ts'
 
 /** The paths of the PEM files for TLS. */
@@ -21,6 +21,8 @@ export class Certificates {
   readonly #wallMs: () => number
   #options: SecureContextOptions = {}
   #facts: TlsFacts | undefined
+  /** The contents of the CA file, if it is damaged and only its intact certificates are in use. */
+  #damagedCa: string | undefined
   readonly #listeners = new Set<() => void>()
 
   /** Throws RINGHOLD_BAD_CONFIG if a file is unreadable or unusable. `wallMs` returns the time of day. */
@@ -58,7 +60,11 @@ export class Certificates {
     const file = (variable: string, path: string) => ({ variable, path, text: pems[variable] ?? '' })
     const cert = file('RINGHOLD_TLS_CERT', paths.cert)
     const key = file('RINGHOLD_TLS_KEY', paths.key)
-    const ca = paths.ca === undefined ? undefined : file('RINGHOLD_TLS_CA', paths.ca)
+    const given = paths.ca === undefined ? undefined : file('RINGHOLD_TLS_CA', paths.ca)
+    // A damaged CA file that was accepted at startup must not block the renewal of the certificate.
+    const maySalvage = given !== undefined && (this.#facts === undefined || given.text === this.#damagedCa)
+    const salvaged = maySalvage ? salvagedCa(cert, given) : undefined
+    const ca = salvaged?.ca ?? given
     const facts = checkTlsFiles({ cert, key, ca })
     // A certificate outside its validity period never replaces a valid one. The files are tried again at every poll, so
     // a certificate that was issued by a machine with a faster clock takes over as soon as it becomes valid.
@@ -69,7 +75,8 @@ export class Certificates {
     // OpenSSL has requirements of its own, such as a minimum key size.
     createSecureContext(options)
     this.#options = options
-    this.#facts = facts
+    this.#facts = salvaged === undefined ? facts : { ...facts, warnings: [salvaged.warning, ...facts.warnings] }
+    this.#damagedCa = salvaged && given?.text
     for (const listener of this.#listeners) listener()
   }
 

@@ -26,7 +26,7 @@ export interface TlsFacts {
   readonly validToMs: number
   /** When the CA that signed the certificate expires, or undefined if that CA is not in the CA file. */
   readonly caValidToMs: number | undefined
-  /** Problems that affect only connections between nodes, so that a single node can still use the files. */
+  /** Problems that affect only some connections, so that the node can still use the files. */
   readonly warnings: readonly string[]
 }
 
@@ -62,25 +62,56 @@ export function validityProblemOf({ validFromMs, validToMs }: TlsFacts, nowMs: n
   return undefined
 }
 
+/**
+ * Returns a CA file without its damaged PEM blocks, and a warning about them. Returns undefined if nothing is damaged,
+ * or if the CA of the node's certificate is not among the intact blocks. A node may start with such a file, because it
+ * has no previous files to fall back on and the damage affects only other CAs.
+ */
+export function salvagedCa(cert: PemFile, ca: PemFile): { ca: PemFile; warning: string } | undefined {
+  const blocks = blocksOf(ca)
+  const damaged = blocks.find(({ isDamaged }) => isDamaged)
+  const chain = certificatesOf(cert)
+  const isIssuer = ({ certificate }: PemBlock) => certificate && chain.some((link) => isTrustedBy(link, certificate))
+  if (damaged === undefined || !blocks.some(isIssuer)) return undefined
+  const text = blocks.flatMap(({ certificate, text }) => (certificate === undefined ? [] : text)).join('')
+  return { ca: { ...ca, text }, warning: `${damageOf(ca, damaged)}. The node trusts only the intact certificates` }
+}
+
+/** One PEM block with the comments that follow it. The text before a file's first block counts as a block too. */
+interface PemBlock {
+  readonly text: string
+  readonly line: number
+  readonly certificate: X509Certificate | undefined
+  readonly isDamaged: boolean
+}
+
+function blocksOf(file: PemFile): PemBlock[] {
+  let nextLine = 1
+  return file.text.split(/(?<=\n)(?=\uFEFF?-----BEGIN)/).map((text) => {
+    const block = { text, line: nextLine, certificate: undefined, isDamaged: false }
+    nextLine += text.split('\n').length - 1
+    const label = /^\uFEFF?-----BEGIN ?([^-\r\n]*)/.exec(text)?.[1]
+    const ends = text.match(/^-----END /gm)?.length ?? 0
+    if (ends !== (label === undefined ? 0 : 1)) return { ...block, isDamaged: true }
+    if (!/^(X509 |TRUSTED )?CERTIFICATE$/.test(label ?? '')) return block
+    try {
+      return { ...block, certificate: new X509Certificate(text) }
+    } catch {
+      return { ...block, isDamaged: true }
+    }
+  })
+}
+
+function damageOf(file: PemFile, { line }: PemBlock): string {
+  return `${nameOf(file)} has a damaged or incomplete PEM block at or after line ${line}; copy it again`
+}
+
 /** Returns the certificates in a file. Like OpenSSL, it skips comments and other kinds of PEM block. */
 function certificatesOf(file: PemFile): [X509Certificate, ...X509Certificate[]] {
-  const certificates: X509Certificate[] = []
-  let line = 1
-  // Each part is one PEM block with the comments that follow it. Only the first part can be without a block.
-  for (const part of file.text.split(/(?<=\n)(?=\uFEFF?-----BEGIN)/)) {
-    const damaged = (cause?: unknown) =>
-      unusable(`${nameOf(file)} has a damaged or incomplete PEM block at or after line ${line}; copy it again`, cause)
-    const label = /^\uFEFF?-----BEGIN ?([^-\r\n]*)/.exec(part)?.[1]
-    const ends = part.match(/^-----END /gm)?.length ?? 0
-    if (ends !== (label === undefined ? 0 : 1)) throw damaged()
-    try {
-      if (/^(X509 |TRUSTED )?CERTIFICATE$/.test(label ?? '')) certificates.push(new X509Certificate(part))
-    } catch (cause) {
-      throw damaged(cause)
-    }
-    line += part.split('\n').length - 1
-  }
-  const [first, ...others] = certificates
+  const blocks = blocksOf(file)
+  const damaged = blocks.find(({ isDamaged }) => isDamaged)
+  if (damaged !== undefined) throw unusable(damageOf(file, damaged))
+  const [first, ...others] = blocks.flatMap(({ certificate }) => certificate ?? [])
   if (first === undefined) throw missing(file, 'certificate', 'CERTIFICATE')
   return [first, ...others]
 }
