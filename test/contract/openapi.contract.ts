@@ -1,6 +1,6 @@
 /**
- * Tests /openapi.json with two outside tools against a real fleet. It needs Python 3.11 or later, and installs the tools
- * into a temporary virtual environment.
+ * Tests /openapi.json with two outside tools against a real fleet. It needs Python 3.11 or later, and installs the
+ * tools into a temporary virtual environment.
  */
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

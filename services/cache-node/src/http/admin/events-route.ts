@@ -3,7 +3,7 @@
  * Last-Event-ID, which browsers send automatically. A new client first receives all retained events.
  *
  * An EventSource gives up for good after any status other than 200, but reconnects after a stream ends. A node that
- * cannot keep a stream open therefore sends the missed events and ends the stream, which turns the client into a poller.
+ * cannot keep a stream open therefore sends the missed events and ends the stream, so that the client polls.
  */
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
