@@ -64,8 +64,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a new coordinator does not pull the entries that it lacks',
     seed: 6,
     file: '/replication/rebalance/sync.js',
-    find: 'const sources = [...(held.get(token) ?? []), ...older];',
-    replace: 'const sources = [];',
+    find: 'const reported = [...(held.get(token) ?? []), ...older];',
+    replace: 'const reported = [];',
   },
   {
     name: 'replicas are never notified of evictions',
