@@ -130,6 +130,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
     process: processStats,
     durations: node.durations,
     certificates: node.certificates,
+    resp: () => node.resp,
   })
   app.register(eventsRoute, { events: node.events, whenRevoked })
   app.register(documentRoutes, { folder: new URL('.', import.meta.url) })

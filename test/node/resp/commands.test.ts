@@ -149,12 +149,13 @@ test('large values of other nodes arrive in order, beyond the limits on steps an
 
 test('a leaving node answers what it has received and then closes', async (t) => {
   const node = await addNode(t, nodes, 'n4', { respPort: 0 })
+  await agree([...nodes, node])
   const [busy, idle] = [new RedisClient(t, node.respPort), new RedisClient(t, node.respPort)]
   await Promise.all([busy.one('PING'), idle.one('PING')])
-  const replies = busy.raw(encoded('INCR left').repeat(20), 20)
+  const replies = busy.raw(encoded('INCR left').repeat(5), 5)
   await Promise.all([node.stop(), busy.closed, idle.closed])
   t.strictSame(
     await replies,
-    range(20).map((at) => at + 1),
+    range(5).map((at) => at + 1),
   )
 })

@@ -23,6 +23,13 @@ const backend: Backend = {
   onFault: (error) => tap.error(error),
 }
 
+test('metrics count the connections, commands, errors and reads of Redis clients', async (t) => {
+  await redis.all('GET missing', 'HGET a b')
+  const metrics = await (await fetch(`${node.clientUrl}/metrics`)).text()
+  const expected = ['resp_connections 1', 'resp_commands_total 2', 'resp_errors_total 1', 'gets_total{result="miss"} 1']
+  for (const line of expected) t.match(metrics, `\nringhold_${line}\n`)
+})
+
 test('a connection that sends HTTP is closed before its commands run', async (t) => {
   for (const head of ['POST / HTTP/1.1', 'GET /k HTTP/1.0', 'Host: localhost', 'host:localhost'])
     t.strictSame(await new RedisClient(t, node.respPort).raw(`${head}\r\nSET page 1\r\n`), ['closed'])

@@ -2,6 +2,7 @@
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import type { Certificates } from '../../config/certificates.ts'
 import type { Histogram } from '../../observability/histogram.ts'
+import type { RespStats } from '../../resp/listener.ts'
 import { NoQuery } from '../schema.ts'
 import type { NodeStats } from './stats-route.ts'
 
@@ -31,6 +32,8 @@ export interface MetricsOptions {
   readonly durations: Durations
   /** The node's TLS certificates, if TLS is on. */
   readonly certificates?: Certificates | undefined
+  /** Returns the statistics of the listener for Redis clients, or undefined if it is off. */
+  readonly resp?: () => RespStats | undefined
 }
 
 type Labels = Readonly<Record<string, string>>
@@ -55,7 +58,7 @@ export const metricsRoute: FastifyPluginCallbackTypebox<MetricsOptions> = (app, 
   done()
 }
 
-function textOf({ stats, members, process, durations, certificates }: MetricsOptions): string {
+function textOf({ stats, members, process, durations, certificates, resp }: MetricsOptions): string {
   const lines: string[] = []
   const add = (name: string, type: Type, help: string, ...samples: Sample[]) => {
     if (samples.length === 0) return
@@ -64,6 +67,7 @@ function textOf({ stats, members, process, durations, certificates }: MetricsOpt
   }
   addNode(add, stats(), members())
   if (certificates !== undefined) addTls(add, certificates)
+  addResp(add, resp?.())
   lines.push(
     ...histogram('ringhold_command_duration_seconds', 'Latency of commands inside this node, measured on a sample.', [
       [durations.reads, { command: 'read' }],
@@ -222,6 +226,16 @@ function addTls(add: Add, { facts: { validToMs, caValidToMs }, files }: Certific
   add('ringhold_tls_files_rejected', 'gauge', '1 while the TLS files are unusable and the previous ones stay in use.', [
     Number(files.isRejected),
   ])
+}
+
+function addResp(add: Add, resp: RespStats | undefined): void {
+  if (resp === undefined) return
+  add('ringhold_resp_connections', 'gauge', 'Open connections of Redis clients.', [resp.connections])
+  add('ringhold_resp_refused_connections_total', 'counter', 'Connections of Redis clients refused at a limit.', [
+    resp.refusedConnections,
+  ])
+  add('ringhold_resp_commands_total', 'counter', 'Commands received from Redis clients.', [resp.commands])
+  add('ringhold_resp_errors_total', 'counter', 'Error replies sent to Redis clients.', [resp.errors])
 }
 
 function labelsOf(labels: Labels): string {

@@ -90,13 +90,13 @@ function info({ request, client }: Call): Reply {
   }
   const wantsAll = request.count === 1 || ['default', 'all', 'everything'].some(isNamed)
   const facts = client.facts()
-  const texts = Object.entries(sections)
+  const blocks = Object.entries(sections)
     .filter(([title]) => wantsAll || isNamed(title.toLowerCase()))
     .map(([title, fieldsOf]) => {
       const lines = Object.entries(fieldsOf(facts, client.backend.self)).map(([name, value]) => `${name}:${value}\r\n`)
       return `# ${title}\r\n${lines.join('')}`
     })
-  return new Verbatim(texts.join('\r\n'))
+  return new Verbatim(blocks.join('\r\n'))
 }
 
 function configGet({ request, client, cache }: Call): Reply {
