@@ -1,5 +1,7 @@
 /** Docker and Compose helpers that run docker-compose.yml under a separate project name for tests. */
 import { execFile, spawnSync } from 'node:child_process'
+import type { Socket } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { isFree } from '#support/free-ports.js'
@@ -84,6 +86,12 @@ export async function requireFreePorts(): Promise<void> {
     if (!(await isFree(port)))
       throw new Error(`port ${port} is taken: stop what listens there (another fleet?) and run this again`)
   }
+}
+
+/** Sends inline Redis commands and then QUIT, and returns all replies. */
+export function redisReplies(socket: Socket, ...commands: string[]): Promise<string> {
+  socket.write([...commands, 'QUIT', ''].join('\r\n'))
+  return text(socket)
 }
 
 async function output(program: string, args: readonly string[]): Promise<string> {

@@ -2,12 +2,13 @@
  * Tests the docker-compose.yml fleet from the host, from image build to cleanup. It needs a container engine, so it
  * runs with `npm run test:docker` instead of `npm test`.
  */
+import { createConnection } from 'node:net'
 import { type Test, test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { isOnRing, type Topology } from '#sdk/protocol/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
-import { addressOf, Compose, docker, ports, requireFreePorts, services } from './compose.ts'
+import { addressOf, Compose, docker, ports, redisReplies, requireFreePorts, respPorts, services } from './compose.ts'
 import { stretched } from './machine-load.ts'
 
 const urls = ports.map((port) => `http://127.0.0.1:${port}`)
@@ -89,6 +90,13 @@ test('five containers form one fleet', async (t) => {
       for (const other of urls) t.equal(await (await fetch(other + path)).text(), `value ${at}`)
       t.equal((await fetch((urls[4 - at] as string) + path, { method: 'DELETE' })).status, 204)
     }
+  })
+
+  await t.test('every node serves Redis clients, and the log shows how to connect', async (t) => {
+    t.match(await compose.run('logs', 'console'), `redis-cli -p ${respPorts[0]}`)
+    const replies = (port: number, command: string) => redisReplies(createConnection(port, '127.0.0.1'), command)
+    for (const [at, port] of respPorts.entries()) t.equal(await replies(port, 'INCR n'), `:${at + 1}\r\n+OK\r\n`)
+    t.equal(await replies(respPorts[0] as number, 'DEL n'), ':1\r\n+OK\r\n')
   })
 
   await t.test('the SDK on the host reaches every owner directly', async (t) => {

@@ -6,7 +6,7 @@ import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { freePorts } from '#support/free-ports.js'
 import { patienceMs, until } from '#support/until.js'
-import { Compose, docker, ports, requireFreePorts, services } from './compose.ts'
+import { Compose, docker, ports, redisReplies, requireFreePorts, respPorts, services } from './compose.ts'
 import { commandsOf, Shell } from './manual.ts'
 
 const [start = '', use = ''] = commandsOf('operations.md', 'Compose with TLS and access tokens')
@@ -54,6 +54,12 @@ test('the documented commands start five containers with TLS and access tokens',
     t.teardown(() => cache.close())
     await cache.setMany(keys.map((key) => [key, key] as const))
     t.strictSame(await cache.getMany(keys), keys)
+  })
+
+  await t.test('a Redis client uses TLS, and the access token as its password', async (t) => {
+    const socket = connect({ host: '127.0.0.1', port: respPorts[0], ca })
+    const replies = await redisReplies(socket, 'GET key:7', `AUTH ${token}`, 'GET key:7')
+    t.match(replies, /^-NOAUTH .*\r\n\+OK\r\n\$5\r\nkey:7\r\n/)
   })
 
   await t.test('the console reaches the fleet', async (t) => {

@@ -43,6 +43,9 @@ test('a fleet with TLS and access tokens serves a client in another namespace', 
     const responses = await requestFrom(clients, [...hosts.map((host) => get(host, token)), get(servername, 'unknown')])
     const statuses = responses.map(({ received }) => received.split(' ')[1])
     t.strictSame(statuses, ['200', '200', '200', '401'], 'every name of the Service works, with an access token')
+    const sent = `AUTH ${token}\r\nEXISTS key:0\r\nQUIT\r\n`
+    const [redis] = await requestFrom(clients, [{ host: servername, port: 7201, ca, sent }])
+    t.equal(redis?.received, '+OK\r\n:1\r\n+OK\r\n', 'the Service has the port for Redis clients')
   }
 
   const renewEverything = async () => {
