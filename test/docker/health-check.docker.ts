@@ -50,6 +50,16 @@ for (const [mode, tls] of Object.entries(modes)) {
   })
 }
 
+test('a plaintext probe does not reveal the warnings of a node that requires TLS', async (t) => {
+  const node = await addNode(t, [], 'n1', { tls: mutualTls })
+  Object.defineProperty(node, 'warnings', { value: ['a warning that names a host'] })
+  const probe = async () => {
+    const response = await fetch(`${node.peerUrl.replace('https:', 'http:')}/readyz`)
+    return response.ok && response.json()
+  }
+  t.strictSame(await until(probe, 'the node is ready'), { status: 'ready' })
+})
+
 test('the health check reads the host and port as the node does', async (t) => {
   const { port } = new URL((await addNode(t, [], 'n1')).clientUrl)
   for (const host of ['0.0.0.0', '"127.0.0.1"', ' localhost '])
