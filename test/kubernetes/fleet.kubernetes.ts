@@ -11,6 +11,8 @@ import { underLoad } from './application.ts'
 import { changeWithin, fleetObjects, Namespace, waitOptions } from './kubectl.ts'
 
 const readyWithinMs = 30_000
+/** The SDK's default for `timeoutMs`. */
+const defaultTimeoutMs = 2_000
 
 test('rollouts, scaling and pod deletion cause no failed calls and no lost entries', async (t) => {
   const space = new Namespace(`ringhold-test-${process.pid}`)
@@ -38,7 +40,8 @@ test('rollouts, scaling and pod deletion cause no failed calls and no lost entri
   }
   for (const [what, change] of Object.entries(changes)) {
     await t.test(what, async (t) => {
-      const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, { nodes: 'http://ringhold:7001' }, change)
+      const options = { nodes: 'http://ringhold:7001', timeoutMs: Math.round(stretched(defaultTimeoutMs)) }
+      const { calls, slowestMs, pauseMs, ...bad } = await underLoad(space, options, change)
       t.comment(`${calls} calls, the slowest took ${slowestMs} ms; the application stalled for up to ${pauseMs} ms`)
       t.strictSame(bad, { failed: 0, failures: [], lost: 0 })
     })

@@ -10,7 +10,7 @@ export interface Report {
   readonly failed: number
   /** The messages of the first few failures. */
   readonly failures: readonly string[]
-  /** Number of unexpected misses, plus entries whose final value differs from the last acknowledged write. */
+  /** Number of unexpected misses, plus entries whose final value is not the last acknowledged or failed write. */
   readonly lost: number
   readonly slowestMs: number
   /** The longest stall of the application's own event loop. A high value means that the machine was overloaded. */
@@ -29,6 +29,8 @@ console.log('filled')
 let isOver = false
 process.once('SIGTERM', () => (isOver = true))
 const failures: string[] = []
+/** The values of the failed writes since each key's last acknowledged write. They may have been executed. */
+const uncertain = new Map<string, unknown[]>()
 let calls = 0
 let failed = 0
 let lost = 0
@@ -47,7 +49,7 @@ while (!isOver) {
 }
 await Promise.all(running)
 const held = await cache.getMany([...expected.keys()])
-lost += [...expected.values()].filter((value, index) => held[index] !== value).length
+lost += [...expected].filter(([key, value], at) => held[at] !== value && !uncertain.get(key)?.includes(held[at])).length
 await cache.close()
 const [slowest, pause] = [slowestMs, pauseMs].map(Math.round) as [number, number]
 console.log(JSON.stringify({ calls, failed, failures, lost, slowestMs: slowest, pauseMs: pause } satisfies Report))
@@ -62,11 +64,13 @@ async function call(key: string, number: number): Promise<void> {
     if (number % 2 === 0) {
       await cache.set(key, number)
       expected.set(key, number)
+      uncertain.delete(key)
     } else if ((await cache.get(key)) === undefined) {
       lost++
     }
   } catch (error) {
     failed++
+    if (number % 2 === 0) uncertain.set(key, [...(uncertain.get(key) ?? []), number])
     if (failures.length < reportedFailuresMax) failures.push(String(error))
   }
   slowestMs = Math.max(slowestMs, performance.now() - startMs)
