@@ -7,24 +7,13 @@ import { text } from 'node:stream/consumers'
 import { Redis } from 'ioredis'
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { freePorts } from '#support/free-ports.js'
 import { plainNode } from '#support/plain-node.js'
-import { until } from '#support/until.js'
-import { stateFolder } from '../cli/ringhold.ts'
 import { startFleet } from '../node/fleet/in-process-fleet.ts'
+import { startRedis } from './servers.ts'
 
 test('the script in the migration guide copies string keys with their TTLs', async (t) => {
-  const [port = 0] = await freePorts(1)
-  const flags = ['--port', `${port}`, '--bind', '127.0.0.1', '--save', '', '--dir', stateFolder(t)]
-  const server = spawn('redis-server', flags, { stdio: ['ignore', 'pipe', 'inherit'] })
-  t.teardown(() => void server.kill())
-  await once(server, 'spawn')
-  let log = ''
-  server.stdout.on('data', (chunk) => {
-    log += chunk
-  })
-  await until(() => log.includes('Ready to accept connections'), 'Redis listens')
-  const redisUrl = `redis://127.0.0.1:${port}/3`
+  const server = await startRedis(t)
+  const redisUrl = `redis://127.0.0.1:${server.port}/3`
   const redis = new Redis(redisUrl)
   t.teardown(() => redis.disconnect())
   const nodes = (await startFleet(t, 2)).map(({ clientUrl }) => clientUrl)
@@ -76,7 +65,6 @@ test('the script in the migration guide copies string keys with their TTLs', asy
   t.match(again.stderr, /^"large": .*limit/m)
 
   redis.disconnect()
-  server.kill()
-  await once(server, 'exit')
+  await server.stop()
   t.match(await copy(), { stderr: /ECONNREFUSED/, code: 1 }, 'the script fails if Redis is down')
 })

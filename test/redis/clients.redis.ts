@@ -1,0 +1,84 @@
+/** Runs Redis' own tools, client libraries and cache libraries against real nodes, with nothing changed but the URL. */
+import { execFile } from 'node:child_process'
+import { cp, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import t, { test } from 'tap'
+import { makeCertificates } from '#cli/fleet/certificates.js'
+import { lineOf } from '#node/auth/token-list.js'
+import { patienceMs } from '#support/until.js'
+import { stateFolder } from '../cli/ringhold.ts'
+import { type RespNode, replicated, startNodes } from './servers.ts'
+
+const folder = stateFolder(t)
+const token = 'access-token-of-the-test'
+const [cert = '', key = '', ca = '', tokens = ''] = ['node.pem', 'node-key.pem', 'ca.pem', 'tokens'].map((name) =>
+  join(folder, name),
+)
+
+/** Runs a program in the temporary folder without tap's loader hooks, and returns its stdout and stderr. */
+async function run(...words: readonly string[]): Promise<string> {
+  const options = { cwd: folder, timeout: 2 * patienceMs }
+  const { stdout, stderr } = await promisify(execFile)('env', ['-u', 'NODE_OPTIONS', ...words], options)
+  return stdout + stderr
+}
+
+async function installPythonLibraries(): Promise<void> {
+  await run('python3', '-m', 'venv', 'venv')
+  await run('venv/bin/pip', 'install', '--no-compile', '--requirement', 'requirements.txt')
+}
+
+await cp(resolve(import.meta.dirname, '../../redis/clients'), folder, { recursive: true })
+await Promise.all([
+  run('npm', 'install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'),
+  installPythonLibraries(),
+  makeCertificates(folder, [['node']]),
+  writeFile(tokens, lineOf('shop', token, ['admin'])),
+])
+const nodes = await startNodes(t, 3)
+await replicated(nodes)
+const [first, second, third] = nodes.map(({ port }) => port)
+
+const javascriptLibraries = 'ioredis\nnode-redis\nconnect-redis\n@keyv/redis\n'
+const pythonLibraries = 'redis-py\nDjango\n'
+
+test('redis-cli writes through one node, and reads and scans through the others', async (t) => {
+  const cli = (port: number | undefined, ...words: string[]) =>
+    run('redis-cli', '-u', `redis://127.0.0.1:${port}/5`, ...words)
+  t.equal(await cli(first, 'MSET', 'user:1', 'Ada', 'page:1', 'Home'), 'OK\n')
+  t.equal(await cli(second, 'GET', 'user:1'), 'Ada\n')
+  t.equal(await cli(second, '-3', '--no-raw', 'MGET', 'user:1', 'user:2'), '1) "Ada"\n2) (nil)\n')
+  t.equal(await cli(third, '--scan', '--pattern', 'user:*'), 'user:1\n')
+  await writeFile(join(folder, 'commands'), 'INCR piped\r\n'.repeat(1_000))
+  t.match(await run('sh', '-c', `redis-cli -p ${first} --pipe < commands`), 'errors: 0, replies: 1000')
+})
+
+test('redis-benchmark runs its tests of PING, SET, GET, INCR and MSET without a warning', async (t) => {
+  const output = await run('redis-benchmark', '-p', `${first}`, '-t', 'ping,set,get,incr,mset', '-n', '1000', '--csv')
+  const rows = output.trim().split('\n')
+  t.strictSame(
+    rows.map((row) => row.split(',')[0]),
+    ['"test"', '"PING_INLINE"', '"PING_MBULK"', '"SET"', '"GET"', '"INCR"', '"MSET (10 keys)"'],
+  )
+  t.equal(await run('redis-cli', '-p', `${second}`, 'GET', 'counter:__rand_int__'), '1000\n')
+})
+
+test('ioredis, node-redis, connect-redis and @keyv/redis work', async (t) => {
+  t.equal(await run(process.execPath, 'javascript.js', `redis://127.0.0.1:${second}`), javascriptLibraries)
+})
+
+test("redis-py and Django's RedisCache work", async (t) => {
+  t.equal(await run('venv/bin/python', 'python.py', `redis://127.0.0.1:${third}/1`), pythonLibraries)
+})
+
+test('all libraries work over TLS, with an access token as the password', async (t) => {
+  const tls = { RINGHOLD_TLS_CERT: cert, RINGHOLD_TLS_KEY: key, RINGHOLD_TLS_CA: ca }
+  const env = { ...tls, RINGHOLD_TOKENS: tokens, RINGHOLD_SECRET: 'secret-of-the-test-fleet' }
+  const [{ port }] = (await startNodes(t, 1, env)) as [RespNode]
+  const url = `rediss://:${token}@127.0.0.1:${port}/2`
+  t.equal(await run(`NODE_EXTRA_CA_CERTS=${ca}`, process.execPath, 'javascript.js', url), javascriptLibraries)
+  t.equal(await run('venv/bin/python', 'python.py', `${url}?ssl_ca_certs=${ca}`), pythonLibraries)
+  const cli = ['redis-cli', '--tls', '--cacert', ca, '-p', `${port}`]
+  t.equal(await run(`REDISCLI_AUTH=${token}`, ...cli, 'SET', 'name', 'Ada'), 'OK\n')
+  t.match(await run(...cli, 'GET', 'name'), /^NOAUTH /)
+})

@@ -1,0 +1,105 @@
+/**
+ * A minimal RESP2 and RESP3 client. Unlike a client library, it sends exactly the given commands and keeps the wire type
+ * of each reply, so that `+OK` differs from `$2 OK`, and `$-1` from `_`.
+ */
+import { once } from 'node:events'
+import { connect, type Socket } from 'node:net'
+
+/** A command's name and arguments. Each character stands for one byte (Latin-1). */
+export type Command = readonly string[]
+
+/**
+ * A scalar is its type byte followed by its content, such as `+OK`, `:1`, `$value` or `-ERR syntax error`. The nulls of
+ * RESP2 are `null$` and `null*`.
+ */
+export type Reply = string | { readonly type: string; readonly items: readonly Reply[] }
+
+interface Waiter {
+  resolve(reply: Reply): void
+  reject(error: Error): void
+}
+
+export class Connection {
+  readonly #socket: Socket
+  readonly #waiters: Waiter[] = []
+  #input = ''
+
+  private constructor(socket: Socket) {
+    this.#socket = socket
+    let cause: unknown
+    socket.setEncoding('latin1').on('data', (chunk: string) => this.#receive(chunk))
+    socket.on('error', (error) => {
+      cause = error
+    })
+    socket.on('close', () => {
+      for (const { reject } of this.#waiters.splice(0)) reject(new Error('the connection was closed', { cause }))
+    })
+  }
+
+  static async open(port: number): Promise<Connection> {
+    const socket = connect({ port, host: '127.0.0.1', noDelay: true })
+    await once(socket, 'connect')
+    return new Connection(socket)
+  }
+
+  /** Sends one command, and resolves with its reply. */
+  async send(...command: Command): Promise<Reply> {
+    return (await this.pipeline([command]))[0] as Reply
+  }
+
+  /** Sends all commands in one write, and resolves with their replies. */
+  pipeline(commands: readonly Command[]): Promise<Reply[]> {
+    if (this.#socket.destroyed) return Promise.reject(new Error('the connection is closed'))
+    const encoded = commands.map((words) => `*${words.length}\r\n${words.map(bulkOf).join('')}`)
+    this.#socket.write(encoded.join(''), 'latin1')
+    return Promise.all(
+      commands.map(() => new Promise<Reply>((resolve, reject) => this.#waiters.push({ resolve, reject }))),
+    )
+  }
+
+  close(): void {
+    this.#socket.destroy()
+  }
+
+  #receive(chunk: string): void {
+    this.#input += chunk
+    for (let parsed = parse(this.#input, 0); parsed !== undefined; parsed = parse(this.#input, 0)) {
+      const waiter = this.#waiters.shift()
+      if (waiter === undefined) throw new Error(`received a reply without a command: ${JSON.stringify(parsed.reply)}`)
+      this.#input = this.#input.slice(parsed.end)
+      waiter.resolve(parsed.reply)
+    }
+  }
+}
+
+/** Returns the items of an aggregate reply, or none for a scalar. */
+export function itemsOf(reply: Reply | undefined): readonly Reply[] {
+  return typeof reply === 'object' ? reply.items : []
+}
+
+function bulkOf(word: string): string {
+  return `$${word.length}\r\n${word}\r\n`
+}
+
+/** Parses the reply that begins at `start`. Returns undefined if it is incomplete. */
+function parse(input: string, start: number): { readonly reply: Reply; readonly end: number } | undefined {
+  const lineEnd = input.indexOf('\r\n', start)
+  if (lineEnd < 0) return undefined
+  const type = input.charAt(start)
+  const size = Number(input.slice(start + 1, lineEnd))
+  let end = lineEnd + 2
+  if (!'$=*~%'.includes(type)) return { reply: input.slice(start, lineEnd), end }
+  if (size === -1) return { reply: `null${type}`, end }
+  if ('$='.includes(type))
+    return input.length < end + size + 2
+      ? undefined
+      : { reply: type + input.slice(end, end + size), end: end + size + 2 }
+  const items: Reply[] = []
+  while (items.length < (type === '%' ? 2 * size : size)) {
+    const item = parse(input, end)
+    if (item === undefined) return undefined
+    items.push(item.reply)
+    end = item.end
+  }
+  return { reply: { type, items }, end }
+}

@@ -1,0 +1,134 @@
+/**
+ * Compares three nodes with a real Redis on random command sequences. `RESP_RUNS` sets the number of sequences for each
+ * mode, `RESP_SEED` their seed, and `REDIS_SERVER` the program to compare with.
+ */
+import fc from 'fast-check'
+import t, { test } from 'tap'
+import { Comparison } from './comparison.ts'
+import { type Command, Connection, itemsOf } from './connection.ts'
+import { batch, type Draft, resolved, scanOptions } from './random-commands.ts'
+import { replicated, startNodes, startRedis } from './servers.ts'
+
+const runs = Number(process.env.RESP_RUNS ?? 25)
+const seed = Number(process.env.RESP_SEED ?? 1)
+const shrinkMs = 30_000
+
+const [redis, nodes] = await Promise.all([startRedis(t), startNodes(t, 3)])
+await replicated(nodes)
+
+/** Each step sends a batch of commands through one of the nodes, and may then scan through it. */
+const sequence = fc.array(
+  fc.record({ node: fc.nat(nodes.length - 1), drafts: batch, scan: fc.option(scanOptions, { freq: 2 }) }),
+  { minLength: 1, maxLength: 6, size: 'max' },
+)
+
+interface Step {
+  readonly node: number
+  readonly drafts: readonly Draft[]
+  readonly scan: Draft | null
+}
+
+/**
+ * Nodes follow Redis 7, from which Valkey 9 differs in two cases: a nested MULTI aborts the transaction, and GETEX
+ * refuses an invalid expiry even if the key is absent. This function leaves them out when the other server is Valkey.
+ */
+function comparableOf(drafts: readonly Draft[]): readonly Draft[] {
+  if (!process.env.REDIS_SERVER?.includes('valkey')) return drafts
+  let isInTransaction = false
+  return drafts.filter(([first, , ...options]) => {
+    const name = `${first}`.toUpperCase()
+    if (name === 'MULTI' && isInTransaction) return false
+    isInTransaction = name === 'MULTI' || (isInTransaction && !['EXEC', 'DISCARD', 'RESET'].includes(name))
+    return (
+      name !== 'GETEX' || options.every((word) => typeof word !== 'string' || /^(E|P)X(AT)?$|^PERSIST$/i.test(word))
+    )
+  })
+}
+
+/** Runs a sequence on empty databases, with one connection to each node and as many to Redis. */
+async function compare(steps: readonly Step[], protocol: string, isPipelined: boolean): Promise<void> {
+  const pairs = await Promise.all(nodes.map(({ port }) => Promise.all([port, redis.port].map(Connection.open))))
+  const comparisons = pairs.map(([node, other]) => new Comparison(node as Connection, other as Connection))
+  const [first] = comparisons as [Comparison]
+  try {
+    await first.check([['FLUSHALL']])
+    let position = 0
+    for (const { node, drafts, scan } of steps) {
+      const comparison = comparisons[node] as Comparison
+      const commands: Command[] = [
+        ['HELLO', protocol],
+        ...comparableOf(drafts).map((draft) => resolved(draft, position++)),
+      ]
+      if (isPipelined) await comparison.check(commands)
+      else for (const command of commands) await comparison.check([command])
+      if (scan !== null) await comparison.checkScan(resolved(scan, position))
+    }
+    await compareContents(first)
+  } finally {
+    for (const connection of pairs.flat()) connection.close()
+  }
+}
+
+/** Compares the keys, values and expiry times of all databases that the sequences use. */
+async function compareContents(comparison: Comparison): Promise<void> {
+  for (const database of ['0', '1', '15']) {
+    const [, listed] = await comparison.check([['SELECT', database], ['KEYS', '*'], ['DBSIZE']])
+    const keys = itemsOf(listed).map((key) => `${key}`.slice(1))
+    await comparison.check(keys.flatMap((key) => ['GET', 'PEXPIRETIME'].map((name) => [name, key])))
+  }
+}
+
+const modes = ['2', '3'].flatMap((protocol) => [false, true].map((isPipelined) => ({ protocol, isPipelined })))
+for (const [at, { protocol, isPipelined }] of modes.entries()) {
+  test(`${isPipelined ? 'pipelined' : 'plain'} commands in RESP${protocol} get the replies of Redis`, async (t) => {
+    const property = fc.asyncProperty(sequence, (steps) => compare(steps, protocol, isPipelined))
+    const draw = { seed: seed * modes.length + at, numRuns: runs, unbiased: true }
+    const found = await fc.check(property, { ...draw, endOnFailure: true })
+    if (!found.failed) return void t.pass(`${runs} sequences`)
+    const shrinking = { ...draw, path: found.counterexamplePath ?? '', interruptAfterTimeLimit: shrinkMs }
+    const shrunk = await fc.check(property, shrinking)
+    const { errorInstance, counterexample } = shrunk.counterexample === null ? found : shrunk
+    t.fail(String(errorInstance), { steps: JSON.stringify(counterexample).slice(0, 4_000) })
+  })
+}
+
+const longKey = 'k'.repeat(513)
+/** The last reply to each list of commands differs on purpose, as docs/redis-protocol.md describes. */
+const differences: readonly [rule: string, commands: Command[], ofNode: RegExp, ofRedis: RegExp][] = [
+  ['hashes are unknown', [['HSET', 'a', 'field', '1']], /^-ERR unknown command/, /^:1$/],
+  ['WATCH is unknown', [['WATCH', 'a']], /^-ERR unknown command/, /^\+OK$/],
+  ['Lua is unknown', [['EVAL', 'return 1', '0']], /^-ERR unknown command/, /^:1$/],
+  ['SELECT takes the name of a cache', [['SELECT', 'sessions']], /^\+OK$/, /^-ERR /],
+  [
+    'a long key is listed in its shortened form',
+    [
+      ['SET', longKey, '1'],
+      ['KEYS', '*'],
+    ],
+    /^\$k+.*[0-9a-f]{64}$/,
+    /^\$k{513}$/,
+  ],
+  ['a value has at most 1 MiB by default', [['SET', 'a', 'v'.repeat(2 ** 20 + 1)]], /^-ERR /, /^\+OK$/],
+  [
+    'a TTL is shortened to 100,000 years',
+    [
+      ['SET', 'a', '1', 'EX', '9000000000000'],
+      ['TTL', 'a'],
+    ],
+    /^:31\d{11}$/,
+    /^:[89]\d{12}$/,
+  ],
+]
+
+test('the intended differences are as documented', async (t) => {
+  const lastReply = async (port: number, commands: readonly Command[]): Promise<string> => {
+    const connection = await Connection.open(port)
+    const reply = (await connection.pipeline([['FLUSHALL'], ...commands])).at(-1)
+    connection.close()
+    return `${itemsOf(reply)[0] ?? reply}`
+  }
+  for (const [rule, commands, ofNode, ofRedis] of differences) {
+    t.match(await lastReply(nodes[0]?.port as number, commands), ofNode, rule)
+    t.match(await lastReply(redis.port, commands), ofRedis, `${rule}, unlike in Redis`)
+  }
+})

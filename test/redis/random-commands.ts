@@ -1,0 +1,242 @@
+/**
+ * Generates sequences of all supported Redis commands, with valid and invalid arguments. Every expiry is invalid, in the
+ * past, or days away, so the replies do not depend on how quickly a sequence runs.
+ */
+import fc from 'fast-check'
+import type { Command } from './connection.ts'
+
+/** An expiry whose value `resolved` chooses, so that no two expiry times of a sequence are close to each other. */
+interface Expiry {
+  readonly baseMs: number
+  readonly unitMs: number
+}
+type Word = string | Expiry
+export type Draft = readonly Word[]
+type Part = string | fc.Arbitrary<Word | Draft>
+
+const weekMs = 7 * 86_400_000
+/** A Unix time that is decades away, so that no TTL comes close to it. */
+const futureMs = 4_000_000_000_000
+/** The distance between the expiry times of two consecutive commands. */
+const stepMs = 1_000_000
+
+const oneOf = fc.constantFrom
+const utf8 = (text: string): string => Buffer.from(text).toString('latin1')
+
+/** Picks from `common` in five of six cases, and otherwise from `rare`. */
+function mostly<T>(common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> {
+  return fc.oneof({ arbitrary: common, weight: 5 }, { arbitrary: rare, weight: 1 })
+}
+
+/** Concatenates fixed words and generated ones. */
+function words(...parts: readonly Part[]): fc.Arbitrary<Draft> {
+  const arbitraries = parts.map((part) => (typeof part === 'string' ? fc.constant(part) : part))
+  return fc.tuple(...arbitraries).map((drawn) => drawn.flat())
+}
+
+/** Repeats a part between `min` and `max` times. */
+function some(part: fc.Arbitrary<Word | Draft>, min: number, max: number): fc.Arbitrary<Draft> {
+  return fc.array(part, { minLength: min, maxLength: max }).map((drawn) => drawn.flat())
+}
+
+const oddKeys = [
+  'A',
+  'a*',
+  'a?',
+  '[a]',
+  'a\\b',
+  'a-c',
+  '^',
+  'a b',
+  'a\r\nb',
+  'a\0b',
+  '../a',
+  '%61',
+  '{a}b',
+  '__proto__',
+]
+const key = mostly(
+  oneOf('a', 'b', 'ab', 'user:1'),
+  oneOf(...oddKeys, '', '\xff\xfe', utf8('\uf7ff\uf7fe'), utf8('größe'), utf8('🧊'), 'k'.repeat(512)),
+)
+
+const int64Max = 2n ** 63n - 1n
+const edges = [2n ** 31n, 2n ** 53n - 1n, 2n ** 53n + 1n, int64Max - 1n, int64Max, int64Max + 1n, int64Max + 2n]
+const malformed = ['', ' 1', '1 ', '+1', '01', '-0', '1.0', '1e3', '0x10', '1_000', '-', 'one', '1\0', '1\n']
+const integer = mostly(
+  fc.integer({ min: -20, max: 20 }).map(String),
+  oneOf(...edges.flatMap((edge) => [`${edge}`, `${-edge}`]), ...malformed),
+)
+const float = mostly(
+  oneOf(
+    '1',
+    '-3',
+    '0',
+    '0.5',
+    '-0.25',
+    '10.125',
+    '1.5e3',
+    '25E-2',
+    '.5',
+    '5.',
+    '+2',
+    '3.000',
+    '-0.0',
+    '0.1',
+    '-1.1',
+    '1e17',
+    '1e-17',
+    '123456789.123456789',
+  ),
+  oneOf('', ' 1', '1 ', 'one', '1,5', '1e', '.', 'nan', 'inf', '-inf', 'Infinity', '1e5000'),
+)
+const text = oneOf(
+  '',
+  'x',
+  'hello',
+  'OK',
+  '\r\n',
+  '$-1\r\n',
+  '{"a":1}',
+  '\xff\xfe\0',
+  '\xc3',
+  '\xa9',
+  utf8('\ufeffé🧊'),
+)
+const value = fc.oneof(integer, integer, float, mostly(text, fc.constant('v'.repeat(70_000))))
+
+const badExpiry = oneOf('0', '-1', '-100', '', '1.5', '1e3', 'soon', `${int64Max + 1n}`, `${-int64Max - 2n}`)
+/** An expiry that overflows when it is converted to milliseconds or added to the current time. */
+const overflow = fc.constant(`${int64Max}`)
+const weeksAfter = (startMs: number, unitMs: number): fc.Arbitrary<Word> =>
+  fc.integer({ min: 1, max: 4 }).map((weeks) => ({ baseMs: startMs + weeks * weekMs, unitMs }))
+const seconds = mostly(weeksAfter(0, 1_000), mostly(badExpiry, overflow))
+const milliseconds = mostly(weeksAfter(0, 1), mostly(badExpiry, overflow))
+const unixSeconds = mostly(mostly(weeksAfter(futureMs, 1_000), oneOf('1', '1700000000')), mostly(badExpiry, overflow))
+const unixMilliseconds = mostly(mostly(weeksAfter(futureMs, 1), oneOf('1', '1700000000000')), badExpiry)
+const expiry = fc.oneof(
+  words(oneOf('EX', 'ex'), seconds),
+  words('PX', milliseconds),
+  words('EXAT', unixSeconds),
+  words(oneOf('PXAT', 'PxAt'), unixMilliseconds),
+)
+const conditions = some(oneOf('NX', 'XX', 'GT', 'LT', 'gt'), 0, 2)
+
+const globPart = oneOf(
+  '*',
+  '*',
+  '?',
+  'a',
+  'b',
+  'user:',
+  '[ab]',
+  '[^a]',
+  '[a-c]',
+  '[c-a]',
+  '\\*',
+  '\\',
+  '[',
+  ']',
+  '[\\]]',
+)
+const glob = mostly(
+  fc.array(globPart, { minLength: 1, maxLength: 3 }).map((parts) => parts.join('')),
+  oneOf('', '*', '**', '????', 'gr??*', utf8('*ö*'), '[^]', '[]', '[a-]', '{a}*', '.*', '(a|b)', '*\n*'),
+)
+const scanOption = fc.oneof(
+  words(oneOf('MATCH', 'match'), glob),
+  words('COUNT', oneOf('1', '10', '1000', '0', '-1', 'many')),
+  words('TYPE', oneOf('string', 'STRING', 'hash')),
+)
+const flushMode = some(oneOf('ASYNC', 'SYNC', 'async'), 0, 1)
+const clientName = oneOf('shop', 'worker-1', '', 'two words', 'a\nb')
+
+const writes = [
+  words('SET', key, value),
+  words('SET', key, value, expiry),
+  words('SET', key, value, some(fc.oneof(oneOf('NX', 'XX', 'GET', 'KEEPTTL', 'nx', 'get'), expiry), 1, 3)),
+  words('SETEX', key, seconds, value),
+  words('PSETEX', key, milliseconds, value),
+  words(oneOf('SETNX', 'GETSET', 'APPEND', 'APPEND'), key, value),
+  words('MSET', some(words(key, value), 1, 4)),
+  words(oneOf('INCR', 'DECR'), key),
+  words(oneOf('INCRBY', 'DECRBY'), key, integer),
+  words('INCRBYFLOAT', key, float),
+  words('GETEX', key, some(fc.oneof(expiry, oneOf('PERSIST')), 0, 2)),
+  words('EXPIRE', key, seconds, conditions),
+  words('PEXPIRE', key, milliseconds, conditions),
+  words('EXPIREAT', key, unixSeconds, conditions),
+  words('PEXPIREAT', key, unixMilliseconds, conditions),
+  words(oneOf('PERSIST', 'GETDEL'), key),
+  words(oneOf('DEL', 'UNLINK'), some(key, 1, 3)),
+]
+const reads = [
+  words(oneOf('GET', 'GET', 'STRLEN', 'TYPE'), key),
+  words(oneOf('TTL', 'PTTL', 'EXPIRETIME', 'PEXPIRETIME'), key),
+  words(oneOf('MGET', 'MGET', 'EXISTS', 'TOUCH'), some(key, 1, 4)),
+]
+const others = [
+  words('KEYS', glob),
+  words('SCAN', mostly(oneOf('0'), oneOf('start', '1.5', '18446744073709551616')), some(scanOption, 0, 3)),
+  words('DBSIZE'),
+  words(oneOf('FLUSHDB', 'FLUSHALL'), flushMode),
+  words('SELECT', oneOf('0', '1', '15', '-1', '1.5', '')),
+  words('PING', some(text, 0, 1)),
+  words('ECHO', value),
+  fc.oneof(words('CLIENT', 'SETNAME', clientName), words('CLIENT', oneOf('GETNAME', 'getname', 'ID', 'NONSENSE'))),
+  fc.oneof(words('TIME'), words('INFO', some(oneOf('server', 'keyspace', 'nonsense'), 0, 1))),
+  fc.oneof(words('COMMAND', 'COUNT'), words('CONFIG', 'GET', oneOf('appendonly', 'save', 'nonsense'))),
+  fc.oneof(words('HELLO', oneOf('1', '4', 'three')), words('AUTH', 'password'), words('NONSENSE', some(key, 0, 2))),
+]
+/** These commands change the protocol, so they are never queued: the reply to EXEC would mix both protocols. */
+const handshakes = [
+  words('RESET'),
+  words('HELLO'),
+  words('HELLO', oneOf('2', '3'), some(words('SETNAME', clientName), 0, 1)),
+]
+
+/** Makes some of the commands invalid, and varies the case of their names. */
+function mutated(command: fc.Arbitrary<Draft>): fc.Arbitrary<Draft> {
+  const mutation = oneOf<((draft: Draft) => Draft)[]>(
+    (draft) => [String(draft[0]).toLowerCase(), ...draft.slice(1)],
+    (draft) => draft.slice(0, Math.max(1, draft.length - 1)),
+    (draft) => draft.slice(0, 1),
+    (draft) => [...draft, 'extra'],
+  )
+  return mostly(
+    command,
+    fc.tuple(command, mutation).map(([draft, mutate]) => mutate(draft)),
+  )
+}
+
+const command = mutated(
+  fc.oneof(...writes, ...reads, ...reads, ...Array.from({ length: 5 }, () => fc.oneof(...others))),
+)
+const queued = fc.oneof({ arbitrary: command, weight: 30 }, { arbitrary: words('MULTI'), weight: 1 })
+const transaction = fc
+  .tuple(fc.array(queued, { maxLength: 6 }), mostly(oneOf('EXEC'), oneOf('DISCARD', 'RESET')))
+  .map(([drafts, end]): Draft[] => [['MULTI'], ...drafts, [end]])
+const single = (draft: fc.Arbitrary<Draft>): fc.Arbitrary<Draft[]> => draft.map((drawn) => [drawn])
+
+/** Commands for one connection. Every transaction that a batch begins also ends in it. */
+export const batch: fc.Arbitrary<Draft[]> = fc
+  .array(
+    fc.oneof(
+      { arbitrary: single(command), weight: 40 },
+      { arbitrary: transaction, weight: 4 },
+      {
+        arbitrary: single(fc.oneof(...handshakes, words(oneOf('EXEC', 'DISCARD')))),
+        weight: 1,
+      },
+    ),
+    { minLength: 1, maxLength: 30, size: 'max' },
+  )
+  .map((blocks) => blocks.flat())
+
+/** The options of a scan that is followed to its end. */
+export const scanOptions: fc.Arbitrary<Draft> = some(scanOption, 0, 3)
+
+/** Returns the command for a draft, given its position in the sequence. */
+export function resolved(draft: Draft, position: number): Command {
+  return draft.map((word) => (typeof word === 'string' ? word : `${(word.baseMs + position * stepMs) / word.unitMs}`))
+}
