@@ -11,8 +11,11 @@ import { type CommandCallback, type CommandResult, DeferredResult } from '../../
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Backend, Caller } from './backend.ts'
 
-/** How long after a command was accepted the node may start another attempt. A failover takes less. */
-export const retryMsMax = 5_000
+/**
+ * How long after a command was accepted the node may start another attempt. A failover takes less, and nodes
+ * deduplicate retried writes for this long.
+ */
+export const retryMsMax = 10_000
 /** How often a write whose reply was lost is sent again. */
 export const resendsMax = 4
 /** The delay before the first retry, and the value at which it stops doubling. */
