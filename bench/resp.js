@@ -8,7 +8,7 @@ import { giveUp, optionsOf } from '../chaos/dist/options.js'
 import { freePorts } from '../test/support/dist/free-ports.js'
 import { NodeProcess } from '../test/support/dist/node-process.js'
 import { until } from '../test/support/dist/until.js'
-import { cpuMsOf, isInstalled, start } from './peers/servers.js'
+import { cpuMsOf, isInstalled, start } from './peers/processes.js'
 
 const usage = 'npm run bench:resp [-- --rounds <number>]'
 const rounds = Number(optionsOf(usage, { rounds: { type: 'string', default: '15' } }).rounds)
