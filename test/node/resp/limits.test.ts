@@ -113,6 +113,11 @@ test('a transaction, a client name or a listing beyond its limit gets an error',
   t.match(await new RedisClient(t, port).one('KEYS *'), /use SCAN/)
 })
 
+test('a reply is sent although a later command of its batch is still in flight', async (t) => {
+  const { port } = await listenerOn(t, node, { backend: { ...backend, begin: () => new DeferredResult() } })
+  t.strictSame(await new RedisClient(t, port).raw('PING\r\nGET unanswered\r\n'), ['+PONG'])
+})
+
 test('fleet errors are retried until the deadline, and a write in doubt is never applied twice', async (t) => {
   let skippedMs = 0
   let writes: CommandView[] = []
