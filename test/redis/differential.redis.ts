@@ -98,6 +98,7 @@ const differences: readonly [rule: string, commands: Command[], ofNode: RegExp, 
   ['hashes are unknown', [['HSET', 'a', 'field', '1']], /^-ERR unknown command/, /^:1$/],
   ['WATCH is unknown', [['WATCH', 'a']], /^-ERR unknown command/, /^\+OK$/],
   ['Lua is unknown', [['EVAL', 'return 1', '0']], /^-ERR unknown command/, /^:1$/],
+  ['the user name is ignored', [['AUTH', 'ada', 'password']], /^\+OK$/, /^-WRONGPASS /],
   ['SELECT takes the name of a cache', [['SELECT', 'sessions']], /^\+OK$/, /^-ERR /],
   [
     'a long key is listed in its shortened form',

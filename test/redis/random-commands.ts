@@ -186,7 +186,11 @@ const others = [
   fc.oneof(words('CLIENT', 'SETNAME', clientName), words('CLIENT', oneOf('GETNAME', 'getname', 'ID', 'NONSENSE'))),
   fc.oneof(words('TIME'), words('INFO', some(oneOf('server', 'keyspace', 'nonsense'), 0, 1))),
   fc.oneof(words('COMMAND', 'COUNT'), words('CONFIG', 'GET', oneOf('appendonly', 'save', 'nonsense'))),
-  fc.oneof(words('HELLO', oneOf('1', '4', 'three')), words('AUTH', 'password'), words('NONSENSE', some(key, 0, 2))),
+  fc.oneof(
+    words('HELLO', oneOf('1', '4', 'three')),
+    words('AUTH', 'default', some(oneOf('password'), 0, 1)),
+    words('NONSENSE', some(key, 0, 2)),
+  ),
 ]
 /** These commands change the protocol, so they are never queued: the reply to EXEC would mix both protocols. */
 const handshakes = [
