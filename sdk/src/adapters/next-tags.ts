@@ -13,8 +13,8 @@ import { createHash } from 'node:crypto'
 import type { Cache } from '../cache.ts'
 import { RingholdError } from '../protocol/errors.ts'
 import { isWellFormed } from '../protocol/key.ts'
-import { longKeyBytesMax } from '../protocol/long-key.ts'
 import { tagBytesMax } from '../protocol/limits.ts'
+import { longKeyBytesMax } from '../protocol/long-key.ts'
 import { setTimeout } from '../time/timers.ts'
 
 /**
