@@ -17,8 +17,21 @@ for (const path of readdirSync(tests, { recursive: true }).sort()) {
   const file = path.replaceAll(sep, '/')
   if (!file.endsWith('.test.ts')) continue
   const name = alone.test(file) ? file.replace('.test.ts', '') : posix.dirname(file).replace('.', 'project')
-  groups.set(name, `${groups.get(name) ?? ''}import '../${file.replace(/ts$/, 'js')}'\n`)
+  groups.set(name, [...(groups.get(name) ?? []), `../${file.replace(/ts$/, 'js')}`])
 }
 rmSync(folder, { recursive: true, force: true })
 mkdirSync(folder, { recursive: true })
-for (const [name, imports] of groups) writeFileSync(new URL(`${name.replaceAll('/', '.')}.test.js`, folder), imports)
+for (const [name, files] of groups)
+  writeFileSync(new URL(`${name.replaceAll('/', '.')}.test.js`, folder), entryOf(files))
+
+/**
+ * Returns the source of a group. Its first test lasts until all files are loaded. Otherwise tap could end the group
+ * while a file is still waiting at a top-level `await`.
+ */
+function entryOf(files) {
+  return `import { test } from 'tap'
+test('all files of the group load', async (t) => {
+  for (const file of ${JSON.stringify(files)}) await t.resolves(import(file), file)
+})
+`
+}
