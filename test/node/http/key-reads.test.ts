@@ -6,6 +6,12 @@ import { send, sendBytes } from './wire.ts'
 
 const keyUrl = (key: string): string => `/v1/caches/default/keys/${encodeURIComponent(key)}`
 
+test('a HEAD request for a missing key gets 404 without a body', async (t) => {
+  const [{ clientUrl }] = (await startFleet(t, 1)) as [CacheNode]
+  const request = `HEAD ${keyUrl('missing')} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n`
+  t.match(await sendBytes(clientUrl, request), /^HTTP\/1.1 404 [^{]*\r\n\r\n$/)
+})
+
 test('a read returns the same bytes through any node, and names the node that forwarded it', async (t) => {
   const nodes = await startFleet(t, 2)
   const urls = nodes.map(({ clientUrl }) => clientUrl)

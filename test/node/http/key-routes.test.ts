@@ -66,7 +66,6 @@ test('reading or deleting a missing key returns 404 with RINGHOLD_KEY_NOT_FOUND'
   }
   const head = await app.inject({ method: 'HEAD', url })
   t.equal(head.statusCode, 404)
-  t.equal(head.body, '')
 })
 
 test('a miss gives its reason in the problem details, and for HEAD in Cache-Status', async (t) => {

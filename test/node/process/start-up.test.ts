@@ -21,7 +21,7 @@ async function failsWith(t: Test, node: NodeProcess, exitCode: number, line: Reg
 
 test('an invalid variable causes one line on stderr and exit code 2', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_PORT: 'seven' } })
-  await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_PORT=seven must be integer .* --help lists/)
+  await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_PORT=seven must be integer, .* --help lists/)
   t.equal(node.stdout, '')
 })
 
