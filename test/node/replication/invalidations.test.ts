@@ -326,6 +326,31 @@ for (const what of ['a clear', 'a tag invalidation']) {
   }
 }
 
+for (const initiator of ['a', 'b']) {
+  test(`a clear removes a counter whose coordinator first hears of it in the reply to a claim (from ${initiator})`, async (t) => {
+    const net = new SmallNet(['a', 'b', 'c'], { copies: 3, parts: dataParts })
+    net.setView(net.all)
+    net.run(40)
+    const key = net.keyOf('a', ['c', 'a'])
+    net.node('c').set(key, '100')
+    net.run(20)
+    const increment = () =>
+      net.node('c').execute({ type: 'increment', cache: 'default', key: Buffer.from(key), by: 1n })
+    // The first phase reaches node c late. By then, node c has claimed the tokens of node b, which is leaving.
+    net.fate = ({ to, request, isReply }) => (request.type === 'cut' && to === 'c' && !isReply ? 200 : 1)
+    const cleared = clear(net, initiator)
+    net.run(10)
+    increment()
+    net.setView({ ...net.all, b: 'leaving' })
+    for (let ms = 0; cleared.error === undefined && ms < 3_000; ms += 10) {
+      increment()
+      net.run(10)
+    }
+    t.equal(cleared.error, 'none')
+    t.ok(Number(net.node('c').storedValue(key) ?? 0) < 100, `the counter is ${net.node('c').storedValue(key)}`)
+  })
+}
+
 test('a counter that was created after a clear keeps its value when it changes coordinator', async (t) => {
   const net = fleetWithKeys(['a', 'b', 'c'])
   const cleared = clear(net, 'a')

@@ -238,9 +238,7 @@ export class Invalidator {
     for (const invalidation of invalidations) {
       const { cache, tag, ttlMs, isComing = false } = invalidation
       if (ttlMs <= 0 || (isComing && this.#isFinished(invalidation))) continue
-      // In the first phase, invalidate all versions up to the local clock. Otherwise an entry that is touched between
-      // the two phases would get a version above the invalidation's final version.
-      const version = isComing ? Math.max(invalidation.version, clock.last) : invalidation.version
+      const version = isComing ? firstPhaseVersion(invalidation, clock.last) : invalidation.version
       if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
       this.#context.observeVersion(version)
       const keptUntil = now + ttlMs
@@ -288,4 +286,16 @@ export class Invalidator {
     }
     return invalidations
   }
+}
+
+/**
+ * Returns the version up to which a node applies the first phase of an invalidation. It covers the local clock, because
+ * an entry that is touched between the two phases would otherwise get a version above the final one.
+ *
+ * For a clear, the result never carries the id of the node that began the clear. Peers pass on clears without saying
+ * which phase they are in, and a node would mistake a version with that id for the final one and skip its first phase.
+ */
+function firstPhaseVersion({ tag, version }: ReplicatedInvalidation, clock: Version): Version {
+  const local = Math.max(version, clock)
+  return tag === undefined && local % nodeIdsMax === version % nodeIdsMax ? local + 1 : local
 }
