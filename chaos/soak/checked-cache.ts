@@ -221,7 +221,6 @@ export class CheckedCache {
   async http(url: string, method: HttpMethod, write: Write, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs
     while (!(await this.#httpOnce(url, method, write, deadlineMs))) {
-      this.#findings.httpRetries++
       await pause(httpBackoffMs)
     }
   }
@@ -243,7 +242,10 @@ export class CheckedCache {
       const bytes = Buffer.from(await body.arrayBuffer())
       const isMiss = statusCode === 404 && method !== 'PUT'
       isRetried = statusCode >= 500 && JSON.parse(String(bytes)).retryable === true && performance.now() < deadlineMs
-      if (isRetried) return 'failed'
+      if (isRetried) {
+        this.#findings.addHttpRetry(method, JSON.parse(String(bytes)).detail)
+        return 'failed'
+      }
       if (statusCode >= 300 && !isMiss) throw Object.assign(new Error(`${url}: ${bytes}`), { code: statusCode })
       if (method === 'GET') this.#checkRead(operation, key, isMiss ? undefined : bytes, 0)
       if (method === 'DELETE') this.#checkDeleted(operation, [key], isMiss ? 0 : 1)

@@ -51,6 +51,11 @@ export class Findings {
     if (++this.counts[kind] <= examplesPerKindMax) this.examples.push(`${kind}: ${describe()}`)
   }
 
+  addHttpRetry(method: string, reason: string): void {
+    const at = (performance.now() / 1000).toFixed(3)
+    if (++this.httpRetries <= examplesPerKindMax) this.examples.push(`retried: HTTP ${method} at ${at} s: ${reason}`)
+  }
+
   /** Ignores failed calls from now on, because the run is about to end its own clients and nodes. */
   close(): void {
     this.#isClosed = true
