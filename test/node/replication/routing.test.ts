@@ -142,12 +142,25 @@ test('a slow coordinator causes no failover, but a suspect and unresponsive one 
   t.equal(net.node('b').copies.status.tokens.provisional, 1)
 })
 
+test("a plain HTTP client's write succeeds if its reply, or its first attempt, arrives after the deadline", async (t) => {
+  for (const late of ['reply', 'request']) {
+    const net = fleet(['a', 'b', 'c'])
+    const key = net.keyOf('c', ['a', 'b'])
+    let delays = 1
+    net.fate = ({ request, isReply }) =>
+      request.type === 'command' && Boolean(isReply) === (late === 'reply') && delays-- > 0 ? 1_200 : 1
+    const box = net.node('c').set(key, 'x', { condition: { type: 'absent' } })
+    net.run(1_400)
+    t.match(box.answer, { by: 'a', outcome: { type: 'created', copies: 2 } }, late)
+  }
+})
+
 test('a conditional write whose reply is lost is not retried', async (t) => {
   const net = fleet(['a', 'b', 'c'])
   const key = net.keyOf('c', ['a', 'b'])
   net.fate = ({ to, request, isReply }) => (request.type === 'command' && isReply && to === 'c' ? 'lost' : 1)
   const box = net.node('c').set(key, 'x', { condition: { type: 'absent' } })
-  net.run(1_100)
+  net.run(settings.commandTimeoutMs + settings.replicaTimeoutMs + 100)
   t.match(box.answer, { code: 'RINGHOLD_OWNER_TIMEOUT', executed: 'unknown' })
   t.equal(net.sent.filter(({ request }) => request.type === 'command').length, 1)
   t.equal(net.node('a').storedValue(key), 'x')

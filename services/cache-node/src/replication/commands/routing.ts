@@ -33,6 +33,8 @@ const unreachableMs = 250
  * faster than forwarding.
  */
 const behindMax = 8
+/** The largest factor by which the extra wait for the reply to a forwarded write grows while peers are replying late. */
+const replyMarginFactor = 8
 /** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
 const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
 
@@ -215,7 +217,7 @@ export class Routing {
     const { command, rank, origin } = pending
     const isSuspect = this.#isSuspect(owner)
     const leftMs = Math.max(1, Math.min(pending.dueAt - now, attemptTimeoutMs(command, this.#context)))
-    const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : leftMs
+    const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : this.#replyTimeoutMs(pending, leftMs)
     // A forwarded command gets the failover flag when it skips an unreachable coordinator. A command that arrived with
     // this flag is forwarded without it, so at most two nodes forward any command.
     const failover = rank > 0 && origin !== 'failover'
@@ -229,6 +231,18 @@ export class Routing {
       (outcome) => this.#forwardCompleted(pending, { owner, sentAt: now }, outcome),
       timeoutMs,
     )
+  }
+
+  /**
+   * Returns how long to wait for the reply to a forwarded command that the owner may start within `leftMs`. For a plain
+   * HTTP client's write, the wait outlasts that deadline. The reply then says whether the write was executed, whereas a
+   * retry without a reply can fail with an unknown outcome.
+   */
+  #replyTimeoutMs({ command, origin, dueAt }: PendingCommand, leftMs: number): number {
+    if (origin !== 'plain' || !command.isWrite) return leftMs
+    const { now, settings, rpc } = this.#context
+    const marginMs = rpc.roundTrips.stretched(settings.replicaTimeoutMs, replyMarginFactor, now)
+    return Math.max(leftMs, Math.min(dueAt - now, leftMs + marginMs))
   }
 
   /**
@@ -265,7 +279,10 @@ export class Routing {
   #refused(pending: PendingCommand, owner: string, error: RingholdError): void {
     const mayBeExecuted = error.executed === 'unknown'
     if (error.code === 'RINGHOLD_WRONG_OWNER') this.#context.effects.push({ type: 'suspect-ring', member: owner })
-    if (!transientCodes.has(error.code) || (mayBeExecuted && isUnsafeToRepeat(pending))) this.#fail(pending, error)
+    // Each attempt for a plain HTTP client has its own deadline, so the next attempt may arrive in time.
+    const wasTooLate = error.code === 'RINGHOLD_TIMEOUT' && pending.origin === 'plain' && !mayBeExecuted
+    if (!(wasTooLate || transientCodes.has(error.code)) || (mayBeExecuted && isUnsafeToRepeat(pending)))
+      this.#fail(pending, error)
     else {
       if (mayBeExecuted) markInDoubt(pending)
       pending.waitReason = `${owner} replied with ${error.code}`
