@@ -49,7 +49,7 @@ test('every setting is accepted in the forms that people type', async (t) => {
   }
   const memory = node('RINGHOLD_MEMORY', 'memoryBytesMax')
   const logLevel = node('RINGHOLD_LOG_LEVEL', 'logLevel')
-  const rows: [read: (text: string) => unknown, texts: string[], expected: unknown][] = [
+  const rows: [read: (text: string) => unknown, strings: string[], expected: unknown][] = [
     [memory, ['512mb', '512MB', '512Mi', '512MiB', '512 MiB', '0.5gb', '536870912', '"512mb"'], 512 * mebibyte],
     [memory, ['512m', '512M', '512000k'], 512_000_000],
     [bytesOf, ['1G', '1g', '1000000000 B'], 1_000_000_000],
@@ -79,8 +79,8 @@ test('every setting is accepted in the forms that people type', async (t) => {
     [(text) => new Credentials(() => text).fresh(), [`${token}\n`], { authorization: `Bearer ${token}` }],
     [(text) => settingsOf({ nodes, tls: { ca: text } }).tls, [pem], { ca: pem }],
   ]
-  for (const [read, texts, expected] of rows)
-    for (const text of texts) t.strictSame(await read(text), expected, JSON.stringify(text))
+  for (const [read, strings, expected] of rows)
+    for (const text of strings) t.strictSame(await read(text), expected, JSON.stringify(text))
 
   const path = temporaryFile(t)
   for (const [name, encode] of Object.entries(encodings)) {

@@ -327,7 +327,7 @@ for (const what of ['a clear', 'a tag invalidation']) {
 }
 
 for (const initiator of ['a', 'b']) {
-  test(`a clear removes a counter whose coordinator first hears of it in the reply to a claim (from ${initiator})`, async (t) => {
+  test(`a clear removes a counter whose coordinator first receives it in the reply to a claim (from ${initiator})`, async (t) => {
     const net = new SmallNet(['a', 'b', 'c'], { copies: 3, parts: dataParts })
     net.setView(net.all)
     net.run(40)

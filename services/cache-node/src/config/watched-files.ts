@@ -19,7 +19,7 @@ export interface WatchedFilesOptions {
   /** The file paths, keyed by the environment variable that sets each one. */
   readonly paths: Readonly<Record<string, string>>
   /** Applies the file contents, given as text and as bytes and keyed like `paths`. Throws if they are invalid. */
-  readonly use: (texts: Readonly<Record<string, string>>, bytes: Contents) => void
+  readonly use: (strings: Readonly<Record<string, string>>, bytes: Contents) => void
   /** Returns the problems of the contents in use. They are logged when watching starts, and after each change. */
   readonly warnings?: () => readonly string[]
 }
