@@ -301,7 +301,7 @@ function isRateLimit(error: RingholdError | undefined): error is RingholdError &
 }
 
 /**
- * Returns whether a node refused a write because its deduplication table no longer has the outcome. Every retry would
+ * Returns whether a node refused a write because its outcome has left the deduplication table. Every retry would
  * get the same answer. The refusal shares its code with temporary failures, so only its text identifies it.
  */
 function isOutcomeForgotten({ code, facts: { detail = '' } }: RingholdError): boolean {

@@ -55,8 +55,9 @@ interface Waiting {
 /** The most updates that one round applies, which bounds the time that it blocks the event loop. */
 const roundUpdates = 256
 /**
- * The node that is closest to a key's coordinator would win every round. So after this share of its writes, a node
- * leaves the key alone for `yieldRounds` times the duration of the round, but no longer than `longestYieldMs`.
+ * A backoff that keeps nodes from starving each other, because the node closest to a key's coordinator would win every
+ * conflict. After a write, a node pauses its updates of the key with probability `yieldShare`. The pause lasts
+ * `yieldRounds` times as long as the read and write took, and at most `longestYieldMs`.
  */
 const yieldShare = 1 / 8
 const yieldRounds = 4
