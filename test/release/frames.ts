@@ -3,6 +3,7 @@
  * fleet during an upgrade, so each frame must keep the exact bytes recorded in released-frames.json. The titles are the
  * keys in that file.
  */
+
 import type { PeerMessage } from '#node/membership/membership.js'
 import { gossipProtocol } from '#node/peers/gossip-protocol.js'
 import { TokenSet } from '#node/replication/token-set.js'
@@ -27,6 +28,7 @@ import {
   writeRing,
   writeSignal,
 } from '#sdk/protocol/index.js'
+import { applyOf } from '../node/replication/wire/apply.ts'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 const place = { cache: 'sessions', key: bytes('user:42/é') }
@@ -133,7 +135,7 @@ const cuts = [
 export const requests: Readonly<Record<string, PeerRequest>> = {
   'peer: execute': { type: 'command', command: { type: 'get', ...place } },
   'peer: execute as a failover': { type: 'command', command: { type: 'delete', ...place }, failover: true },
-  'peer: apply': { type: 'apply', copies: [entry, { ...entry, ttlMs: undefined }, tombstone] },
+  'peer: apply': applyOf([entry, { ...entry, ttlMs: undefined }, tombstone]),
   'peer: claim': { type: 'claim', ring, tokens },
   'peer: reclaim': { type: 'reclaim', tokens },
   'peer: compare': { type: 'compare', digests: [digest] },
@@ -142,7 +144,7 @@ export const requests: Readonly<Record<string, PeerRequest>> = {
   'peer: pull': { type: 'pull', tokens, cursor: 9, bytesMax: 65_536 },
   'peer: fetch': { type: 'fetch', references: [place] },
   'peer: evict': { type: 'evict', keyVersions: [{ ...place, version }] },
-  'peer: apply with tags and an identity': { type: 'apply', copies: [{ ...entry, tags, identity }] },
+  'peer: apply with tags and an identity': applyOf([{ ...entry, tags, identity }]),
   'peer: cut': { type: 'cut', cuts },
   'peer: scan': {
     type: 'scan',

@@ -13,6 +13,12 @@ import { headBytes, lengthBytes } from './frame-layout.ts'
 const capacityDefault = 16_384
 /** A buffer that has grown beyond this many bytes is discarded when the writer is cleared. */
 const capacityKept = 1_048_576
+/**
+ * After `take()`, the writer reuses the rest of its buffer if at least `remainderMin` bytes are left. A buffer larger
+ * than `remainderOfMax` is not reused, because its rest would keep all of it in memory.
+ */
+const remainderMin = 8_192
+const remainderOfMax = 65_536
 const two32 = 4_294_967_296
 /**
  * From this string length on, TextEncoder is faster than a JavaScript loop despite its call overhead (measured on Node
@@ -81,12 +87,14 @@ export class FrameWriter {
   }
 
   /**
-   * Returns the written bytes, which then belong to the caller, and allocates a new buffer. Must not be called while a
-   * buffer is borrowed.
+   * Returns the written bytes, which then belong to the caller. The writer continues in the rest of its buffer, or in a
+   * new buffer if little is left. Must not be called while a buffer is borrowed.
    */
   take(): Uint8Array {
     const { bytes } = this
-    this.#keep(new Uint8Array(capacityDefault))
+    const left = this.buffer.length - this.length
+    const isWorthKeeping = left >= remainderMin && this.buffer.length <= remainderOfMax
+    this.#keep(isWorthKeeping ? this.buffer.subarray(this.length) : new Uint8Array(capacityDefault))
     return bytes
   }
 

@@ -21,32 +21,6 @@ test('the pool grows with the memory for entries, up to 64 MiB', async (t) => {
   t.strictSame(sizes, [8 * mebibyte, 32 * mebibyte, 64 * mebibyte])
 })
 
-test('copies equal their source, and only large ones are pooled', async (t) => {
-  const pool = new PeerBufferPool(0)
-  for (const [bytes, borrowed] of [
-    [0, 0],
-    [32_767, 0],
-    [32_768, 32_768],
-    [100_000, 102_400],
-  ] as const) {
-    const value = new Uint8Array(bytes).fill(bytes)
-    const copy = pool.copy(value)
-    t.strictSame(copy, value)
-    t.not(copy.buffer, value.buffer)
-    t.equal(pool.borrowedBytes, borrowed)
-    pool.release(copy)
-    t.equal(pool.borrowedBytes, 0)
-  }
-})
-
-test('small copies share memory, and none overwrites another', async (t) => {
-  const pool = new PeerBufferPool(0)
-  const values = Array.from({ length: 500 }, (_, at) => new Uint8Array(at).fill(at))
-  const copies = values.map((value) => pool.copy(value))
-  t.ok(Buffer.concat(copies).equals(Buffer.concat(values)))
-  t.ok(new Set(copies.map(({ buffer }) => buffer)).size < 10)
-})
-
 test('writer buffers double while they are small, and then grow in fixed steps', async (t) => {
   const { writers } = new PeerBufferPool(0)
   t.strictSame(

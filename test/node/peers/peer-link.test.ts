@@ -5,6 +5,7 @@ import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest } from '#node/replication/wire/messages.js'
 import { CommandView, packTags } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
+import { applyOf, recordsIn } from '../replication/wire/apply.ts'
 import { envelope, keyringOf, peerListener, pool, protocolOf, requester } from './peer-listener.ts'
 
 const noted: PeerReply = { type: 'noted' }
@@ -40,7 +41,7 @@ test('requests queued before the connection opens keep the fields that need capa
   const heard: unknown[] = []
   const { url } = await peerListener(t, (request, reply) => {
     if (request.type === 'command') heard.push((request.command as CommandView).sequence)
-    if (request.type === 'apply') heard.push(...request.copies.map(({ type }) => type))
+    heard.push(...recordsIn(request).map(({ type }) => type))
     reply(noted)
   })
   const key = Buffer.from('k')
@@ -48,7 +49,7 @@ test('requests queued before the connection opens keep the fields that need capa
   const command = Object.assign(CommandView.of({ type: 'set', ...entry }), { client: 7, sequence: 9 })
   const tagged = { type: 'entry' as const, ...entry, version: 5, tags: packTags(['t']) }
   const { ask } = requester(t, url)
-  await Promise.all([ask({ type: 'command', command }), ask({ type: 'apply', copies: [tagged] })])
+  await Promise.all([ask({ type: 'command', command }), ask(applyOf([tagged]))])
   t.same(heard, [9, 'entry'])
 })
 
@@ -207,19 +208,17 @@ test('destroying a link fails the requests in flight', async (t) => {
   t.same(await ask(reclaim(1)), { type: 'failed' })
 })
 
-const apply = (bytes: number) => ({
-  type: 'apply' as const,
-  copies: [
+const apply = (bytes: number) =>
+  applyOf([
     {
       ...{ type: 'entry' as const, cache: 'c', key: new Uint8Array(3).fill(7), version: 1, contentType: 'a/b' },
       ...{ value: new Uint8Array(bytes).fill(bytes % 251), ttlMs: undefined },
     },
-  ],
-})
+  ])
 
 test('large values arrive intact, and all borrowed buffers are returned', async (t) => {
   const { url } = await peerListener(t, (request, reply) => {
-    const [copy] = request.type === 'apply' ? request.copies : []
+    const [copy] = recordsIn(request)
     const { value } = copy as { value: Uint8Array }
     reply({ type: 'other-ring', ring: `${value.length} ${value.every((byte) => byte === value.length % 251)}` })
   })

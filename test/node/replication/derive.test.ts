@@ -1,8 +1,10 @@
 /** Tests the read-modify-write commands: increment, touch, get-and-touch and take. */
+
 import { type ByteCommand, CommandView, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNode } from './small-net.ts'
+import { recordsIn } from './wire/apply.ts'
 
 function fleet(names: string[]): SmallNet {
   const net = new SmallNet(names)
@@ -114,7 +116,7 @@ test('get-and-touch sends the value to the replica only once', async (t) => {
   net.run(5)
   const before = net.sent.length
   run(net, net.node('a'), key, { type: 'get-and-touch' })
-  const [copy] = net.sent.slice(before).flatMap(({ request }) => (request.type === 'apply' ? request.copies : []))
+  const [copy] = net.sent.slice(before).flatMap(({ request }) => recordsIn(request))
   t.equal(copy?.type, 'entry')
   t.equal(copy?.identity?.savedReply, undefined)
 })

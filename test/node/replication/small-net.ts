@@ -7,7 +7,7 @@ import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@r
 import { RingOfView } from '#node/membership/ring-of-view.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/executed.js'
 import { newCounters } from '#node/replication/commands/execution.js'
-import type { ValueMemory } from '#node/replication/commands/write.js'
+import type { RecordMemory } from '#node/replication/commands/replicas.js'
 import type { ReplicationEffect } from '#node/replication/context.js'
 import type { PartsFactory } from '#node/replication/data-parts.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
@@ -40,7 +40,7 @@ export interface SmallNetOptions {
   readonly copies?: number
   readonly settings?: Partial<ReplicationSettings>
   readonly parts?: PartsFactory
-  readonly memory?: ValueMemory
+  readonly memory?: RecordMemory
   readonly budgets?: Partial<DeletionBudgets>
 }
 

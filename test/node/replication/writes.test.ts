@@ -1,8 +1,10 @@
 import { type ByteCommand, CommandView, type Condition } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
+import { largeRecordBytes } from '#node/replication/commands/replicas.js'
 import { dataParts } from '#node/replication/data-parts.js'
 import { defaultReplicationSettings as settings } from '#node/replication/settings.js'
 import { SmallNet, type SmallNetOptions, type SmallNode } from './small-net.ts'
+import { recordsIn } from './wire/apply.ts'
 
 function fleet(names: string[], options: SmallNetOptions = {}): SmallNet {
   const net = new SmallNet(names, options)
@@ -346,17 +348,20 @@ test('a replicated or queued write copies its buffers, so the caller may reuse t
 /** Returns an allocator that overwrites each buffer on release, to expose use-after-free bugs. */
 function poisoningMemory() {
   const lent = new Set<Uint8Array>()
-  const copy = (value: Uint8Array) => {
-    const own = new Uint8Array(value)
+  const take = (bytes: number) => {
+    const own = new Uint8Array(bytes)
     lent.add(own)
     return own
   }
-  const release = (own: Uint8Array) => {
+  const give = (own: Uint8Array) => {
     if (!lent.delete(own)) throw new Error('A buffer was released twice')
     own.fill(0x21)
   }
-  return { lent, copy, release }
+  return { lent, take, give }
 }
+
+/** A value that is too large for the replication log, and so gets a pooled buffer. */
+const large = 'x'.repeat(largeRecordBytes)
 
 /** Marks a command's buffers as borrowed, as a connection does. */
 function asBorrowed(command: ByteCommand): CommandView {
@@ -388,7 +393,7 @@ test('the buffer of a value is released once, after every replica has replied or
   const a = net.node('a')
   for (const fateOfC of [40, 'lost' as const]) {
     net.fate = ({ to, isReply }) => (isReply ? 1 : to === 'c' ? fateOfC : 10)
-    const value = `x${fateOfC}`
+    const value = `${large}${fateOfC}`
     begin(a, setOf(key, value))
     a.perform(a.copies.takeEffects())
     net.run(30)
@@ -397,7 +402,7 @@ test('the buffer of a value is released once, after every replica has replied or
     net.run(settings.replicaTimeoutMs)
     t.equal(memory.lent.size, 0)
     for (const name of ['a', 'b']) t.equal(net.node(name).storedValue(key), value)
-    t.equal(net.node('c').storedValue(key), 'x40')
+    t.equal(net.node('c').storedValue(key), `${large}40`)
   }
 })
 
@@ -406,12 +411,12 @@ test('the buffer of a value is released even if the write reaches no replica', a
   const net = fleet(['a', 'b'], { memory })
   const a = net.node('a')
   net.fate = () => 'lost'
-  begin(a, setOf(net.keyOf('a', ['a', 'b'], 0), 'x'))
-  begin(a, { ...setOf(net.keyOf('a', ['a', 'b'], 1), 'x'), condition: { type: 'present' } })
+  begin(a, setOf(net.keyOf('a', ['a', 'b'], 0), large))
+  begin(a, { ...setOf(net.keyOf('a', ['a', 'b'], 1), large), condition: { type: 'present' } })
   a.perform(a.copies.takeEffects())
   t.equal(memory.lent.size, 1, 'a write whose condition fails needs no buffer')
   net.run(settings.replicaTimeoutMs + 100)
-  begin(a, setOf(net.keyOf('a', ['a', 'b'], 2), 'x'))
+  begin(a, setOf(net.keyOf('a', ['a', 'b'], 2), large))
   a.perform(a.copies.takeEffects())
   t.equal(a.copies.status.hints, 2, 'the replica is skipped')
   t.equal(memory.lent.size, 0)
@@ -434,15 +439,40 @@ test('a pending replication batch is not flushed by incoming peer messages, but 
 
 test('a node that is paused before it replicates a write still sends the correct value', async (t) => {
   const memory = poisoningMemory()
-  const net = fleet(['a', 'b'], { memory, settings: { pageBytesMax: 1 } })
+  const net = fleet(['a', 'b'], { memory })
   const a = net.node('a')
   const key = net.keyOf('a', ['a', 'b'])
-  begin(a, setOf(key, 'x'))
+  begin(a, setOf(key, large))
   net.now += 10 * settings.replicaTimeoutMs
   a.tick()
   t.equal(memory.lent.size, 1)
   net.run(10)
-  t.equal(net.node('b').storedValue(key), 'x')
+  t.equal(net.node('b').storedValue(key), large)
+})
+
+test('writes keep their bytes and their order while the replication log grows and moves on', async (t) => {
+  const net = fleet(['a', 'b', 'c'], { copies: 3, memory: poisoningMemory() })
+  const a = net.node('a')
+  const keys = Array.from({ length: 20 }, (_, nth) => net.keyOf('a', ['a'], nth))
+  const last = new Map<string, string>()
+  net.fate = ({ to, isReply }) => (isReply ? 20 : to === 'c' ? 5 : 1)
+  for (let count = 0; count < 400; count++) {
+    const key = keys[(count * 7) % keys.length] as string
+    const value = String(count).padEnd(count % 50 === 0 ? largeRecordBytes : (count * 37) % 3_000, key)
+    last.set(key, value)
+    begin(a, setOf(key, value))
+    if (count % 23 === 0) a.perform(a.copies.takeEffects())
+  }
+  a.perform(a.copies.takeEffects())
+  net.run(50)
+  for (const node of net.nodes.values())
+    t.ok(
+      keys.every((key) => node.storedValue(key) === last.get(key)),
+      `${node.name} holds the last value of every key`,
+    )
+  const versions = net.sent.flatMap(({ to, request }) => (to === 'b' ? recordsIn(request) : [])).map((r) => r.version)
+  t.equal(versions.length, 400)
+  t.ok(versions.every((version, at) => at === 0 || version > (versions[at - 1] as number)))
 })
 
 test('a leaving node promptly drops a value that has been overwritten', async (t) => {

@@ -4,17 +4,17 @@
  * exposes code that keeps them without copying.
  */
 import { CommandView } from '@ringhold/sdk/protocol'
-import type { ValueMemory } from '#node/replication/commands/write.js'
+import type { RecordMemory } from '#node/replication/commands/replicas.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 
 const poisonByte = 0x21
 
 /** An allocator that overwrites each buffer on release, to expose use-after-free bugs. */
-export const poisoningMemory: ValueMemory = {
-  copy: (value) => new Uint8Array(value),
-  release: (copy) => {
-    copy.fill(poisonByte)
+export const poisoningMemory: RecordMemory = {
+  take: (bytes) => new Uint8Array(bytes),
+  give: (buffer) => {
+    buffer.fill(poisonByte)
   },
 }
 
@@ -26,7 +26,13 @@ export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
   message: Message,
   take: (message: Message) => void,
 ): void {
-  const hasCopies = message.type === 'apply' || message.type === 'copies'
+  if (message.type === 'apply') {
+    const records = message.records.slice()
+    take({ ...message, records })
+    records.fill(poisonByte)
+    return
+  }
+  const hasCopies = message.type === 'copies'
   const copies = hasCopies ? message.copies.map(copyOfRecord) : []
   take(hasCopies ? { ...message, copies } : message)
   for (const copy of copies) {
@@ -44,7 +50,7 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
     case 'pull':
       return { ...request, tokens: copyOf(request.tokens) }
     case 'apply':
-      return { ...request, copies: request.copies.map(copyOfRecord) }
+      return { ...request, records: request.records.slice() }
     case 'command':
       return request.command instanceof CommandView ? { ...request, command: read(request.command) } : request
     case 'compare':

@@ -174,7 +174,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a replica does not record the idempotency keys of replicated writes',
     seed: 3,
-    file: '/replication/commands/replicas.js',
+    file: '/replication/commands/replica-writes.js',
     find: 'if (isNew)',
     replace: 'if (false)',
   },

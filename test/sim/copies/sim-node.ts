@@ -5,6 +5,7 @@
  *       gossip, commands, peer requests, timers ─► membership, replication ─► effects ─► network
  *                                                           │ store and clock events ─► oracle
  */
+
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
@@ -23,6 +24,7 @@ import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { isHandedOver } from '#node/replication/status.js'
 import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
 import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
+import { recordsIn } from '../../node/replication/wire/apply.ts'
 import { cacheName, fleetName, keysOf } from './keys.ts'
 import type { LocalClock } from './local-clock.ts'
 import { copyOfReply, copyOfRequest, poisoningMemory, withBorrowedBuffers } from './messages.ts'
@@ -450,8 +452,7 @@ export class SimNode implements Server {
     const sent = copyOfRequest(request)
     // Report only the tombstones that this node generated for keys that it does not hold. Records with an idempotency
     // key are client writes in flight, which the store does not hold yet either, so skip them.
-    if (request.type === 'apply')
-      this.#noteSyntheticTombstones(request.copies.filter(({ identity }) => identity === undefined))
+    this.#noteSyntheticTombstones(recordsIn(request).filter(({ identity }) => identity === undefined))
     world.asked(this, to, request)
     world.network.exchange<Replied>({
       from: this,

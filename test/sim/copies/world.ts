@@ -252,7 +252,7 @@ export class World {
   }
 
   asked(node: SimNode, to: string, request: PeerRequest): void {
-    this.trace(`${node.name} asks ${to} ${request.type}`, request.type === 'apply' ? request.copies.length : 0)
+    this.trace(`${node.name} asks ${to} ${request.type}`, request.type === 'apply' ? request.records.length : 0)
     this.count(request.type)
     if (request.type === 'command') this.oracle.forwarded(request.command)
   }

@@ -1,5 +1,5 @@
 /**
- * The buffer pool for traffic between nodes: copies of large values that await replication, outgoing batches, and
+ * The buffer pool for traffic between nodes: large writes that await replication, outgoing batches, and
  * messages that arrive in several chunks. Leaving these to the garbage collector used five times the bytes in flight.
  *
  * Buffers come from one fixed-size block. When it is full, they are allocated separately and freed as soon as they are
@@ -9,17 +9,12 @@
  * Every borrowed buffer must be returned, even when a connection breaks.
  */
 import type { FrameRoom, WriterMemory } from '@ringhold/sdk/protocol'
-import type { ValueMemory } from '../replication/commands/write.ts'
+import type { RecordMemory } from '../replication/commands/replicas.ts'
 import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 
-/** Smaller values are not pooled, because garbage collection is cheaper for them. */
+/** The smallest buffer that a frame writer borrows. */
 const pooledBytesMin = 32_768
-/**
- * Very small values share garbage-collected slabs of this size, because a separate allocation would take longer than
- * storing the value.
- */
-const slabBytes = 16_384
 const stepBytes = 262_144
 /** The pool's size as a fraction of the memory for entries, within the limits below. */
 const share = 1 / 32
@@ -29,7 +24,7 @@ const bytesMax = 64 * 2 ** 20
 /** The pool's only user. Its callbacks never run, because nothing waits for this pool. */
 const user: PoolUser = { onAvailable: () => {}, evicted: () => {} }
 
-export class PeerBufferPool implements FrameRoom, ValueMemory {
+export class PeerBufferPool implements FrameRoom, RecordMemory {
   /**
    * The interface through which frame writers borrow from this pool. It rounds sizes up, because a writer's buffer
    * keeps growing.
@@ -43,8 +38,6 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
   /** Borrowed buffers that were allocated outside the pool because it was full. */
   readonly #unpooled = new Set<ArrayBufferLike>()
   #unpooledBytes = 0
-  #slab = new ArrayBuffer(slabBytes)
-  #slabUsed = 0
 
   /** Sizes the pool in proportion to `memoryBytes`, the node's memory for entries. */
   constructor(memoryBytes: number) {
@@ -79,28 +72,6 @@ export class PeerBufferPool implements FrameRoom, ValueMemory {
       this.#unpooledBytes -= bytes.buffer.byteLength
       free(bytes)
     } else throw new TypeError('the buffer is not currently borrowed from this pool')
-  }
-
-  /** Returns a copy of a value. Pass the copy to `release` when it is no longer needed. */
-  copy(value: Uint8Array): Uint8Array {
-    const copy = value.length < pooledBytesMin ? this.#small(value.length) : this.take(value.length)
-    copy.set(value)
-    return copy
-  }
-
-  /** Frees a buffer that `copy` returned. It must not be read afterwards. */
-  release(copy: Uint8Array): void {
-    if (copy.length >= pooledBytesMin) this.give(copy)
-  }
-
-  #small(bytes: number): Uint8Array {
-    if (bytes > slabBytes / 4) return new Uint8Array(bytes)
-    if (this.#slabUsed + bytes > slabBytes) {
-      this.#slab = new ArrayBuffer(slabBytes)
-      this.#slabUsed = 0
-    }
-    this.#slabUsed += bytes
-    return new Uint8Array(this.#slab, this.#slabUsed - bytes, bytes)
   }
 }
 

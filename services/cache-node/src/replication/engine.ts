@@ -20,14 +20,14 @@ import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command
 import type { Counters } from './commands/execution.ts'
 import { CommandCheck, LocalExecution } from './commands/execution.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
-import { applyReplicatedWrites, Replicas } from './commands/replicas.ts'
+import { ReplicaWrites } from './commands/replica-writes.ts'
+import { heapMemory, type RecordMemory, Replicas } from './commands/replicas.ts'
 import { Retries } from './commands/retries.ts'
 import { Routing } from './commands/routing.ts'
 import { Scan, type ScanPage, type ScanRequest } from './commands/scan.ts'
 import type { PendingCommand } from './commands/waiting.ts'
 import { newPendingCommand, WaitingCommands } from './commands/waiting.ts'
 import type { Watches } from './commands/watches.ts'
-import { heapMemory, type ValueMemory } from './commands/write.ts'
 import { Writes } from './commands/writes.ts'
 import type { ReplicationEffect } from './context.ts'
 import { ReplicationContext } from './context.ts'
@@ -63,8 +63,8 @@ export interface ReplicationEngineOptions {
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly answers: (now: number) => Readiness
-  /** Allocates buffers for the values of writes that are waiting for replicas. Default: garbage-collected memory. */
-  readonly memory?: ValueMemory
+  /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
+  readonly memory?: RecordMemory
 }
 
 /** A new membership view and the ring computed from it. */
@@ -88,6 +88,7 @@ export class ReplicationEngine {
   readonly #invalidator: Invalidator
   readonly #hints: HintedHandoff
   readonly #replicas: Replicas
+  readonly #replicaWrites: ReplicaWrites
   readonly #waiting: WaitingCommands
   readonly #execution: LocalExecution
   readonly #failovers: Failover
@@ -114,9 +115,9 @@ export class ReplicationEngine {
     const invalidator = new Invalidator(context)
     const claims = new Claims({ context, ownership, sync, invalidator, readiness: answers })
     const hints = new HintedHandoff({ context, repair })
-    const replicas = new Replicas({ context, hints })
+    const replicas = new Replicas({ context, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const writes = new Writes({ context, ownership, replicas, evictions, counters, answers, memory, resume })
+    const writes = new Writes({ context, ownership, replicas, evictions, counters, answers, resume })
     const execution = new LocalExecution({
       context,
       writes,
@@ -133,6 +134,7 @@ export class ReplicationEngine {
     this.#invalidator = invalidator
     this.#hints = hints
     this.#replicas = replicas
+    this.#replicaWrites = new ReplicaWrites({ context, ownership, claims, limits })
     this.#waiting = waiting
     this.#execution = execution
     this.#failovers = new Failover(context)
@@ -415,8 +417,7 @@ export class ReplicationEngine {
     else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#invalidator.serve(request))
     else if (request.type === 'scan') reply(this.#scan.serve(request))
     else if (request.type === 'apply') {
-      const replica = { context: this.#context, ownership: this.#ownership, claims: this.#claims }
-      reply({ type: 'applied', results: applyReplicatedWrites(replica, request.copies, from) })
+      reply({ type: 'applied', results: this.#replicaWrites.apply(request.records, from) })
     } else if (request.type === 'reclaim') {
       this.#failovers.announced(request.tokens, from)
       this.#claims.handleReclaim(request.tokens, from)

@@ -20,6 +20,7 @@ import type { Digest, KeyLocation } from '../store/store.ts'
 import type { ReplicationContext } from './context.ts'
 import { TokenSet } from './token-set.ts'
 import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
+import type { RecordView } from './wire/records.ts'
 
 /**
  * The lowest possible version floor. A version floor is a threshold that replaces dropped tombstones. This value is
@@ -133,7 +134,7 @@ export class FloorExchange {
    * Returns whether a replicated write arrived too late to be applied safely. The key may have been deleted or
    * invalidated since the write, and this node may already have dropped the record of that deletion.
    */
-  isTooLate(place: KeyLocation, record: ReplicatedRecord): boolean {
+  isTooLate(place: KeyLocation, record: RecordView): boolean {
     const { store, now } = this.#context
     if (!store.floors.isActive || record.type === 'tombstone') return false
     if (record.tags !== undefined && store.floors.mayBeInvalidated(place.cache, record.version)) return true

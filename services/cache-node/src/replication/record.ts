@@ -7,6 +7,7 @@ import type { Change, KeyLocation } from '../store/store.ts'
 import type { IdempotencyKey } from './dedup/dedup-table.ts'
 import { ttlMsLeft } from './hit-sink.ts'
 import type { KeyReference, ReplicatedRecord } from './wire/messages.ts'
+import type { RecordView } from './wire/records.ts'
 
 /**
  * Converts a store change into a record for peers, without copying its bytes. Returns undefined if the change has
@@ -19,20 +20,23 @@ export function recordOf(
   idempotencyKey?: IdempotencyKey,
 ): ReplicatedRecord | undefined {
   const { version } = change
-  if (change.type === 'tombstone') {
-    const ttlMs = Math.ceil(change.keptUntil - now)
-    return ttlMs > 0 ? { type: 'tombstone', cache, key, version, ttlMs, identity: idempotencyKey } : undefined
-  }
-  const { value, contentType, expiresAt, tags } = change
-  const ttlMs = ttlMsLeft(expiresAt, now)
+  const ttlMs = ttlMsOf(change, now)
   if (ttlMs !== undefined && ttlMs <= 0) return undefined
+  if (change.type === 'tombstone')
+    return { type: 'tombstone', cache, key, version, ttlMs: ttlMs as number, identity: idempotencyKey }
+  const { value, contentType, tags } = change
   return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity: idempotencyKey }
 }
 
+/** Returns the remaining TTL of an entry or the remaining grace period of a tombstone, or undefined if it has none. */
+export function ttlMsOf(change: Change, now: number): number | undefined {
+  return ttlMsLeft(change.type === 'tombstone' ? change.keptUntil : change.expiresAt, now)
+}
+
 /** Converts a record received from a peer into a change that the store can apply. */
-export function changeOf(record: ReplicatedRecord, now: number): Change {
+export function changeOf(record: ReplicatedRecord | RecordView, now: number): Change {
   const { version } = record
-  if (record.type === 'tombstone') return { type: 'tombstone', version, keptUntil: now + record.ttlMs }
+  if (record.type === 'tombstone') return { type: 'tombstone', version, keptUntil: now + (record.ttlMs as number) }
   const { value, contentType, tags, ttlMs } = record
   return { type: 'entry', version, value, contentType, expiresAt: ttlMs === undefined ? undefined : now + ttlMs, tags }
 }

@@ -21,7 +21,7 @@ import {
   writeOutcome,
 } from '@ringhold/sdk/protocol'
 import { tooLarge } from '../replication/commands/derive.ts'
-import { DeferredResult } from '../replication/commands/executed.ts'
+import { type CommandCallback, type CommandResult, DeferredResult } from '../replication/commands/executed.ts'
 import type { Watch } from '../replication/commands/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'
@@ -174,24 +174,16 @@ export class Responder {
   }
 
   #wait(id: number, later: DeferredResult, type: CommandView['type']): void {
-    const counts = type === 'lease' ? 0 : 1
     this.waiting++
-    this.inFlight += counts
-    later.deliverTo({
-      succeed: ({ outcome }) => {
-        this.#answer(id, outcome, type)
-        this.#waited(counts)
-      },
-      fail: (error) => {
-        this.#refuse(id, error)
-        this.#waited(counts)
-      },
-    })
+    if (type !== 'lease') this.inFlight++
+    later.deliverTo(new AwaitedReply(id, type, this.#completed))
   }
 
-  #waited(counts: number): void {
+  readonly #completed = ({ id, type }: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError): void => {
+    if (outcome === undefined) this.#refuse(id, error)
+    else this.#answer(id, outcome, type)
     this.waiting--
-    this.inFlight -= counts
+    if (type !== 'lease') this.inFlight--
     this.#onAnswer()
   }
 
@@ -208,6 +200,29 @@ export class Responder {
 
   #refuse(id: number, error: unknown): void {
     if (!this.#isClosed) writeError(this.#writer, id, codedError(error, this.#handler))
+  }
+}
+
+type ReplyHandler = (reply: AwaitedReply, outcome: Outcome | undefined, error?: RingholdError) => void
+
+/** A command whose reply is written later. One object per command is cheaper than two closures. */
+class AwaitedReply implements CommandCallback {
+  readonly id: number
+  readonly type: CommandView['type']
+  readonly #completed: ReplyHandler
+
+  constructor(id: number, type: CommandView['type'], completed: ReplyHandler) {
+    this.id = id
+    this.type = type
+    this.#completed = completed
+  }
+
+  succeed({ outcome }: CommandResult): void {
+    this.#completed(this, outcome)
+  }
+
+  fail(error: RingholdError): void {
+    this.#completed(this, undefined, error)
   }
 }
 

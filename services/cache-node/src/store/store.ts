@@ -382,7 +382,43 @@ export interface KeyRange extends ByteRange {
   ticket: number
 }
 
-/** Returns a key range that spans the whole of a key's own byte array. */
-export function rangeOf({ cache, key }: { readonly cache: string; readonly key: Uint8Array }): KeyRange {
-  return { cache, bytes: key, from: 0, to: key.length, ticket: -1 }
+/** A key inside a larger buffer, together with its ring token. */
+export class KeyView implements KeyRange, KeyLocation {
+  token = -1
+  cache: string
+  bytes: Uint8Array
+  from: number
+  to: number
+  ticket = -1
+
+  constructor(cache: string, bytes: Uint8Array, from: number, to: number) {
+    this.cache = cache
+    this.bytes = bytes
+    this.from = from
+    this.to = to
+  }
+
+  /** The key's bytes. Each access may allocate a new subarray. */
+  get key(): Uint8Array {
+    return this.from === 0 && this.to === this.bytes.length ? this.bytes : this.bytes.subarray(this.from, this.to)
+  }
+
+  /** Points the view at another copy of the same key. */
+  moveTo(bytes: Uint8Array, from: number): void {
+    this.to += from - this.from
+    this.from = from
+    this.bytes = bytes
+  }
+
+  /** Copies the key, so that the view stays valid when the original buffer is reused. */
+  detach(): void {
+    this.moveTo(new Uint8Array(this.key), 0)
+  }
+}
+
+/** Returns a key as a range of bytes. */
+export function rangeOf(location: { readonly cache: string; readonly key: Uint8Array }): KeyRange {
+  if (location instanceof KeyView) return location
+  const { cache, key } = location
+  return new KeyView(cache, key, 0, key.length)
 }

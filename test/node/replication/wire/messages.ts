@@ -1,4 +1,5 @@
 /** Random generators (fast-check arbitraries) for the requests and replies that nodes send to each other. */
+
 import fc from 'fast-check'
 import { type DedupEntry, outcomeTypes } from '#node/replication/dedup/dedup-table.js'
 import { TokenSet } from '#node/replication/token-set.js'
@@ -11,6 +12,7 @@ import type {
   TokenDigest,
 } from '#node/replication/wire/messages.js'
 import { anyCommand, anyError, anyOutcome, anyTags } from '../../../sdk/protocol/frames/arbitraries.ts'
+import { applyOf } from './apply.ts'
 
 const whole = fc.maxSafeNat()
 const u32 = fc.nat({ max: 0xffff_ffff })
@@ -62,7 +64,7 @@ export const anyEnvelope: fc.Arbitrary<PeerEnvelope> = fc.record({
 export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('command'), command: anyCommand }),
   fc.record({ type: type('command'), command: anyCommand, failover: fc.constant(true) }),
-  fc.record({ type: type('apply'), copies: list(anyRecord) }),
+  list(anyRecord).map(applyOf),
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
   fc.record({ type: type('cut'), cuts: list(anyInvalidation) }),
   fc.record({ type: type('reclaim'), tokens: anyTokens }),

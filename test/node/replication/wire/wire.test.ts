@@ -6,6 +6,7 @@ import { messageBytesMax, peerFrames } from '#node/replication/wire/layout.js'
 import type { PeerRequest } from '#node/replication/wire/messages.js'
 import { PeerReader } from '#node/replication/wire/peer-reader.js'
 import { PeerWriter } from '#node/replication/wire/peer-writer.js'
+import { RecordReader } from '#node/replication/wire/records.js'
 import {
   allCapabilities,
   CommandView,
@@ -16,6 +17,7 @@ import {
   RingholdError,
 } from '#sdk/protocol/index.js'
 import { holds } from '../../../property.ts'
+import { applyOf, recordsIn } from './apply.ts'
 import { anyEnvelope, anyRefusal, anyReply, anyRequest } from './messages.ts'
 
 const id = fc.nat({ max: 0xffff_ffff })
@@ -170,13 +172,12 @@ function poisoningPool() {
 }
 
 test('with a buffer pool, replicated records are valid until the next message, and other messages stay valid', async (t) => {
-  const large: PeerRequest = {
-    type: 'apply',
-    copies: [5_000, 40_000].map((bytes) => ({
+  const large: PeerRequest = applyOf(
+    [5_000, 40_000].map((bytes) => ({
       ...{ type: 'entry' as const, cache: 'c', key: new Uint8Array(3).fill(7), version: 1, contentType: 'a/b' },
       ...{ value: new Uint8Array(bytes).fill(bytes), ttlMs: undefined },
     })),
-  }
+  )
   const command: PeerRequest = {
     type: 'command',
     command: {
@@ -216,6 +217,12 @@ test('with a buffer pool, replicated records are valid until the next message, a
   )
 })
 
+/** Decodes a request completely, including the records that a replica decodes while it applies them. */
+function decodeRequest(reader: PeerReader): void {
+  const { request } = reader.request()
+  if (request.type === 'apply') new RecordReader(defaultLimits, fault).readAll(request.records)
+}
+
 /**
  * Decodes every message in a chunk. If decoding throws, asserts that the error is a RingholdError with an expected
  * code.
@@ -224,7 +231,7 @@ function readAll(chunk: Uint8Array, read: 'request' | 'reply'): void {
   const reader = newReader()
   try {
     reader.feed(chunk)
-    while (reader.next()) reader[read]()
+    while (reader.next()) read === 'request' ? decodeRequest(reader) : reader.reply()
   } catch (error) {
     if (!(error instanceof RingholdError)) throw error
     assert.ok(['RINGHOLD_BAD_REQUEST', 'RINGHOLD_BAD_CACHE'].includes(error.code), error.code)
@@ -287,12 +294,9 @@ test('an oversized frame or value, or an invalid key, cache name or token, is re
   const entry = { type: 'entry' as const, version: 1, contentType: 'a/b', ttlMs: undefined }
   const small = new Uint8Array(1)
   const bad = [
-    {
-      type: 'apply' as const,
-      copies: [{ ...entry, ...reference, value: new Uint8Array(defaultLimits.valueBytesMax + 1) }],
-    },
-    { type: 'apply' as const, copies: [{ ...entry, ...reference, key: new Uint8Array(513), value: small }] },
-    { type: 'apply' as const, copies: [{ ...entry, ...reference, key: new Uint8Array(0), value: small }] },
+    applyOf([{ ...entry, ...reference, value: new Uint8Array(defaultLimits.valueBytesMax + 1) }]),
+    applyOf([{ ...entry, ...reference, key: new Uint8Array(513), value: small }]),
+    applyOf([{ ...entry, ...reference, key: new Uint8Array(0), value: small }]),
     { type: 'fetch' as const, references: [{ ...reference, cache: 'No' }] },
     { type: 'fetch' as const, references: [{ ...reference, cache: '' }] },
     { type: 'compare' as const, digests: [{ token: 16_384, entries: 0, low: 0, high: 0 }] },
@@ -303,7 +307,7 @@ test('an oversized frame or value, or an invalid key, cache name or token, is re
     const peer = newReader()
     peer.feed(writer.take())
     peer.next()
-    t.throws(() => peer.request(), RingholdError, request.type)
+    t.throws(() => decodeRequest(peer), RingholdError, request.type)
   }
 })
 
@@ -335,20 +339,20 @@ test('a message that would be too long is not written', async (t) => {
     contentType: 'a/b',
     ttlMs: 1,
   }
-  t.equal(writer.request(1, { envelope, request: { type: 'apply', copies: new Array(16).fill(copy) } }), false)
+  t.equal(writer.request(1, { envelope, request: applyOf(new Array(16).fill(copy)) }), false)
   t.equal(writer.length, 0)
-  t.ok(writer.request(1, { envelope, request: { type: 'apply', copies: new Array(15).fill(copy) } }))
+  t.ok(writer.request(1, { envelope, request: applyOf(new Array(15).fill(copy)) }))
 })
 
 test('a TTL is rounded up on the wire, so that nothing expires early', async (t) => {
   const writer = newWriter()
   const copy = { type: 'tombstone' as const, cache: 'c', key: new Uint8Array(1), version: 1, ttlMs: 0.25 }
-  writer.request(1, { envelope, request: { type: 'apply', copies: [copy, { ...copy, ttlMs: -3 }] } })
+  writer.request(1, { envelope, request: applyOf([copy, { ...copy, ttlMs: -3 }]) })
   const reader = newReader()
   reader.feed(writer.take())
   reader.next()
   const { request } = reader.request()
-  t.match(request, { copies: [{ ttlMs: 1 }, { ttlMs: 0 }] })
+  t.match(recordsIn(request), [{ ttlMs: 1 }, { ttlMs: 0 }])
 })
 
 test('a claim reply keeps the newest deduplication entries when not all of them fit', async (t) => {

@@ -135,7 +135,8 @@ export class Executor implements CommandPrefetcher {
       const key = keys[at] as CommandView
       if (key.to === 0) continue
       key.token = ring.tokenOfRange(key)
-      store.queuePrefetch(key.token, key, key.isWrite)
+      // A replicated set reaches the store only after a replica has replied, and is prefetched then.
+      if (key.type !== 'set' || ring.ownersPerToken === 1) store.queuePrefetch(key.token, key, key.isWrite)
     }
     store.prefetch()
   }

@@ -14,6 +14,7 @@ import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import { recordOf } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
+import { encodeRecords } from '../wire/records.ts'
 import type { Write } from './write.ts'
 
 /** The estimated memory of a hint, not counting its key. */
@@ -89,7 +90,8 @@ export class HintedHandoff {
    * Stores a hint that an owner missed a write. If the owner's backlog is full, the write is left to anti-entropy
    * repair.
    */
-  add(owner: string, { place: { token, cache, key }, change: { version }, idempotencyKey }: Write): void {
+  add(owner: string, write: Write): void {
+    const { token, cache, key } = write.place
     const backlog = this.#backlog(owner)
     const bytes = key.length + overheadBytes
     if (backlog.bytes + bytes > this.#context.settings.hintBytesMax) {
@@ -100,9 +102,10 @@ export class HintedHandoff {
     const place = { token, cache, key: new Uint8Array(key) }
     // Drop the saved reply of a `take` (read and delete) and keep only its idempotency key. The reply contains the
     // value, and hints must stay small.
-    const known =
-      idempotencyKey?.savedReply?.type === 'hit' ? { ...idempotencyKey, savedReply: undefined } : idempotencyKey
-    backlog.hints.push({ place, version, idempotencyKey: known, at: this.#context.now })
+    const { client, sequence } = write
+    const savedReply = write.savedReply?.type === 'hit' ? undefined : write.savedReply
+    const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }
+    backlog.hints.push({ place, version: write.change.version, idempotencyKey, at: this.#context.now })
     backlog.bytes += bytes
     this.#size++
   }
@@ -135,7 +138,7 @@ export class HintedHandoff {
     }
     const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
     const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { places, outcome })
-    this.#context.sendRequest(owner, { type: 'apply', copies: records }, onResult, timeoutMs)
+    this.#context.sendRequest(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
   }
 
   /** Discards all hints. Called when the store is emptied. */

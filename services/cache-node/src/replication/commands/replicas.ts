@@ -1,33 +1,45 @@
 /**
- * Replicates writes to the other owners of their tokens. `Replicas` is the sending side, and `applyReplicatedWrites` is
- * the receiving side. All writes between two flushes go out as one request per owner.
+ * The coordinator's side of replication. Each replica has an ordered log, to which writes are appended in their wire
+ * format. A flush sends the new part of each log as one request, and the replica applies it in one loop
+ * (replica-writes.ts).
  *
- * An unresponsive owner causes one timeout rather than one per write. After that it is skipped, except for one attempt
+ *      command ─► encode ─► log ─► flush ─► replica ─► reply ─► apply locally, from the bytes in the log
+ *
+ * The log is the only copy of a write's key and value while the write is in flight. Its bytes are never overwritten, and
+ * are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled buffer.
+ *
+ * An unresponsive replica causes one timeout rather than one per write. After that it is skipped, except for one attempt
  * every `replicaTimeoutMs`, until it replies to any request. The writes that it misses are kept for hinted handoff.
  */
-
+import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import { type ApplyResult, rangeOf, type WriteResult } from '../../store/store.ts'
+import { keysAheadMax } from '../../store/prefetcher.ts'
 import type { ReplicationContext } from '../context.ts'
-import type { OutcomeType } from '../dedup/dedup-table.ts'
-import type { Claims } from '../ownership/claims.ts'
-import type { Ownership } from '../ownership/ownership.ts'
-import { changeOf } from '../record.ts'
+import { ttlMsOf } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
-import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
+import type { RpcResult } from '../wire/messages.ts'
+import { encodedBytes, writeRecord } from '../wire/records.ts'
 import type { HintedHandoff } from './hinted-handoff.ts'
 import type { Write } from './write.ts'
 
 /** The maximum number of records in one replication request. */
 const batchMax = 1_024
+/** The size from which a record gets a pooled buffer, because garbage collection would free it too late. */
+export const largeRecordBytes = 32_768
 const none: readonly Replica[] = []
 
-/** One peer that receives replicated writes, and the batch that is buffered for it. */
+/** An allocator for large records that are waiting for replicas. */
+export type RecordMemory = Pick<WriterMemory, 'take' | 'give'>
+
+/** The default RecordMemory, which leaves buffers to the garbage collector. */
+export const heapMemory: RecordMemory = { take: (bytes) => new Uint8Array(bytes), give: () => {} }
+
+/** One peer that receives replicated writes. */
 export class Replica {
   readonly name: string
-  records: ReplicatedRecord[] = []
+  /** The encoded records that have not been sent yet. `writes` lists their writes in the same order. */
+  readonly log = new FrameWriter(0)
   writes: Write[] = []
-  bytes = 0
   /** When to try this unresponsive replica again, or undefined if it is responding. */
   retryAt: number | undefined = undefined
 
@@ -36,9 +48,17 @@ export class Replica {
   }
 }
 
+export interface ReplicasOptions {
+  readonly context: ReplicationContext
+  readonly hints: HintedHandoff
+  readonly memory: RecordMemory
+}
+
 export class Replicas {
   readonly #context: ReplicationContext
   readonly #hints: HintedHandoff
+  readonly #memory: RecordMemory
+  readonly #largeWriter: FrameWriter
   readonly #replicas = new Map<string, Replica>()
   /**
    * For each token, the index of its replica list in `#lists`, or 0 if not yet computed for this ring. Tokens with the
@@ -58,9 +78,12 @@ export class Replicas {
   /** The total bytes of keys and values sent to replicas. */
   bytesSent = 0
 
-  constructor({ context, hints }: { context: ReplicationContext; hints: HintedHandoff }) {
+  constructor({ context, hints, memory }: ReplicasOptions) {
     this.#context = context
     this.#hints = hints
+    this.#memory = memory
+    const take = (bytes: number) => memory.take(bytes)
+    this.#largeWriter = new FrameWriter(0, { take, takeOrWait: take, give: (buffer) => memory.give(buffer) })
   }
 
   ringChanged(): void {
@@ -81,25 +104,24 @@ export class Replicas {
   }
 
   /**
-   * Buffers a record for a replica and returns true; the write's `onReplicaResult` is called later. If the replica is
-   * being skipped as unresponsive, stores a hint instead and returns false.
+   * Appends a write to the log of each replica, and counts the replica in the write's `pendingReplicas`. A replica that
+   * is being skipped as unresponsive gets a hint instead. A write that has already expired is not sent.
    */
-  send(replica: Replica, record: ReplicatedRecord, write: Write): boolean {
-    const { now, settings } = this.#context
-    if (replica.retryAt !== undefined) {
-      if (now < replica.retryAt) {
+  send(write: Write, replicas: readonly Replica[]): void {
+    const { place, change, identity } = write
+    const ttlMs = ttlMsOf(change, this.#context.now)
+    if (ttlMs !== undefined && ttlMs <= 0) return
+    const bytes = encodedBytes(place, change, identity)
+    for (const replica of replicas) {
+      if (this.#isSkipped(replica)) {
         this.#hints.add(replica.name, write)
-        return false
+        continue
       }
-      replica.retryAt = now + settings.replicaTimeoutMs
+      write.pendingReplicas++
+      this.bytesSent += place.to - place.from + (change.type === 'entry' ? change.value.length : 0)
+      if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
+      else this.#sendLarge(replica, write, bytes, ttlMs)
     }
-    if (replica.writes.length === 0) this.#pending.push(replica)
-    this.buffered++
-    replica.records.push(record)
-    replica.writes.push(write)
-    replica.bytes += bytesOf(record)
-    if (replica.bytes >= settings.pageBytesMax || replica.writes.length >= batchMax) this.#flush(replica)
-    return true
   }
 
   /** Sends the buffered records, as one request per replica. */
@@ -138,17 +160,47 @@ export class Replicas {
     return replica
   }
 
+  #isSkipped(replica: Replica): boolean {
+    if (replica.retryAt === undefined) return false
+    const { now, settings } = this.#context
+    if (now < replica.retryAt) return true
+    replica.retryAt = now + settings.replicaTimeoutMs
+    return false
+  }
+
+  #append(replica: Replica, write: Write, bytes: number, ttlMs: number | undefined): void {
+    const { log, writes } = replica
+    const keyAt = encode(log, write, bytes, ttlMs)
+    write.place.moveTo(log.buffer, keyAt)
+    if (writes.length === 0) this.#pending.push(replica)
+    this.buffered++
+    if (writes.push(write) >= batchMax || log.length >= this.#context.settings.pageBytesMax) this.#flush(replica)
+  }
+
+  #sendLarge(replica: Replica, write: Write, bytes: number, ttlMs: number | undefined): void {
+    if (write.largeRecord === undefined) {
+      encode(this.#largeWriter, write, bytes, ttlMs)
+      write.largeRecord = this.#largeWriter.handOver()
+      // The key may be needed after the buffer has returned to the pool.
+      write.place.detach()
+    }
+    // Send the earlier writes first, to keep the order.
+    this.#flush(replica)
+    this.#request(replica, write.largeRecord.bytes, [write])
+  }
+
   #flush(replica: Replica): void {
-    const { records, writes } = replica
+    const { log, writes } = replica
     if (writes.length === 0) return
-    this.bytesSent += replica.bytes
-    replica.records = []
     replica.writes = []
-    replica.bytes = 0
+    this.#request(replica, log.take(), writes)
+  }
+
+  #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
     const onResult = (outcome: RpcResult) => this.#batchCompleted(replica, writes, outcome)
     this.#context.sendRequest(
       replica.name,
-      { type: 'apply', copies: records },
+      { type: 'apply', records },
       onResult,
       this.#context.settings.replicaTimeoutMs,
     )
@@ -158,69 +210,42 @@ export class Replicas {
     const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
     if (outcome.type !== 'reply') replica.retryAt = this.#context.now + this.#context.settings.replicaTimeoutMs
     for (let at = 0; at < writes.length; at++) {
+      if (at % keysAheadMax === 0) this.#prefetch(writes, at)
       const write = writes[at] as Write
       const isHeld = results?.[at] === 'held'
       if (results === undefined) this.#hints.add(replica.name, write)
       else if (!isHeld) this.#hints.leaveToRepair(replica.name, write.place)
+      if (isHeld) write.copies++
+      write.pendingReplicas--
       write.onReplicaResult(write, isHeld)
+      if (write.largeRecord !== undefined && write.pendingReplicas === 0) this.#memory.give(write.largeRecord.buffer)
     }
+  }
+
+  /** Loads the store's memory for the next few writes into the CPU cache, before they are applied locally. */
+  #prefetch(writes: readonly Write[], from: number): void {
+    const { store } = this.#context
+    const to = Math.min(writes.length, from + keysAheadMax)
+    if (to - from < 2) return
+    for (let at = from; at < to; at++) {
+      const { place } = writes[at] as Write
+      store.queuePrefetch(place.token, place, true)
+    }
+    store.prefetch()
   }
 }
 
-function bytesOf(record: ReplicatedRecord): number {
-  return record.key.length + (record.type === 'entry' ? record.value.length : 0)
-}
-
-interface ReplicaSide {
-  readonly context: ReplicationContext
-  readonly ownership: Pick<Ownership, 'state'>
-  readonly claims: Pick<Claims, 'handleReclaim'>
-}
-
 /**
- * The replica's side of a write: stores the records that the peer `from` replicated to this node, keeping the higher
- * version of each key. Returns one result per record.
+ * Appends a write's record, and returns the offset of its key. The value of a plain set then points into the record. A
+ * read-modify-write command owns its value already.
  */
-export function applyReplicatedWrites(
-  { context, ownership, claims }: ReplicaSide,
-  records: readonly ReplicatedRecord[],
-  from: string,
-): ('held' | 'too-large' | 'full')[] {
-  let contested: TokenSet | undefined
-  const results = records.map((record) => {
-    const { cache, key, version, identity: idempotencyKey } = record
-    const place = { token: context.ring.tokenOfBytes(key), cache, key }
-    const { token } = place
-    context.observeVersion(version)
-    // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
-    // exists, anti-entropy repair will deliver it later.
-    if (context.floors.isTooLate(place, record)) return 'full'
-    const change = changeOf(record, context.now)
-    let type: OutcomeType = 'replaced'
-    let applied: ApplyResult | WriteResult
-    if (change.type === 'entry') {
-      applied = context.store.writeIfNewer(token, rangeOf(place), change, context.now)
-      if (applied === 'created') type = applied
-    } else {
-      type = context.currentVersion(place) === undefined ? 'absent' : 'deleted'
-      applied = context.store.apply(place, change, context.now)
-    }
-    if (applied === 'too-large' || applied === 'full') return applied
-    // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as
-    // full.
-    if (applied === 'caches') return 'full'
-    // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
-    const isNew = idempotencyKey !== undefined && (applied !== 'stale' || context.dedup.find(idempotencyKey) === 0)
-    if (isNew) context.dedup.add(idempotencyKey, token, version, type)
-    if (applied !== 'stale' && ownership.state(token) === 'held') {
-      context.keyChanged(place)
-      contested ??= new TokenSet()
-      contested.add(token)
-    }
-    return 'held'
-  })
-  // The sender replicated writes for ring tokens that this node coordinates, so it must have taken them over in a
-  // failover. Take the tokens back.
-  if (contested !== undefined) claims.handleReclaim(contested, from)
-  return results
+function encode(writer: FrameWriter, write: Write, bytes: number, ttlMs: number | undefined): number {
+  const { place, change, identity, derived } = write
+  writer.reserve(bytes)
+  const keyAt = writeRecord(writer, place, change, ttlMs, identity)
+  if (change.type === 'entry' && derived === undefined) {
+    const entry: { value: Uint8Array } = change
+    entry.value = writer.buffer.subarray(writer.length - entry.value.length, writer.length)
+  }
+  return keyAt
 }

@@ -9,7 +9,6 @@
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
-import { recordOf } from '../record.ts'
 import { withoutHitCopies } from './derive.ts'
 import type { CommandCallback } from './executed.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
@@ -60,25 +59,20 @@ export class Retries {
     const { store, now, self } = this.#context
     const others = this.#replicas.of(command.token)
     if (others.length === 0 || command.ack !== undefined || !('copies' in firstOutcome)) return firstOutcome
-    const { token, cache, client, sequence } = command
+    const { client, sequence } = command
     const { version = 0 } = firstOutcome
-    const place = { token, cache, key: new Uint8Array(command.key) }
-    const change = store.change(place, now)
+    const change = store.change(command, now)
     if (change === undefined || change.version < version) return firstOutcome
-    const onReplicaResult = (write: Write, isHeld: boolean): void => {
-      if (isHeld) write.copies++
-      if (--write.pendingReplicas === 0) done.succeed({ outcome: { ...firstOutcome, copies: write.copies }, by: self })
-    }
-    const write = new Write({ place, change, onReplicaResult, keySlot: 0, epoch: 0, borrowedValue: undefined })
-    const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
-    const reply = hasSavedReply ? withoutHitCopies(firstOutcome) : undefined
-    write.idempotencyKey = idempotencyKeyIn(change, {
-      version,
-      idempotencyKey: { client, sequence, savedReply: reply },
+    const write = new Write(command, change, ({ pendingReplicas, copies }) => {
+      if (pendingReplicas === 0) done.succeed({ outcome: { ...firstOutcome, copies }, by: self })
     })
-    const record = recordOf(place, change, now, write.idempotencyKey)
-    if (record === undefined) return firstOutcome
-    for (const other of others) if (this.#replicas.send(other, record, write)) write.pendingReplicas++
+    const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
+    const savedReply = hasSavedReply ? withoutHitCopies(firstOutcome) : undefined
+    if (idempotencyKeyIn(change, { version, idempotencyKey: { client, sequence, savedReply } }) !== undefined) {
+      write.sequence = sequence
+      write.savedReply = savedReply
+    }
+    this.#replicas.send(write, others)
     return write.pendingReplicas === 0 ? firstOutcome : undefined
   }
 

@@ -1,9 +1,6 @@
-/**
- * The state of one in-flight write, and the helpers that the write path (writes.ts) uses to check, store and pipeline
- * it.
- */
-import type { CommandView, Condition, RingholdError, Version } from '@ringhold/sdk/protocol'
-import type { Change, Entry, KeyLocation } from '../../store/store.ts'
+/** The state of one in-flight write, and the helpers that the write path (writes.ts) uses to check and pipeline it. */
+import type { CommandView, Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
+import { type Change, type Entry, KeyView } from '../../store/store.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
 import { isSameKey } from '../record.ts'
 import type { DerivedWrite } from './derive.ts'
@@ -13,82 +10,61 @@ import type { CommandCallback } from './executed.ts'
 export type ReplicaCallback = (write: Write, isHeld: boolean) => void
 
 /** The result of applying a write to the local store. */
-export interface WriteOutcome {
-  readonly type: 'created' | 'replaced' | 'deleted' | 'absent'
-  readonly version: Version
-  /** The number of nodes that hold the write. It is updated before the client is acknowledged. */
-  copies: number
-}
+export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
 
-interface WriteOptions {
-  readonly place: KeyLocation
-  readonly keySlot: number
+/**
+ * An in-flight write: the change that it makes, and the progress of its replication. Its key and value first point into
+ * the command's buffer, which the caller may reuse, and then into the replication log (see replicas.ts).
+ */
+export class Write implements IdempotencyKey {
+  readonly place: KeyView
   readonly change: Change
-  readonly epoch: number
+  /** Called once per replica, when it replies or times out. */
   readonly onReplicaResult: ReplicaCallback
-  readonly borrowedValue: Uint8Array | undefined
-}
-
-/** An in-flight write: the change that it makes, and the progress of its replication. */
-export class Write {
-  readonly place: KeyLocation
-  readonly change: Change
   /**
    * The value of the node's ownership epoch when the write started. The epoch is a counter that increases when the node
    * may have lost its ring tokens, as after a pause. The write is not acknowledged if the epoch has changed since.
    */
-  readonly epoch: number
-  /** The key by which a retry of this write is recognized. `dedupNumber` is its entry in the deduplication table. */
-  idempotencyKey: IdempotencyKey | undefined = undefined
+  epoch = 0
+  /**
+   * The idempotency key by which a retry of this write is recognized. `sequence` is 0 if the write has none.
+   * `dedupNumber` is the write's entry in the deduplication table.
+   */
+  readonly client: number
+  sequence = 0
+  savedReply: Outcome | undefined = undefined
   dedupNumber = 0
   /** Set if the write comes from a read-modify-write command. */
   derived: DerivedWrite | undefined = undefined
   /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
-  readonly keySlot: number
-  /**
-   * The index of the counter that tracks this client's unapplied writes to this key, or -1 if this write is not
-   * counted. A write is unapplied until it reaches the local store. The index is a hash of the key and the client. The
-   * client's reads of the key wait until the counter is zero (read-your-writes).
-   */
-  clientSlot = -1
-  /** The key hash under which this write is counted as in flight, or -1 if the write is not counted. */
-  slot = -1
+  slot = 0
+  /** Whether the write is counted as in flight. A write without replicas completes before it is counted. */
+  isTracked = false
   /** The number of replicas that have not replied yet. */
   pendingReplicas = 0
   /** The number of nodes that hold the write, counting this one. */
   copies = 1
-  /**
-   * The callback that delivers the write's acknowledgement to the client, if the client is waiting for the replicas.
-   */
+  /** The callback that acknowledges the write to the client, if the client is waiting for the replicas. */
   done: CommandCallback | undefined = undefined
   /** The result of applying the write to the local store, or undefined until then. */
-  outcome: WriteOutcome | undefined = undefined
+  applied: Applied | undefined = undefined
   error: RingholdError | undefined = undefined
-  /** Called once per replica, when it replies or times out. */
-  readonly onReplicaResult: ReplicaCallback
-  /** The write's value, if it was allocated from ValueMemory and must be released when the write ends. */
-  readonly borrowedValue: Uint8Array | undefined
+  /** The encoded record in a borrowed buffer, if it is too large for the replication log. */
+  largeRecord: HandedOver | undefined = undefined
 
-  constructor({ place, keySlot, change, epoch, onReplicaResult, borrowedValue }: WriteOptions) {
-    this.borrowedValue = borrowedValue
-    this.onReplicaResult = onReplicaResult
-    this.place = place
-    this.keySlot = keySlot
+  constructor({ token, cache, bytes, from, to, client }: CommandView, change: Change, onResult: ReplicaCallback) {
+    this.place = new KeyView(cache, bytes, from, to)
+    this.place.token = token
+    this.client = client
     this.change = change
-    this.epoch = epoch
+    this.onReplicaResult = onResult
+  }
+
+  /** The write's idempotency key, or undefined if it has none. */
+  get identity(): IdempotencyKey | undefined {
+    return this.sequence === 0 ? undefined : this
   }
 }
-
-/** An allocator for the values of writes that are waiting for replicas. */
-export interface ValueMemory {
-  /** Returns a copy of a value. */
-  copy(value: Uint8Array): Uint8Array
-  /** Frees a copy that is no longer needed. */
-  release(copy: Uint8Array): void
-}
-
-/** The default ValueMemory, which leaves copies to the garbage collector. */
-export const heapMemory: ValueMemory = { copy: (value) => new Uint8Array(value), release: () => {} }
 
 interface IncrementRun {
   last: Write
@@ -105,17 +81,17 @@ export class PipelinedIncrements {
   readonly #runs = new Map<number, IncrementRun>()
 
   started(write: Write): void {
-    const run = this.#runs.get(write.keySlot)
-    if (run === undefined) this.#runs.set(write.keySlot, { last: write, size: 1 })
+    const run = this.#runs.get(write.slot)
+    if (run === undefined) this.#runs.set(write.slot, { last: write, size: 1 })
     else {
       run.last = write
       run.size++
     }
   }
 
-  ended({ keySlot }: Write): void {
-    const run = this.#runs.get(keySlot)
-    if (run !== undefined && --run.size === 0) this.#runs.delete(keySlot)
+  ended({ slot }: Write): void {
+    const run = this.#runs.get(slot)
+    if (run !== undefined && --run.size === 0) this.#runs.delete(slot)
   }
 
   /**

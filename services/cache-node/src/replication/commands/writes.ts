@@ -12,29 +12,20 @@
  *
  * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
-import {
-  type CommandView,
-  cachesMax,
-  type Outcome,
-  RingholdError,
-  type Version,
-  withUnknownOutcome,
-} from '@ringhold/sdk/protocol'
-import { hash32Bytes } from '@ringhold/sdk/ring'
-import type { Change, Entry, KeyLocation, WriteRefusal, WriteResult } from '../../store/store.ts'
-import { type KeyRange, rangeOf } from '../../store/store.ts'
+import { type CommandView, cachesMax, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
+import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
-import { isSameKey, recordOf } from '../record.ts'
+import { isSameKey } from '../record.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
 import type { CommandCallback, CommandResult } from './executed.ts'
 import type { Counters } from './execution.ts'
 import type { Replicas } from './replicas.ts'
 import type { PendingCommand } from './waiting.ts'
-import type { ValueMemory } from './write.ts'
-import { conditionHolds, PipelinedIncrements, Write, type WriteOutcome } from './write.ts'
+import { type Applied, conditionHolds, PipelinedIncrements, Write } from './write.ts'
 
 const slots = 65_536
 /**
@@ -53,7 +44,6 @@ export interface WritesOptions {
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
-  readonly memory: ValueMemory
   /** Called when a command that was queued behind a write to its key can continue. */
   readonly resume: (pending: PendingCommand) => void
 }
@@ -90,7 +80,7 @@ export class Writes {
   mustWait(command: CommandView, isRetry: boolean): boolean {
     const isOrdered = command.condition !== undefined || isRetry || isDerived(command)
     if (!isOrdered && this.#queues.size === 0) return false
-    const slot = slotOf(command.key)
+    const slot = slotOf(command)
     if (!isRetry && this.#pendingCount(command) !== undefined) return false
     return this.#queues.has(slot) || (isOrdered && (this.#inFlight[slot] as number) > 0)
   }
@@ -101,7 +91,7 @@ export class Writes {
    */
   #pendingCount(command: CommandView): Entry | undefined {
     if (command.type !== 'increment' || this.#size === 0) return undefined
-    const slot = slotOf(command.key)
+    const slot = slotOf(command)
     if (this.#queues.has(slot)) return undefined
     const { store, now } = this.#context
     const last = this.#increments.last(command, slot, this.#inFlight[slot] as number)
@@ -118,7 +108,7 @@ export class Writes {
   hasUnappliedWrite(command: CommandView): boolean {
     const { client, token } = command
     if (this.#size === 0 || !this.#options.ownership.hasWritesInFlight(token)) return false
-    const slot = slotOf(command.key)
+    const slot = slotOf(command)
     if ((this.#unapplied[clientSlotOf(slot, client)] as number) > 0) return true
     return this.#queues.get(slot)?.some(({ command }) => command.client === client && command.isWrite) ?? false
   }
@@ -128,8 +118,8 @@ export class Writes {
    * are applied.
    */
   queue(pending: PendingCommand): void {
-    const { client, key, isWrite } = pending.command
-    const slot = slotOf(key)
+    const { client, isWrite } = pending.command
+    const slot = slotOf(pending.command)
     const clientSlot = clientSlotOf(slot, client)
     if (isWrite || this.#unapplied[clientSlot] === 0) enqueue(this.#queues, slot, pending)
     else enqueue(this.#reads, clientSlot, pending)
@@ -155,24 +145,15 @@ export class Writes {
     // This write may have no replicas while other writes are in flight. It still needs a Write object, so that it is
     // ordered relative to those writes.
     const write = this.#newWrite(command, derived)
-    if (replicas.length > 0) this.#send(write, replicas)
+    if (replicas.length > 0) this.#options.replicas.send(write, replicas)
     const { ack } = command
     if (write.pendingReplicas === 0) {
-      const outcome = this.#applyNow(write, ack)
+      const outcome = this.#applyNow(write)
       if (replicas.length === 0) this.#options.evictions.notifyOverwrite(write.place, write.change.version)
-      return this.#resultOf(outcome)
+      return this.#resultOf(ack === 'none' ? accepted : outcome)
     }
     this.#trackInFlight(write)
-    if (ack === 'none') return this.#resultOf(accepted)
-    if (ack === 'one') {
-      try {
-        this.#apply(write)
-      } catch (error) {
-        // The write has already been sent, and a replica may apply it, so its outcome is unknown.
-        throw error instanceof RingholdError ? withUnknownOutcome(error) : error
-      }
-      return this.#resultOf(outcomeOf(write))
-    }
+    if (ack !== undefined) return this.#resultOf(ack === 'none' ? accepted : this.#applyNow(write))
     write.done = done
     return undefined
   }
@@ -217,16 +198,18 @@ export class Writes {
 
   /** The fast path for a write that has no replicas while no other write is in flight. It needs no Write object. */
   #writeUnreplicated(command: CommandView, derived: DerivedWrite | undefined): Outcome {
-    const change = this.#change(command, command.value, derived)
+    const change = this.#change(command, derived)
     const { version } = change
-    const outcome =
+    const type =
       change.type === 'entry' ? this.#put(command.token, command, change) : this.#writeTombstone(command, change)
     const savedReply = savedReplyOf(derived, version)
     const { client, sequence, token } = command
-    if (isDeduplicated(command)) this.#context.dedup.add({ client, sequence, savedReply }, token, version, outcome.type)
+    if (isDeduplicated(command)) this.#context.dedup.add({ client, sequence, savedReply }, token, version, type)
     this.#context.keyChanged(command)
     this.#options.evictions.notifyOverwrite(command, version)
-    return command.ack === 'none' ? accepted : (savedReply ?? derived?.outcome(version, 1) ?? outcome)
+    return command.ack === 'none'
+      ? accepted
+      : (savedReply ?? derived?.outcome(version, 1) ?? { type, version, copies: 1 })
   }
 
   /**
@@ -248,31 +231,26 @@ export class Writes {
   }
 
   #newWrite(command: CommandView, derived: DerivedWrite | undefined): Write {
-    const { token, cache, isBorrowed } = command
-    const key = isBorrowed ? copyKey(command) : command.key
-    const borrowedValue = isBorrowed && command.type === 'set' ? this.#options.memory.copy(command.value) : undefined
-    const change = this.#change(command, borrowedValue ?? command.value, derived)
-    const place = { token, cache, key }
-    const { epoch } = this.#options.ownership
-    const keySlot = slotOf(key)
-    const write = new Write({ place, keySlot, change, epoch, onReplicaResult: this.#onReplicaResult, borrowedValue })
+    const change = this.#change(command, derived)
+    const write = new Write(command, change, this.#onReplicaResult)
+    write.epoch = this.#options.ownership.epoch
+    write.slot = slotOf(command)
     write.derived = derived
-    const { client, sequence } = command
-    if (client !== 0) write.clientSlot = clientSlotOf(keySlot, client)
     if (isDeduplicated(command)) {
-      write.idempotencyKey = { client, sequence, savedReply: savedReplyOf(derived, change.version) }
-      write.dedupNumber = this.#context.dedup.add(write.idempotencyKey, token, change.version, 'in-flight')
+      write.sequence = command.sequence
+      write.savedReply = savedReplyOf(derived, change.version)
+      write.dedupNumber = this.#context.dedup.add(write, command.token, change.version, 'in-flight')
     }
     return write
   }
 
-  /** Builds the entry or tombstone that a command writes, and assigns its version. `value` is used only by a set. */
-  #change(command: CommandView, value: Uint8Array, derived: DerivedWrite | undefined): Change {
+  /** Builds the entry or tombstone that a command writes, and assigns its version. */
+  #change(command: CommandView, derived: DerivedWrite | undefined): Change {
     const { now, settings } = this.#context
     const version = command.reserved || this.#context.clock.next(this.#context.wallMs)
     if (derived?.entry !== undefined) return { type: 'entry', version, ...derived.entry }
     if (command.type !== 'set') return { type: 'tombstone', version, keptUntil: now + settings.tombstoneGraceMs }
-    const { contentType, ttlMs, tags } = command
+    const { value, contentType, ttlMs, tags } = command
     const expiresAt = ttlMs === undefined ? undefined : now + ttlMs
     return { type: 'entry', value, contentType, version, expiresAt, tags }
   }
@@ -284,18 +262,16 @@ export class Writes {
     throw new RingholdError('RINGHOLD_OVERLOADED', { detail, node: this.#context.self, retryAfterMs })
   }
 
-  #send(write: Write, replicas: ReturnType<Replicas['of']>): void {
-    const record = recordOf(write.place, write.change, this.#context.now, write.idempotencyKey)
-    if (record === undefined) return
-    for (const replica of replicas) if (this.#options.replicas.send(replica, record, write)) write.pendingReplicas++
-  }
-
   #trackInFlight(write: Write): void {
+    const { slot, client } = write
     this.#size++
-    write.slot = write.keySlot
-    this.#inFlight[write.slot] = (this.#inFlight[write.slot] as number) + 1
+    write.isTracked = true
+    this.#inFlight[slot] = (this.#inFlight[slot] as number) + 1
     if (write.derived?.isIncrement) this.#increments.started(write)
-    if (write.clientSlot >= 0) this.#unapplied[write.clientSlot] = (this.#unapplied[write.clientSlot] as number) + 1
+    if (client !== 0) {
+      const clientSlot = clientSlotOf(slot, client)
+      this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) + 1
+    }
     this.#options.ownership.writeBegan(write.place.token)
   }
 
@@ -304,13 +280,7 @@ export class Writes {
    * it, and acknowledges it to the client once every replica has replied or timed out.
    */
   readonly #onReplicaResult = (write: Write, isHeld: boolean): void => {
-    write.pendingReplicas--
-    if (isHeld) write.copies++
-    try {
-      if (isHeld || write.pendingReplicas === 0) this.#apply(write)
-    } catch (error) {
-      write.error = error instanceof RingholdError ? withUnknownOutcome(error) : (error as RingholdError)
-    }
+    if (isHeld || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
     this.#reply(write)
     // Tell the nodes that are leaving the fleet to evict the key's old value, but only if a replica holds the new one.
@@ -336,7 +306,6 @@ export class Writes {
 
   #untrack(write: Write): void {
     const { slot, place } = write
-    this.#release(write)
     this.#size--
     this.#inFlight[slot] = (this.#inFlight[slot] as number) - 1
     if (write.derived?.isIncrement) this.#increments.ended(write)
@@ -348,43 +317,36 @@ export class Writes {
     for (const pending of queue) this.#options.resume(pending)
   }
 
-  #applyNow(write: Write, ack: CommandView['ack']): Outcome {
-    try {
-      this.#apply(write)
-      return ack === 'none' ? accepted : outcomeOf(write)
-    } finally {
-      this.#release(write)
-    }
+  /** Applies a write without waiting for its replicas, and returns its outcome. Throws if the store refuses it. */
+  #applyNow(write: Write): Outcome {
+    this.#apply(write)
+    if (write.error !== undefined) throw write.error
+    return outcomeOf(write)
   }
 
-  /**
-   * Frees a write's value buffer. The write must be applied locally, and every replica must have replied or timed out.
-   */
-  #release({ borrowedValue }: Write): void {
-    if (borrowedValue !== undefined) this.#options.memory.release(borrowedValue)
-  }
-
-  /** Applies a write to the local store, unless it has been applied already. */
-  #apply(write: Write): WriteOutcome {
-    if (write.outcome !== undefined) return write.outcome
-    const { change } = write
+  /** Applies a write to the local store, unless that has been tried already. A refusal is recorded in `write.error`. */
+  #apply(write: Write): void {
+    if (write.applied !== undefined || write.error !== undefined) return
+    const { place, change } = write
     try {
-      if (change.type === 'tombstone') write.outcome = this.#writeTombstone(write.place, change)
-      else if (this.#isSuperseded(write) || this.#isInvalidated(write)) write.outcome = this.#stored('stale', change)
-      else write.outcome = this.#put(write.place.token, rangeOf(write.place), change)
-    } finally {
-      this.#context.dedup.complete(write.dedupNumber, write.outcome?.type)
-      if (write.slot >= 0 && write.clientSlot >= 0) this.#resumeClientReads(write)
+      if (change.type === 'tombstone') write.applied = this.#writeTombstone(place, change)
+      else if (this.#isSuperseded(write) || this.#isInvalidated(write)) write.applied = this.#stored('stale')
+      else write.applied = this.#put(place.token, place, change)
+    } catch (error) {
+      // A replica may have applied a write that was sent to it, so the outcome of such a write is unknown.
+      write.error =
+        write.isTracked && error instanceof RingholdError ? withUnknownOutcome(error) : (error as RingholdError)
     }
-    this.#context.keyChanged(write.place)
+    this.#context.dedup.complete(write.dedupNumber, write.applied)
+    if (write.isTracked && write.client !== 0) this.#resumeClientReads(write)
+    if (write.error !== undefined) return
+    this.#context.keyChanged(place)
     this.#noteApplied(write)
-    return write.outcome
   }
 
   /** Resumes the reads that were waiting for this write from the same client, now that it is applied or has failed. */
-  #resumeClientReads(write: Write): void {
-    const { clientSlot } = write
-    write.clientSlot = -1
+  #resumeClientReads({ slot, client }: Write): void {
+    const clientSlot = clientSlotOf(slot, client)
     this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) - 1
     if (this.#reads.size === 0 || this.#unapplied[clientSlot] !== 0) return
     const reads = this.#reads.get(clientSlot) ?? []
@@ -394,9 +356,11 @@ export class Writes {
 
   #noteApplied(write: Write): void {
     if (this.#size === 0) return
-    const slot = write.keySlot
-    const otherWrites = (this.#inFlight[slot] as number) - (write.slot >= 0 ? 1 : 0)
-    if (otherWrites > 0 && !this.#hasNewerApplied(slot, write)) this.#applied.set(slot, write)
+    const { slot, isTracked } = write
+    const otherWrites = (this.#inFlight[slot] as number) - (isTracked ? 1 : 0)
+    if (otherWrites === 0 || this.#hasNewerApplied(slot, write)) return
+    if (!isTracked) write.place.detach()
+    this.#applied.set(slot, write)
   }
 
   /** Returns whether a newer version of the write's key was applied while the write was in flight. */
@@ -410,7 +374,7 @@ export class Writes {
    * value may have been evicted.
    */
   #isSuperseded(write: Write): boolean {
-    return write.slot >= 0 && this.#applied.size > 0 && this.#hasNewerApplied(write.slot, write)
+    return write.isTracked && this.#applied.size > 0 && this.#hasNewerApplied(write.slot, write)
   }
 
   /** Returns whether a read-modify-write is based on a value that was invalidated while the write was in flight. */
@@ -420,25 +384,25 @@ export class Writes {
     return store.floors.mayBeInvalidated(place.cache, change.version)
   }
 
-  #put(token: number, key: KeyRange, entry: Entry): WriteOutcome {
+  #put(token: number, key: KeyRange, entry: Entry): Applied {
     const { store, now } = this.#context
-    return this.#stored(store.writeIfNewer(token, key, entry, now), entry)
+    return this.#stored(store.writeIfNewer(token, key, entry, now))
   }
 
-  #stored(written: WriteResult | 'stale', { version }: { readonly version: Version }): WriteOutcome {
+  #stored(written: WriteResult | 'stale'): Applied {
     const type = written === 'stale' ? 'replaced' : written
     if (type !== 'created' && type !== 'replaced') throw refusal(type)
     this.#options.counters.sets++
-    return { type, version, copies: 1 }
+    return type
   }
 
-  #writeTombstone(place: KeyLocation, tombstone: Change & { type: 'tombstone' }): WriteOutcome {
+  #writeTombstone(place: KeyLocation, tombstone: Change & { type: 'tombstone' }): Applied {
     const { store, now } = this.#context
     const type = this.#context.currentVersion(place) === undefined ? 'absent' : 'deleted'
     const applied = store.apply(place, tombstone, now)
     if (applied !== 'applied' && applied !== 'stale') throw refusal(applied)
     if (type === 'deleted') this.#options.counters.deletes++
-    return { type, version: tombstone.version, copies: 1 }
+    return type
   }
 
   #resultOf(outcome: Outcome): CommandResult {
@@ -447,22 +411,13 @@ export class Writes {
 }
 
 /** Returns the reply for an applied write, with the current number of copies. */
-function outcomeOf({ outcome, derived, copies }: Write): Outcome {
-  const applied = outcome as WriteOutcome
-  applied.copies = copies
-  return derived?.outcome(applied.version, copies) ?? applied
+function outcomeOf({ applied, change: { version }, derived, copies }: Write): Outcome {
+  return derived?.outcome(version, copies) ?? { type: applied as Applied, version, copies }
 }
 
 /** Returns whether this type of command always misses on an absent key, regardless of its condition. */
 function needsEntry(type: CommandView['type']): boolean {
   return type === 'touch' || type === 'get-and-touch' || type === 'take'
-}
-
-/** Copies a command's key byte by byte, which is faster than allocating a view to copy from. */
-function copyKey({ bytes, from, to }: CommandView): Uint8Array {
-  const key = new Uint8Array(to - from)
-  for (let at = from; at < to; at++) key[at - from] = bytes[at] as number
-  return key
 }
 
 function enqueue(queues: Map<number, PendingCommand[]>, slot: number, pending: PendingCommand): void {
@@ -475,8 +430,8 @@ function clientSlotOf(slot: number, client: number): number {
   return (slot + Math.imul(client | 0, 0x9e3779b1)) & (slots - 1)
 }
 
-function slotOf(key: Uint8Array): number {
-  return hash32Bytes(key, slotSeed) & (slots - 1)
+function slotOf(key: ByteRange): number {
+  return hash32Range(key, slotSeed) & (slots - 1)
 }
 
 function refusal(why: WriteRefusal): RingholdError {

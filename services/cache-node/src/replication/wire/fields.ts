@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the fields that several peer messages share: sender headers (envelopes), replicated records, key
- * versions, invalidations, digests and sets of ring tokens. See layout.ts for the format.
+ * Encodes and decodes the fields that several peer messages share: sender headers (envelopes), key versions,
+ * invalidations, digests and sets of ring tokens. See layout.ts for the format.
  */
 import {
   checkCacheName,
@@ -11,10 +11,8 @@ import {
   type Outcome,
   RingholdError,
   readAnswer,
-  tagsBytes,
   type Version,
   writeOutcome,
-  writeTags,
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { type DedupEntry, type IdempotencyKey, outcomeTypes } from '../dedup/dedup-table.ts'
@@ -22,22 +20,17 @@ import { TokenSet } from '../token-set.ts'
 import {
   digestBytes,
   envelopeHeadBytes,
-  idempotencyKeyBytes,
   invalidationBytes,
   invalidationFlags,
   keyVersionHeadBytes,
   messageBytesMax,
-  recordFlags,
-  recordHeadBytes,
   tombstoneBit,
-  u53Bytes,
 } from './layout.ts'
 import type {
   KeyReference,
   KeyVersion,
   PeerEnvelope,
   ReplicatedInvalidation,
-  ReplicatedRecord,
   TokenDigest,
   TokenFloor,
 } from './messages.ts'
@@ -75,38 +68,7 @@ export function savedReplyBytes(idempotencyKey: IdempotencyKey | undefined): num
   return replyHeadBytesMax + (savedReply.type === 'hit' ? savedReply.value.length : 0)
 }
 
-export function recordBytes(record: ReplicatedRecord): number {
-  const head = recordHeadBytes + u53Bytes + idempotencyKeyBytes + record.cache.length + record.key.length
-  const own = record.type === 'tombstone' ? 0 : record.contentType.length + record.value.length + tagsBytes(record.tags)
-  return head + own + savedReplyBytes(record.identity)
-}
-
-export function writeRecord(writer: FrameWriter, record: ReplicatedRecord): void {
-  const { cache, key, version, ttlMs } = record
-  const tags = record.type === 'tombstone' ? undefined : record.tags
-  const idempotencyKey = record.identity
-  const contentType = record.type === 'tombstone' ? '' : record.contentType
-  const flags = (record.type === 'tombstone' ? recordFlags.tombstone : 0) | (ttlMs === undefined ? 0 : recordFlags.ttl)
-  const hasSavedReply = idempotencyKey?.savedReply !== undefined
-  const more = (hasSavedReply ? recordFlags.savedReply : 0) | (tags === undefined ? 0 : recordFlags.tags)
-  writer.u8(flags | (idempotencyKey === undefined ? 0 : recordFlags.idempotencyKey) | more)
-  writer.u8(cache.length)
-  writer.u8(contentType.length)
-  writer.u16(key.length)
-  writer.u32(record.type === 'tombstone' ? 0 : record.value.length)
-  writer.u53(version)
-  // Round the TTL up to whole milliseconds, so that the entry never expires early.
-  if (ttlMs !== undefined) writer.u53(Math.max(0, Math.ceil(ttlMs)))
-  if (idempotencyKey !== undefined) writeIdempotencyKey(writer, idempotencyKey)
-  if (idempotencyKey?.savedReply !== undefined) writeSavedReply(writer, idempotencyKey.savedReply)
-  if (tags !== undefined) writeTags(writer, tags)
-  writer.latin1(cache)
-  writer.raw(key)
-  writer.latin1(contentType)
-  if (record.type === 'entry') writer.raw(record.value)
-}
-
-function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: IdempotencyKey): void {
+export function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: IdempotencyKey): void {
   writer.u53(client)
   writer.u32(sequence)
 }
@@ -117,7 +79,7 @@ function writeIdempotencyKey(writer: FrameWriter, { client, sequence }: Idempote
  */
 const inner = new FrameWriter()
 
-function writeSavedReply(writer: FrameWriter, savedReply: Outcome): void {
+export function writeSavedReply(writer: FrameWriter, savedReply: Outcome): void {
   writeOutcome(inner, 0, savedReply)
   writer.u32(inner.length)
   writer.raw(inner.bytes)
@@ -213,7 +175,6 @@ export class FieldReader {
   readonly #limits: Limits
   readonly #names = new Names()
   readonly #caches = new Names()
-  readonly #contentTypes = new Names()
   #checkedCache: string | undefined
 
   constructor(reader: FrameReader, limits: Limits) {
@@ -243,33 +204,6 @@ export class FieldReader {
     return this.#names.read(this.#reader, this.#reader.u8())
   }
 
-  record(): ReplicatedRecord {
-    const reader = this.#reader
-    const flags = reader.u8()
-    const cacheChars = reader.u8()
-    const contentTypeChars = reader.u8()
-    const keyBytes = reader.u16()
-    const valueBytes = reader.u32()
-    if (valueBytes > this.#limits.valueBytesMax)
-      throw reader.bad(`a value has ${valueBytes} bytes, but the limit is ${this.#limits.valueBytesMax}`)
-    const version = this.number()
-    const ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : this.number()
-    const bareKey = (flags & recordFlags.idempotencyKey) === 0 ? undefined : this.#idempotencyKey()
-    const idempotencyKey =
-      (flags & recordFlags.savedReply) === 0
-        ? bareKey
-        : { ...(bareKey as IdempotencyKey), savedReply: this.#savedReply() }
-    const tags = (flags & recordFlags.tags) === 0 ? undefined : reader.view(reader.u16())
-    const cache = this.cache(cacheChars)
-    const key = this.key(keyBytes)
-    const contentType = this.#contentTypes.read(reader, contentTypeChars)
-    const value = reader.view(valueBytes)
-    if ((flags & recordFlags.tombstone) === 0)
-      return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity: idempotencyKey }
-    if (ttlMs === undefined) throw reader.bad('a tombstone has no TTL')
-    return { type: 'tombstone', cache, key, version, ttlMs, identity: idempotencyKey }
-  }
-
   dedupEntries(): DedupEntry[] {
     const dedupEntries: DedupEntry[] = []
     for (let left = this.#reader.u32(); left > 0; left--) {
@@ -278,7 +212,7 @@ export class FieldReader {
       const type = outcomeTypes[number & ~savedReplyBit]
       if (type === undefined || token >= tokenCount)
         throw this.#reader.bad(`a deduplication entry has an invalid type (${number}) or ring token (${token})`)
-      const savedReply = number < savedReplyBit ? undefined : this.#savedReply()
+      const savedReply = number < savedReplyBit ? undefined : this.savedReply()
       dedupEntries.push({ client, sequence, version, token, type, savedReply })
     }
     return dedupEntries
@@ -288,7 +222,7 @@ export class FieldReader {
     return { client: this.number(), sequence: this.#reader.u32() }
   }
 
-  #savedReply(): Outcome {
+  savedReply(): Outcome {
     // Copy the bytes, because the deduplication table keeps this reply after the receive buffer has been reused.
     const bytes = new Uint8Array(this.#reader.view(this.#reader.u32()))
     const savedReply = parseSavedReply(bytes)
@@ -358,8 +292,12 @@ export class FieldReader {
   }
 
   key(bytes = this.#reader.u16()): Uint8Array {
+    this.checkKeyLength(bytes)
+    return this.#reader.view(bytes)
+  }
+
+  checkKeyLength(bytes: number): void {
     if (bytes < 1 || bytes > this.#limits.keyBytesMax)
       throw this.#reader.bad(`a key has ${bytes} bytes, but must have 1 to ${this.#limits.keyBytesMax}`)
-    return this.#reader.view(bytes)
   }
 }

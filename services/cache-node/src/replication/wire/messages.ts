@@ -123,8 +123,8 @@ export type PeerRequest =
    * a replica to forward the command or to take over the token.
    */
   | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean }
-  /** Replicates records. The receiver stores each one that is newer than its own version. */
-  | { readonly type: 'apply'; readonly copies: readonly ReplicatedRecord[] }
+  /** Replicates encoded records (see records.ts). The receiver stores each one that is newer than its own version. */
+  | { readonly type: 'apply'; readonly records: Uint8Array }
   /**
    * An ownership claim: announces that the sender is about to coordinate these ring tokens, under the ring with this
    * checksum. The receiver finishes its in-flight writes to the tokens and stops coordinating them.

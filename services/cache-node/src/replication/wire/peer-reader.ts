@@ -1,6 +1,7 @@
 /**
  * Decodes peer requests and replies from the chunks of a stream, and validates their sizes, numbers and names. Records
- * are views into the chunk and are valid only until `next()`; everything else is copied.
+ * are views into the chunk and are valid only until `next()`; everything else is copied. The records of an 'apply'
+ * request stay encoded, and are validated as the replica applies them.
  *
  * A malformed frame throws a RingholdError with the configured code, after which the reader cannot be used.
  */
@@ -32,6 +33,7 @@ import type {
   ReplicatedRecord,
   TokenFloor,
 } from './messages.ts'
+import { estimateCount, RecordReader } from './records.ts'
 
 export interface PeerReaderOptions {
   readonly limits: Limits
@@ -53,6 +55,7 @@ const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerF
 
 export class PeerReader extends FrameReader {
   readonly #fields: FieldReader
+  readonly #recordReader: RecordReader
   /** Reads the client frames that are nested in peer frames. */
   readonly #inner: FrameReader
   readonly #names = new Names()
@@ -66,6 +69,7 @@ export class PeerReader extends FrameReader {
     super({ frameBytesMax: messageBytesMax, fault, ...(room && { room }) })
     this.#inner = new FrameReader({ frameBytesMax: messageBytesMax, fault })
     this.#fields = new FieldReader(this, limits)
+    this.#recordReader = new RecordReader(limits, fault)
   }
 
   /** Adds a chunk. The previous chunk must be fully consumed, which means that `next()` has returned false. */
@@ -96,7 +100,7 @@ export class PeerReader extends FrameReader {
     const fields = this.#fields
     switch (this.type) {
       case peerFrames.apply:
-        return { type: 'apply', copies: this.#records() }
+        return this.#apply()
       case peerFrames.command:
         return {
           type: 'command',
@@ -276,9 +280,14 @@ export class PeerReader extends FrameReader {
     return { type: 'scanned', keys, to }
   }
 
+  #apply(): PeerRequest {
+    const records = this.rest()
+    this.copiesRead += estimateCount(records)
+    return { type: 'apply', records }
+  }
+
   #records(): ReplicatedRecord[] {
-    const copies: ReplicatedRecord[] = []
-    while (this.#fields.more) copies.push(this.#fields.record())
+    const copies = this.#recordReader.readAll(this.rest(), this.type)
     this.copiesRead += copies.length
     return copies
   }

@@ -16,7 +16,6 @@ import {
   envelopeBytes,
   invalidationsBytes,
   keyVersionBytes,
-  recordBytes,
   savedReplyBytes,
   tokenSetBytes,
   writeDedupEntries,
@@ -25,7 +24,6 @@ import {
   writeFloors,
   writeInvalidations,
   writeKeyVersion,
-  writeRecord,
 } from './fields.ts'
 import {
   applyResults,
@@ -47,6 +45,7 @@ import type {
   TokenDigest,
   TokenFloor,
 } from './messages.ts'
+import { recordsBytes, writeRecords } from './records.ts'
 
 /** The size of a count field. Two bytes are enough for the number of ring tokens. */
 const countBytes = 2
@@ -90,7 +89,7 @@ export class PeerWriter extends FrameWriter {
     this.#envelope = envelope
     switch (request.type) {
       case 'apply':
-        return this.#records('apply', request.copies)
+        return this.#apply(request.records)
       case 'command':
         return this.#command(request.command, request.failover ? frameFlags.failover : 0)
       case 'claim':
@@ -144,7 +143,7 @@ export class PeerWriter extends FrameWriter {
       case 'keyVersions':
         return this.#keyVersions('keyVersions', reply.keyVersions, reply)
       case 'copies':
-        return this.#records('copies', reply.copies, reply)
+        return this.#records(reply.copies, reply)
       case 'cuts':
         return this.#invalidations(reply)
       case 'scanned':
@@ -186,11 +185,15 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #records(kind: FrameKind, copies: readonly ReplicatedRecord[], extras = none): boolean {
-    let bytes = 0
-    for (const record of copies) bytes += recordBytes(record)
-    if (!this.#begin(kind, bytes, extras)) return false
-    for (const record of copies) writeRecord(this, record)
+  #apply(records: Uint8Array): boolean {
+    if (!this.#begin('apply', records.length)) return false
+    this.raw(records)
+    return this.#end()
+  }
+
+  #records(records: readonly ReplicatedRecord[], extras: Extras): boolean {
+    if (!this.#begin('copies', recordsBytes(records), extras)) return false
+    writeRecords(this, records)
     return this.#end()
   }
 

@@ -1,0 +1,108 @@
+/**
+ * The replica's side of replication: applies the records that a coordinator sent, keeping the higher version of each
+ * key. The records are decoded into a few reused views, so that the store can prefetch their keys.
+ */
+import type { Limits } from '@ringhold/sdk/protocol'
+import { keysAheadMax } from '../../store/prefetcher.ts'
+import type { ApplyResult, WriteResult } from '../../store/store.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { OutcomeType } from '../dedup/dedup-table.ts'
+import type { Claims } from '../ownership/claims.ts'
+import type { Ownership } from '../ownership/ownership.ts'
+import { changeOf } from '../record.ts'
+import { TokenSet } from '../token-set.ts'
+import type { applyResults } from '../wire/layout.ts'
+import { RecordReader, RecordView } from '../wire/records.ts'
+
+type RecordResult = (typeof applyResults)[number]
+
+export interface ReplicaWritesOptions {
+  readonly context: ReplicationContext
+  readonly ownership: Pick<Ownership, 'state'>
+  readonly claims: Pick<Claims, 'handleReclaim'>
+  readonly limits: Limits
+}
+
+export class ReplicaWrites {
+  readonly #options: ReplicaWritesOptions
+  readonly #context: ReplicationContext
+  readonly #reader: RecordReader
+  readonly #views = Array.from({ length: keysAheadMax }, () => new RecordView())
+  /** The ring tokens that this node coordinates, and for which the current request has brought newer records. */
+  #contested: TokenSet | undefined
+
+  constructor(options: ReplicaWritesOptions) {
+    this.#options = options
+    this.#context = options.context
+    this.#reader = new RecordReader(options.limits, 'RINGHOLD_BAD_REQUEST')
+  }
+
+  /**
+   * Stores the records that the peer `from` replicated to this node, and returns one result per record. Throws if a
+   * record is malformed.
+   */
+  apply(records: Uint8Array, from: string): RecordResult[] {
+    const results: RecordResult[] = []
+    this.#contested = undefined
+    this.#reader.open(records)
+    for (let count = this.#readAhead(); count > 0; count = this.#readAhead()) {
+      for (let at = 0; at < count; at++) results.push(this.#applyRecord(this.#views[at] as RecordView))
+    }
+    // The sender replicated writes for ring tokens that this node coordinates, so it must have taken them over in a
+    // failover. Take the tokens back.
+    if (this.#contested !== undefined) this.#options.claims.handleReclaim(this.#contested, from)
+    return results
+  }
+
+  /** Decodes the next records into the views and prefetches their keys. Returns the number of records. */
+  #readAhead(): number {
+    const { store, ring } = this.#context
+    const views = this.#views
+    let count = 0
+    for (; count < views.length && this.#reader.next(views[count] as RecordView); count++) {
+      const { place } = views[count] as RecordView
+      place.token = ring.tokenOfRange(place)
+    }
+    // Prefetching helps by overlapping the cache misses of several keys, so a single record gains nothing.
+    if (count < 2) return count
+    for (let at = 0; at < count; at++) {
+      const { place } = views[at] as RecordView
+      store.queuePrefetch(place.token, place, true)
+    }
+    store.prefetch()
+    return count
+  }
+
+  #applyRecord(record: RecordView): RecordResult {
+    const context = this.#context
+    const { place, version } = record
+    const { token } = place
+    context.observeVersion(version)
+    // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
+    // exists, anti-entropy repair will deliver it later.
+    if (context.floors.isTooLate(place, record)) return 'full'
+    const change = changeOf(record, context.now)
+    let type: OutcomeType = 'replaced'
+    let applied: ApplyResult | WriteResult
+    if (change.type === 'entry') {
+      applied = context.store.writeIfNewer(token, place, change, context.now)
+      if (applied === 'created') type = applied
+    } else {
+      type = context.currentVersion(place) === undefined ? 'absent' : 'deleted'
+      applied = context.store.apply(place, change, context.now)
+    }
+    if (applied === 'too-large' || applied === 'full') return applied
+    // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as
+    // full.
+    if (applied === 'caches') return 'full'
+    // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
+    const isNew = record.hasIdentity && (applied !== 'stale' || context.dedup.find(record) === 0)
+    if (isNew) context.dedup.add(record, token, version, type)
+    if (applied !== 'stale' && this.#options.ownership.state(token) === 'held') {
+      context.keyChanged(place)
+      this.#contested ??= new TokenSet()
+      this.#contested.add(token)
+    }
+    return 'held'
+  }
+}

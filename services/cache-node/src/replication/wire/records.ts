@@ -1,0 +1,201 @@
+/** Encodes and decodes replicated records, which are a key's entry or tombstone. See layout.ts for the format. */
+import {
+  type ErrorCode,
+  FrameReader,
+  FrameWriter,
+  type Limits,
+  Names,
+  type Outcome,
+  tagsBytes,
+  type Version,
+  writeTags,
+} from '@ringhold/sdk/protocol'
+import { type Entry, type KeyRange, KeyView, rangeOf } from '../../store/store.ts'
+import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import { FieldReader, savedReplyBytes, writeIdempotencyKey, writeSavedReply } from './fields.ts'
+import { idempotencyKeyBytes, messageBytesMax, peerFrames, recordFlags, recordHeadBytes, u53Bytes } from './layout.ts'
+import type { ReplicatedRecord } from './messages.ts'
+
+/** The fields that a store's change and a replicated record have in common. */
+type Content =
+  | ({ readonly type: 'entry' } & Omit<Entry, 'expiresAt'>)
+  | { readonly type: 'tombstone'; readonly version: Version }
+
+const noBytes = new Uint8Array(0)
+/** The offset of the value's length within a record. */
+const valueLengthAt = 5
+
+/** Returns an upper bound on the encoded size of a record. */
+export function encodedBytes(key: KeyRange, content: Content, identity: IdempotencyKey | undefined): number {
+  const head = recordHeadBytes + u53Bytes + idempotencyKeyBytes + key.cache.length + key.to - key.from
+  if (content.type === 'tombstone') return head + savedReplyBytes(identity)
+  return head + content.contentType.length + content.value.length + tagsBytes(content.tags) + savedReplyBytes(identity)
+}
+
+/**
+ * Appends a record, for which the caller has reserved `encodedBytes`. Returns the offset of the key in the writer's
+ * buffer. The value is the last field.
+ */
+export function writeRecord(
+  writer: FrameWriter,
+  key: KeyRange,
+  content: Content,
+  ttlMs: number | undefined,
+  identity: IdempotencyKey | undefined,
+): number {
+  const entry = content.type === 'entry' ? content : undefined
+  const savedReply = identity?.savedReply
+  const { cache, bytes, from, to } = key
+  writer.u8(
+    (entry === undefined ? recordFlags.tombstone : 0) |
+      (ttlMs === undefined ? 0 : recordFlags.ttl) |
+      (identity === undefined ? 0 : recordFlags.idempotencyKey) |
+      (savedReply === undefined ? 0 : recordFlags.savedReply) |
+      (entry?.tags === undefined ? 0 : recordFlags.tags),
+  )
+  writer.u8(cache.length)
+  writer.u8(entry?.contentType.length ?? 0)
+  writer.u16(to - from)
+  writer.u32(entry?.value.length ?? 0)
+  writer.u53(content.version)
+  // Round the TTL up to whole milliseconds, so that the entry never expires early.
+  if (ttlMs !== undefined) writer.u53(Math.max(0, Math.ceil(ttlMs)))
+  if (identity !== undefined) writeIdempotencyKey(writer, identity)
+  if (savedReply !== undefined) writeSavedReply(writer, savedReply)
+  if (entry?.tags !== undefined) writeTags(writer, entry.tags)
+  writer.latin1(cache)
+  // Copy the key byte by byte, which is faster than allocating a view to copy from.
+  const keyAt = writer.skip(to - from)
+  const { buffer } = writer
+  for (let at = from; at < to; at++) buffer[keyAt + at - from] = bytes[at] as number
+  if (entry !== undefined) {
+    writer.latin1(entry.contentType)
+    writer.raw(entry.value)
+  }
+  return keyAt
+}
+
+/** Returns an upper bound on the encoded size of a list of records. */
+export function recordsBytes(records: readonly ReplicatedRecord[]): number {
+  return records.reduce((bytes, record) => bytes + encodedBytes(rangeOf(record), record, record.identity), 0)
+}
+
+/** Appends records, for which the caller has reserved `recordsBytes`. */
+export function writeRecords(writer: FrameWriter, records: readonly ReplicatedRecord[]): void {
+  for (const record of records) writeRecord(writer, rangeOf(record), record, record.ttlMs, record.identity)
+}
+
+/** Returns the records in the form in which an 'apply' request carries them. */
+export function encodeRecords(records: readonly ReplicatedRecord[]): Uint8Array {
+  const writer = new FrameWriter(recordsBytes(records))
+  writeRecords(writer, records)
+  return writer.bytes
+}
+
+/** Estimates the number of encoded records from the size of the first value, without decoding them. */
+export function estimateCount(records: Uint8Array): number {
+  let valueBytes = 0
+  for (let at = 3; at >= 0; at--) valueBytes = valueBytes * 256 + (records[valueLengthAt + at] ?? 0)
+  return Math.ceil(records.length / (recordHeadBytes + valueBytes))
+}
+
+/** A reusable, mutable record whose key, value and tags point into the receive buffer. */
+export class RecordView implements IdempotencyKey {
+  readonly place = new KeyView('', noBytes, 0, 0)
+  type: ReplicatedRecord['type'] = 'entry'
+  version = 0
+  ttlMs: number | undefined = undefined
+  value: Uint8Array = noBytes
+  contentType = ''
+  tags: Uint8Array | undefined = undefined
+  /** Whether the record has an idempotency key. If not, the next three fields are left over from an earlier record. */
+  hasIdentity = false
+  client = 0
+  sequence = 0
+  savedReply: Outcome | undefined = undefined
+
+  /** Returns the record as a plain object, which stays valid for as long as the receive buffer does. */
+  toRecord(): ReplicatedRecord {
+    const { version, ttlMs, value, contentType, tags, client, sequence, savedReply } = this
+    const { cache, key } = this.place
+    const bareKey = this.hasIdentity ? { client, sequence } : undefined
+    const identity = bareKey && savedReply ? { ...bareKey, savedReply } : bareKey
+    if (this.type === 'tombstone') return { type: 'tombstone', cache, key, version, ttlMs: ttlMs as number, identity }
+    return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity }
+  }
+}
+
+/** Decodes and validates encoded records. A malformed record throws a RingholdError with the configured code. */
+export class RecordReader {
+  readonly #reader: FrameReader
+  readonly #fields: FieldReader
+  readonly #contentTypes = new Names()
+  readonly #limits: Limits
+  readonly #view = new RecordView()
+
+  constructor(limits: Limits, fault: ErrorCode) {
+    this.#limits = limits
+    this.#reader = new FrameReader({ frameBytesMax: messageBytesMax, fault })
+    this.#fields = new FieldReader(this.#reader, limits)
+  }
+
+  /** Starts reading the records of a frame. The frame's type appears in error messages. */
+  open(records: Uint8Array, frameType: number = peerFrames.apply): void {
+    const reader = this.#reader
+    reader.feed(records)
+    reader.type = frameType
+    reader.bytes = records
+    reader.at = 0
+    reader.end = records.length
+  }
+
+  /** Decodes all records of a frame into plain objects. */
+  readAll(records: Uint8Array, frameType?: number): ReplicatedRecord[] {
+    const all: ReplicatedRecord[] = []
+    this.open(records, frameType)
+    while (this.next(this.#view)) all.push(this.#view.toRecord())
+    return all
+  }
+
+  /** Decodes the next record into `view`. Returns false if there are no more records. */
+  next(view: RecordView): boolean {
+    const reader = this.#reader
+    const fields = this.#fields
+    if (!fields.more) return false
+    const flags = reader.u8()
+    const cacheChars = reader.u8()
+    const contentTypeChars = reader.u8()
+    const keyBytes = reader.u16()
+    const valueBytes = reader.u32()
+    if (valueBytes > this.#limits.valueBytesMax)
+      throw reader.bad(`a value has ${valueBytes} bytes, but the limit is ${this.#limits.valueBytesMax}`)
+    view.type = (flags & recordFlags.tombstone) === 0 ? 'entry' : 'tombstone'
+    view.version = fields.number()
+    view.ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : fields.number()
+    if (view.type === 'tombstone' && view.ttlMs === undefined) throw reader.bad('a tombstone has no TTL')
+    view.hasIdentity = (flags & recordFlags.idempotencyKey) !== 0
+    if (view.hasIdentity) {
+      view.client = fields.number()
+      view.sequence = reader.u32()
+    }
+    view.savedReply = (flags & recordFlags.savedReply) === 0 ? undefined : fields.savedReply()
+    view.tags = (flags & recordFlags.tags) === 0 ? undefined : reader.view(reader.u16())
+    this.#readKey(view.place, cacheChars, keyBytes)
+    view.contentType = this.#contentTypes.read(reader, contentTypeChars)
+    // This also throws if the key runs past the end of the frame.
+    view.value = reader.view(valueBytes)
+    return true
+  }
+
+  #readKey(place: KeyView, cacheChars: number, keyBytes: number): void {
+    const reader = this.#reader
+    place.cache = this.#fields.cache(cacheChars)
+    this.#fields.checkKeyLength(keyBytes)
+    // Skip redundant assignments: storing a new array in a long-lived object triggers V8's write barrier.
+    if (place.bytes !== reader.bytes) place.bytes = reader.bytes
+    place.from = reader.at
+    place.to = reader.at + keyBytes
+    place.ticket = -1
+    reader.at = place.to
+  }
+}
