@@ -4,6 +4,7 @@
  */
 import { availableParallelism } from 'node:os'
 import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
+import { Hedging } from './call/hedging.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
@@ -79,9 +80,10 @@ export class Engine implements CallDependencies {
   readonly events = new Events()
   readonly fleet: Fleet
   readonly admission: Admission
-  readonly deadlines = new Deadlines()
+  readonly deadlines: Deadlines
+  readonly hedging: Hedging
   readonly budget = new RetryBudget()
-  readonly counters: Counters = { requests: 0, retries: 0, redirects: 0, timeouts: 0, failures: 0 }
+  readonly counters: Counters = { requests: 0, retries: 0, redirects: 0, timeouts: 0, failures: 0, hedgedReads: 0, hedgeWins: 0 }
   readonly lateDeletes = new LateDeletes({
     send: (command) => this.#deleteLate(command),
     onChange: (change) => this.events.emit('lateDelete', change),
@@ -103,6 +105,7 @@ export class Engine implements CallDependencies {
   constructor(settings: Settings) {
     keepTicksFast()
     this.settings = settings
+    this.deadlines = new Deadlines(settings.hedgeAfterMs)
     this.#credentials = new Credentials(settings.token)
     this.limits = { ...defaultLimits, valueBytesMax: settings.valueBytesMax }
     const hashOf = (key: string) => hash32(key, this.fleet.routes?.ring.seed ?? 0)
@@ -126,6 +129,8 @@ export class Engine implements CallDependencies {
     this.admission = new Admission(inFlightMax, inFlightBytesMax)
     const { fleet, budget, counters, lateDeletes } = this
     this.recovery = new Recovery({ fleet, watch: this.#watch, budget, counters, lateDeletes })
+    const route = (call: Call) => void this.recovery.route(call)
+    this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0
     this.busyWait = new BusyWait({ awakeMs, inFlight: this.admission, now })
   }

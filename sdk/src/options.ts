@@ -31,6 +31,12 @@ export interface RingholdOptions {
    * ms of the stall count. Default: 2,000.
    */
   readonly timeoutMs?: number | undefined
+  /**
+   * How many milliseconds a read waits for the key's coordinator before the client also asks a replica (a hedged read).
+   * It is at most half of the call's timeout. Set 0 to disable hedged reads, and the routing around a silent node that
+   * depends on them. Default: 50.
+   */
+  readonly hedgeAfterMs?: number | undefined
   /** The timeout in milliseconds for each new connection and each fetch of the topology. Default: 1,000. */
   readonly connectTimeoutMs?: number | undefined
   /**
@@ -110,6 +116,7 @@ export interface Settings {
   readonly cache: unknown
   readonly addressMap: AddressMap
   readonly timeoutMs: number
+  readonly hedgeAfterMs: number
   readonly connectTimeoutMs: number
   readonly checkIntervalMs: number
   readonly token: Token | undefined
@@ -141,6 +148,7 @@ type NumberName = Exclude<
 const numbers: Readonly<Record<NumberName, { readonly default: number; readonly min?: number; readonly max: number }>> =
   {
     timeoutMs: { default: 2000, max: timeoutMsMax },
+    hedgeAfterMs: { default: 50, min: 0, max: timeoutMsMax },
     connectTimeoutMs: { default: 1000, max: timeoutMsMax },
     checkIntervalMs: { default: 5000, max: timeoutMsMax },
     streams: { default: 1, max: 64 },
@@ -194,6 +202,7 @@ export function settingsOf(options: RingholdOptions): Settings {
     cache: options.cache ?? 'default',
     addressMap,
     timeoutMs: numberOf(options, 'timeoutMs'),
+    hedgeAfterMs: numberOf(options, 'hedgeAfterMs'),
     connectTimeoutMs: numberOf(options, 'connectTimeoutMs'),
     checkIntervalMs: numberOf(options, 'checkIntervalMs'),
     transport,

@@ -18,6 +18,7 @@ import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { now, Waiters } from '../time/timers.ts'
 import { type Attempt, type Carrier, cancel, type Unanswered } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
+import type { Hedge, Hedging } from './hedging.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import { type RetryBudget, tokensMax } from './retry-budget.ts'
 
@@ -32,6 +33,9 @@ export interface Counters {
   timeouts: number
   /** Number of commands that ended with an error. */
   failures: number
+  /** Number of reads that were sent to a replica because the coordinator was slow, and how many the replica won. */
+  hedgedReads: number
+  hedgeWins: number
 }
 
 /** The parts of the client that a call uses. */
@@ -44,6 +48,7 @@ export interface CallDependencies {
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
   readonly near: NearCaches
+  readonly hedging: Hedging
   /** Handles calls whose attempt failed, and calls that cannot be sent straight to the key's coordinator. */
   readonly recovery: {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
@@ -89,6 +94,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   peer: Peer | undefined = undefined
   routes: Routes | undefined = undefined
   sentMs = 0
+  /** The ring token of the key, or -1 if the call began before the client had a topology. */
+  token = -1
+  /** The attempt that asks a replica, if this is a read that was hedged. */
+  hedge: Hedge | undefined = undefined
   /** The position of this call in the order in which the client started its calls. */
   number = 0
   /** The sequence number by which nodes deduplicate a retried write. It is 0 for a read. */
@@ -128,13 +137,17 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return Math.max(0, this.settings.timeoutMs - (this.sentMs - this.#startedMs))
   }
 
+  get #isWrite(): boolean {
+    return this.sequence !== 0 && this.command.type !== 'lease'
+  }
+
   /** Starts the call. Exactly one of `resolve` and `reject` is called when it ends. */
   begin(
     settings: CallSettings,
     resolve: (value: R, call: this) => void,
     reject: (error: unknown, call: this) => void,
   ): void {
-    const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near } = this.#dependencies
+    const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near, hedging } = this.#dependencies
     this.settings = settings
     this.#resolve = resolve
     this.#reject = reject
@@ -158,7 +171,10 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#startedMs = this.sentMs
     deadlines.add(this, settings.timeoutMs, this.sentMs)
     if (signal !== undefined) this.#listen(signal)
-    const peer = fleet.coordinatorOf(this.command.key)
+    this.token = fleet.tokenOf(this.command.key)
+    const peer = fleet.coordinatorAt(this.token)
+    if (this.#isWrite) hedging.writes.began(this.token)
+    else if (peer?.connection.isPinged && hedging.tryFirst(this as unknown as Call, peer)) return
     const isUnblocked =
       lateDeletes.size === 0 && (recovery.queuedKeys === 0 || !recovery.mustQueue(this as unknown as Call))
     if (peer?.breaker.failures === 0 && isUnblocked) {
@@ -185,7 +201,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
     const isOnlyCall = admission.calls === 1
-    this.#leave(this.peer)
+    this.#leave(this.peer, outcome)
     if (isOnlyCall) busyWait.ended(now() - this.sentMs)
     try {
       this.value = this.#read(outcome as OutcomeOf<C>, this.command)
@@ -195,6 +211,17 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       return
     }
     this.#resolve(this.value, this)
+  }
+
+  /** Ends a read with a replica's answer, and abandons the attempt at the coordinator. */
+  answeredBy(replica: Peer, outcome: Outcome): void {
+    cancel(this)
+    this.peer = replica
+    this.succeed(outcome)
+  }
+
+  slow(): void {
+    this.#dependencies.hedging.slow(this as unknown as Call)
   }
 
   fail(failure: Unanswered): void {
@@ -235,14 +262,25 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     this.#reject(error, this)
   }
 
-  #leave(answeredBy?: Peer): void {
-    const { admission, deadlines, near } = this.#dependencies
+  #leave(answeredBy?: Peer, outcome?: Outcome): void {
+    const { admission, deadlines, near, hedging } = this.#dependencies
     deadlines.remove(this)
+    if (this.hedge?.isPending) cancel(this.hedge)
+    if (this.#isWrite) hedging.writes.ended(this.token, this.#isOnAllOwners(outcome), now)
     // Invalidate the near cache again, because a read that overlapped with this write may have cached the old value.
     if (this.sequence !== 0) near.wrote(this.command)
     this.onEnd?.(answeredBy)
     admission.leave(this.bytes)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
+  }
+
+  /** Returns whether a write that ended with this outcome has left every owner of its key up to date. */
+  #isOnAllOwners(outcome: Outcome | undefined): boolean {
+    if (outcome === undefined || outcome.type === 'accepted') return false
+    const copies = 'copies' in outcome ? outcome.copies : undefined
+    // A `take` or `getAndTouch` may not report its copies. Other outcomes without copies have changed nothing.
+    if (copies === undefined) return outcome.type !== 'hit'
+    return copies >= (this.routes?.ring.ownersPerToken ?? 0)
   }
 
   #listen(signal: AbortSignal): void {

@@ -10,7 +10,7 @@
  */
 
 import type { Fleet, Peer } from '../fleet/fleet.ts'
-import { type Decision, decide, executedOf, noAttempts, pauseOf, type RoutedCall, stepOf } from '../fleet/router.ts'
+import { type Decision, decide, executedOf, noAttempts, pauseOf, type RoutedCall, type Routes, type Step, stepOf } from '../fleet/router.ts'
 import type { TopologyWatch } from '../fleet/topology-watch.ts'
 import {
   type Command,
@@ -35,6 +35,12 @@ export interface RecoveryOptions {
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
 }
+
+/**
+ * How long a node must have ignored a ping before calls bypass it. A healthy node can stop reading for half a second,
+ * while its writes wait for a paused replica.
+ */
+const bypassAfterMs = 600
 
 export class Recovery {
   readonly #options: RecoveryOptions
@@ -112,6 +118,22 @@ export class Recovery {
     if (!isQueued || (await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)
   }
 
+  /**
+   * Returns the step that sends a call to a replica if its coordinator has lost a connection and is still silent.
+   * Connecting to a paused node would use up the call's time.
+   */
+  #stepAround({ ring }: Routes, { command, attempts }: Call): Step | undefined {
+    const { fleet } = this.#options
+    const [coordinator, ...replicas] = ring.owners(ring.token(command.key)).map((name) => fleet.node(name))
+    const isGone = (peer: Peer | undefined) => (peer?.connection.silentMs(now()) ?? 0) >= bypassAfterMs
+    if (coordinator === undefined || coordinator.breaker.failures === 0 || !isGone(coordinator)) return undefined
+    coordinator.connection.ping()
+    const isUsable = (peer: Peer | undefined) =>
+      peer?.name !== undefined && !isGone(peer) && !attempts.failedNodes.includes(peer.name) && this.#allows(peer.name)
+    const node = replicas.find(isUsable)?.name
+    return node === undefined ? undefined : { type: 'send', node, isDirect: true }
+  }
+
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #sendWhenPossible(call: Call): Promise<void> {
     const { fleet, lateDeletes } = this.#options
@@ -124,7 +146,7 @@ export class Recovery {
       const late = lateDeletes.before(call.command)
       const isFree = late === undefined || (await lateDeletes.send(late))
       if (call.isCancelled) return
-      const step = stepOf(routes, this.#routed(call), this.#allows)
+      const step = this.#stepAround(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)
       if (step.type === 'send' && isFree) {
         const peer = fleet.node(step.node) as Peer
         call.sentMs = now()

@@ -67,8 +67,17 @@ export class Fleet {
    * address.
    */
   coordinatorOf(key: string): Peer | undefined {
-    const ring = this.routes?.ring
-    return ring && this.#coordinators[ring.token(key)]
+    return this.coordinatorAt(this.tokenOf(key))
+  }
+
+  /** Returns a key's ring token, or -1 if there is no topology yet. */
+  tokenOf(key: string): number {
+    return this.routes?.ring.token(key) ?? -1
+  }
+
+  /** Returns the node that coordinates a ring token, like `coordinatorOf`. */
+  coordinatorAt(token: number): Peer | undefined {
+    return token < 0 ? undefined : this.#coordinators[token]
   }
 
   /** Returns the name of a key's coordinator, or undefined if there is no topology yet. */

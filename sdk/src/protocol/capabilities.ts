@@ -43,6 +43,8 @@ export const capabilities = {
   loads: 2_048,
   /** An invalidation message for a near cache can list the hashes of the invalidated tags. */
   tagWatches: 4_096,
+  /** A replica answers hedged reads, peers exchange the permits for them, and a client can report a silent node. */
+  hedges: 8_192,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

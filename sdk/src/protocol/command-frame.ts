@@ -26,6 +26,8 @@ export function isCommand(type: number): boolean {
 export interface Sending {
   readonly id: number
   readonly isDirect: boolean
+  /** Whether a get is a hedged read. A node without the `hedges` capability treats it as a normal get. */
+  readonly isHedge?: boolean
   /** Sequence number of a write, which stays the same across retries. 0 means that the write has none. */
   readonly sequence?: number
   /** Send time on the sender's clock, in milliseconds. The node must start the write within `leftMs` of this time. */
@@ -45,7 +47,7 @@ export function writeCommand(writer: FrameWriter, command: Command<string | Uint
   if (command.type === 'get') {
     const version = command.watch?.heardBy === undefined ? undefined : command.watch.version
     const watch = (version === undefined ? 0 : frameFlags.watch) | (version ? frameFlags.version : 0)
-    const flags = direct | watch | (command.isWhole ? frameFlags.hitTags : 0)
+    const flags = direct | watch | (command.isWhole ? frameFlags.hitTags : 0) | (sending.isHedge ? frameFlags.hedge : 0)
     writeKey(writer, command, { type: frameTypes.get, id, flags, more: u53Bytes })
     if (version) writer.u53(version)
   } else {

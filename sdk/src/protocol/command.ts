@@ -265,7 +265,7 @@ export interface Accepted {
 
 /**
  * The outcome of a lease request while another client holds the lease. If that client releases the lease without
- * storing a value, the outcome is a miss instead.
+ * storing a value, the outcome is a miss instead. A replica also declines a hedged read with this outcome.
  */
 export interface LeaseHeld {
   readonly type: 'held'

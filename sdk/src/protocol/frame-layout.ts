@@ -31,6 +31,7 @@
  *       changed   ◄─  sequence u32 · [key hash u32]           a watched key changed, or the reply to a watch ping
  *       cleared   ◄─  sequence u32 · cache · tag hash u32 …   tags were invalidated; without any, the cache was cleared
  *       trace     ─►  W3C traceparent of the command in the next frame
+ *       silent    ─►  the name of another node that does not respond to this client
  *
  * Fields in brackets are present only if their flag is set. Two more flags give the acknowledgement level of a write.
  * The sender of a command chooses its id and the response repeats it, so responses can arrive in any order. A u53 is an
@@ -82,6 +83,7 @@ export const frameTypes = {
   changed: 37,
   cleared: 38,
   trace: 39,
+  silent: 40,
 } as const
 
 /** The bits of a frame's flags byte. Some bits have different meanings in different frame types. */
@@ -121,6 +123,8 @@ export const frameFlags = {
    */
   ackOne: 16,
   ackNone: 32,
+  /** On a get: a hedged read, which a replica answers from its own copy or declines with a `held` frame. */
+  hedge: 32,
   /** A write includes its idempotency key and its deadline. */
   identity: 64,
   /** On a hit: the frame includes tags. On a get: the client requests tags, which older nodes ignore. */

@@ -111,7 +111,9 @@ export {
   readHello,
   readNews,
   readRing,
+  readSilent,
   readTrace,
+  writeSilent,
   writeAsk,
   writeHello,
   writeNews,
@@ -123,3 +125,4 @@ export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from 
 export { encodeTag, packTags, tagHashSeed, tagsBytes, tagsIn, unpackTags, writeTags } from './tags.ts'
 export { isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'
 export { parseTraceparent } from './traceparent.ts'
+export { HedgeBudget } from './hedge-budget.ts'

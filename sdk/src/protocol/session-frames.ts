@@ -101,6 +101,20 @@ export function readTrace(reader: FrameReader): string {
   return traceparent
 }
 
+/** Appends a report that the named node does not respond. The receiver must have the `hedges` capability. */
+export function writeSilent(writer: FrameWriter, node: string): void {
+  writer.begin(frameTypes.silent, 0, 0, 1 + node.length)
+  writeText(writer, node)
+  writer.end()
+}
+
+/** Decodes a report of a silent node, and returns the node's name. */
+export function readSilent(reader: FrameReader): string {
+  const node = reader.latin1(reader.u8())
+  reader.done()
+  return node
+}
+
 /** An invalidation message, which a node sends to a client that keeps values in a near cache. */
 export interface News {
   /** The message's sequence number. A gap in the sequence means that the client has missed an invalidation. */

@@ -30,6 +30,8 @@ export interface Timed {
   later: Timed | undefined
   /** Called once when the deadline passes. */
   expire(): void
+  /** Called on each tick once the item has been waiting for `slowMs`, or for half of its timeout. */
+  slow?(): void
 }
 
 /**
@@ -67,6 +69,13 @@ export class Deadlines {
   #last: List | undefined
   #clock = new AwakeClock(now(), stallMs)
   #timer: NodeJS.Timeout | undefined
+  readonly #slowMs: number
+  #lastTickMs = Number.NEGATIVE_INFINITY
+
+  /** `slowMs` is the time after which an item counts as slow. Default: 0, which means never. */
+  constructor(slowMs = 0) {
+    this.#slowMs = slowMs
+  }
 
   /** Schedules an item to expire `timeoutMs` after `begunMs`, which is a timestamp from `now()`. */
   add(timed: Timed, timeoutMs: number, begunMs: number): void {
@@ -103,6 +112,7 @@ export class Deadlines {
     this.#last = list
     if (this.#timer === undefined) {
       this.#clock = new AwakeClock(begunMs, stallMs)
+      this.#lastTickMs = Number.NEGATIVE_INFINITY
       this.#timer = setInterval(() => setImmediate(() => this.#tick()), tickMs)
     }
     return list
@@ -114,15 +124,28 @@ export class Deadlines {
     const wakingMs = this.#clock.at(realMs)
     for (const list of this.#lists.values()) {
       this.#expireUntil(list, wakingMs)
+      if (this.#slowMs > 0) this.#reportSlow(list)
       if (list.later !== list) continue
       this.#lists.delete(list.timeoutMs)
       // Forget the deleted list. Otherwise an expiry callback could add an item to it, and that item would never
       // expire.
       if (this.#last === list) this.#last = undefined
     }
+    this.#lastTickMs = wakingMs
     if (this.#lists.size > 0) return
     clearInterval(this.#timer)
     this.#timer = undefined
+  }
+
+  /**
+   * Calls `slow` on the items that have waited too long. Their age is taken at the previous tick, so that after a stall
+   * of this process they have had a chance to be sent and answered.
+   */
+  #reportSlow(list: List): void {
+    const slowMs = Math.min(this.#slowMs, list.timeoutMs / 2)
+    const dueMs = this.#lastTickMs + Math.min(tickMs, slowMs) - slowMs + list.timeoutMs
+    for (let timed: Timed | undefined = list.later; timed !== undefined && timed.dueMs <= dueMs; timed = timed.later)
+      timed.slow?.()
   }
 
   #expireUntil(list: List, wakingMs: number): void {

@@ -30,6 +30,8 @@ export interface Attempt {
   readonly command: Command<string | Uint8Array>
   /** Whether a node that is not the coordinator should respond with 421 instead of forwarding the command. */
   readonly isDirect: boolean
+  /** Whether a replica should answer this read from its own copy. */
+  readonly isHedge?: boolean
   /** The request id on the connection that the attempt was sent on, or 0 if it has not been sent. */
   id: number
   /**
@@ -89,6 +91,8 @@ export interface TransportOptions {
   readonly onRing: (ring: string) => void
   /** Called with the node's hello frame after each handshake. */
   readonly onHello?: ((hello: Hello) => void) | undefined
+  /** Called whenever the node shows that it is not paused: it sends data, or it refuses a connection. */
+  readonly onResponse?: (() => void) | undefined
 }
 
 /** Sends commands to one node. Each transmission of a command is called an attempt. */

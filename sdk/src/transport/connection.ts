@@ -51,6 +51,14 @@ export interface Connection {
   /** Performs the handshake if it has not happened yet. Resolves when it has completed or timed out. */
   handshake(): Promise<void>
   submit(attempt: Attempt): void
+  /** Checks whether the node responds, by sending a ping or by connecting. Does nothing while a check is in progress. */
+  ping(): void
+  /** Whether the node has not responded since `ping()` was called. */
+  readonly isPinged: boolean
+  /** Returns for how long the node has not responded since `ping()` was called, or 0 if it has responded. */
+  silentMs(nowMs: number): number
+  /** Tells the node that another node does not respond. The report is dropped if no stream is open yet. */
+  reportSilent(node: string): void
   /**
    * Reports that a call has waited since `sinceMs` without a response. Sockets that have received nothing since then
    * are replaced.
@@ -71,7 +79,7 @@ export interface Connection {
  */
 export type TransportName = 'stream' | 'post'
 
-export interface ConnectionOptions extends Omit<TransportOptions, 'onHello'> {
+export interface ConnectionOptions extends Omit<TransportOptions, 'onHello' | 'onResponse'> {
   readonly transport: TransportName
   readonly streams: number
   readonly connectionsMax: number
@@ -100,6 +108,8 @@ export function openConnection(options: ConnectionOptions): Connection {
 class NodeConnection implements Connection {
   readonly url: string
   capabilities = 0
+  isPinged = false
+  #pingedMs = 0
   #hasHello = false
   readonly #helloWaiters = new Waiters()
   readonly #posts: PostTransport
@@ -126,12 +136,17 @@ class NodeConnection implements Connection {
     this.url = url
     this.#usesStreams = transport === 'stream'
     this.#posts = new PostTransport({ ...options, onHello })
-    this.#streams = new StreamTransport({ ...options, onHello, onDeclined: (waiting) => this.#declined(waiting) })
+    this.#streams = new StreamTransport({ ...options, onHello, onResponse: () => this.#responded(), onDeclined: (waiting) => this.#declined(waiting) })
     const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
     this.#plainPool = new HttpPool(url, { ...timeouts, connections: plainConnectionsMax })
   }
 
+  #responded(): void {
+    this.isPinged = false
+  }
+
   #onHello({ limits, knows }: Hello): void {
+    this.#responded()
     this.capabilities = knows
     this.#posts.capabilities = knows
     this.#hasHello = true
@@ -147,6 +162,34 @@ class NodeConnection implements Connection {
     if (this.#held !== undefined) this.#held.push(attempt)
     else if (this.#needsHandshake(attempt)) void this.#hold(attempt)
     else this.#send(attempt)
+  }
+
+  ping(): void {
+    const stream = this.#streams.first
+    if (!this.isPinged) {
+      this.isPinged = true
+      this.#pingedMs = now()
+      stream?.ping()
+    }
+    if (stream !== undefined) return
+    if (this.#usesStreams) this.#streams.connect()
+    else if (this.#postHandshake === undefined) void this.#pingByPost()
+  }
+
+  silentMs(nowMs: number): number {
+    return this.isPinged ? Math.max(0, nowMs - this.#pingedMs - (this.#streams.first?.transferMs ?? 0)) : 0
+  }
+
+  reportSilent(node: string): void {
+    if (this.#usesStreams) this.#streams.connect()
+    this.#streams.first?.reportSilent(node)
+  }
+
+  /** Pings with an empty POST request. A failure before the timeout also shows that the node is not paused. */
+  async #pingByPost(): Promise<void> {
+    const beganMs = now()
+    await this.#handshake(this.#connectTimeoutMs)
+    if (now() - beganMs < this.#connectTimeoutMs / 2) this.#responded()
   }
 
   distrust(sinceMs: number): void {

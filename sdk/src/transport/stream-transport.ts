@@ -46,6 +46,11 @@ export class StreamTransport implements Transport {
     return this.#streams.length > 0
   }
 
+  /** The oldest open stream, which carries pings and reports. */
+  get first(): Stream | undefined {
+    return this.#streams[0]
+  }
+
   /** Opens a stream, unless enough are open or opening, or the transport is backing off. */
   connect(): void {
     const isWanted = this.#streams.length + this.#connecting < this.#options.streams
@@ -92,6 +97,7 @@ export class StreamTransport implements Transport {
     if (upgraded.type === 'upgraded') this.#open(upgraded)
     else {
       this.#failed(upgraded.error)
+      if ((upgraded.error as NodeJS.ErrnoException).code !== 'ETIMEDOUT') this.#options.onResponse?.()
       if (this.#streams.length > 0) return
       if (upgraded.type === 'failed' || this.#isClosed) this.#refuse(upgraded.error)
       else this.#options.onDeclined(this.#waiting.splice(0), upgraded.error)

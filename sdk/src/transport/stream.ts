@@ -14,7 +14,7 @@
  */
 
 import type { Duplex } from 'node:stream'
-import { allCapabilities, FrameWriter, RingholdError, writeAsk, writeHello, writeSignal } from '../protocol/index.ts'
+import { allCapabilities, capabilities, FrameWriter, RingholdError, writeAsk, writeHello, writeSignal, writeSilent } from '../protocol/index.ts'
 import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
 import {
@@ -82,6 +82,8 @@ export class Stream {
   #receivedMs = now()
   /** Number of bytes written to the socket since data was last received from the node. */
   #bytesSinceInput = 0
+  /** The silent nodes that have been reported since the last liveness check. */
+  readonly #reported: string[] = []
   readonly #closed: Promise<void>
 
   constructor({ socket, head, listen }: Opened, options: StreamOptions) {
@@ -150,6 +152,25 @@ export class Stream {
       this.#isScheduled = true
       setImmediate(this.#flushNow)
     }
+  }
+
+  /** The extra time that the node may need to answer a ping, because much data was sent ahead of it. */
+  get transferMs(): number {
+    return (checkMs * this.#bytesSinceInput) / bytesPerExtraCheck
+  }
+
+  /** Sends a ping, which makes the node respond even if all commands are waiting for other nodes. */
+  ping(): void {
+    writeSignal(this.#writer, 'ping')
+    this.#write()
+  }
+
+  /** Tells the node that another node does not respond, at most once per liveness check. */
+  reportSilent(node: string): void {
+    if (((this.#capabilities ?? 0) & capabilities.hedges) === 0 || this.#reported.includes(node)) return
+    this.#reported.push(node)
+    writeSilent(this.#writer, node)
+    this.#write()
   }
 
   /** Closes the stream gracefully, and resolves when all responses have arrived and the socket is closed. */
@@ -259,6 +280,7 @@ export class Stream {
     this.#isPinged = false
     this.#receivedMs = now()
     this.#bytesSinceInput = 0
+    this.#options.onResponse?.()
     try {
       this.#pending.receive(chunk)
     } catch (error) {
@@ -272,14 +294,14 @@ export class Stream {
 
   #check(): void {
     this.#silentChecks++
+    this.#reported.length = 0
     if (this.#isPinged) {
       const allowed = silentChecksMax + this.#bytesSinceInput / bytesPerExtraCheck
       if (this.#silentChecks > allowed) this.#break(new Error('the node did not respond to a ping'))
     } else if (this.#silentChecks > (this.load > 0 ? 1 : idleChecksMax)) {
       this.#isPinged = true
       this.#silentChecks = 0
-      writeSignal(this.#writer, 'ping')
-      this.#write()
+      this.ping()
     }
   }
 

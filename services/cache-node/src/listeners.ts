@@ -254,6 +254,7 @@ function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHand
     execute: (command, origin, sink, receivedAt) => executor.begin(command, origin, sink, clock.at(receivedAt)),
     ahead: executor,
     watches: node.watches,
+    reportSilent: (name) => node.replicator.reportSilent(name),
     isServing: () => node.answers(clock.now()) === 'yes',
     ringChecksum: () => node.ring.checksum,
     trace: commandLog(logger),

@@ -163,7 +163,7 @@ export class CacheNode {
       random: Math.random,
       answers: (now) => this.answers(now),
       memory: this.#pool,
-      settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax) },
+      settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
     })
     this.#secretFile = watchSecretFile(config.secretFile, this.#keyring)
     this.replicator = new Replicator({
@@ -179,6 +179,7 @@ export class CacheNode {
       settings: defaultReplicationSettings,
       view: () => this.view,
       onRingSuspect: (peerUrl) => this.#gossiper?.suspectRing(peerUrl),
+      onSilent: (member) => this.#gossiper?.probeSilent(member),
       onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
     this.executor = new Executor({
@@ -352,6 +353,7 @@ export class CacheNode {
       events: {
         onView: () => this.#viewChanged(),
         onWake: () => this.replicator.woke(),
+        onUnresponsive: (member, since) => this.replicator.unresponsive(member, since),
         onDropEntries: (why) => this.#dropEntries(why),
         onFatal,
       },

@@ -38,6 +38,7 @@ function replicatorOf(t: Test) {
     clock: performance,
     settings: { tickIntervalMs: 20, idleTickIntervalMs: 100 },
     view: () => new Map(),
+    onSilent: () => {},
     onRingSuspect: () => {},
     onInvalidated: () => {},
   })

@@ -123,6 +123,8 @@ export class SmallNode {
   aheadMs = 0
   /** While true, the node refuses connections and does not tick. */
   isDown = false
+  /** The members that the engine has asked to probe. */
+  readonly probed: string[] = []
   readonly #net: SmallNet
   readonly #rings: RingOfView
   readonly #replies = new Map<number, (effect: ReplicationEffect & { type: 'answer' }) => void>()
@@ -206,6 +208,8 @@ export class SmallNode {
     for (const effect of effects) {
       if (effect.type === 'answer') this.#replies.get(effect.requestId)?.(effect)
       else if (effect.type === 'ask') this.#ask(effect)
+      else if (effect.type === 'probe') this.probed.push(effect.member)
+      else if (effect.type === 'drain') this.#net.later(0, () => this.perform(this.copies.drained(true, this.moment)))
     }
   }
 

@@ -2,6 +2,7 @@
  * Stubs out rebalancing and anti-entropy repair for tests that cover only ring token ownership and writes. A node that
  * takes over a token is treated as having all of its entries immediately.
  */
+import { TokenSet } from '#node/replication/token-set.js'
 import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
 
 const nothing = () => {}
@@ -28,8 +29,10 @@ export const stubParts: PartsFactory = (dependencies) => ({
     tick: nothing,
     countUnderReplicated: () => 0,
     bytesSent: 0,
+    currentChanges: 0,
+    currentTokens: () => new TokenSet(),
   },
   strays: { tick: nothing, tokens: 0, entries: 0 },
-  evictions: { tick: nothing, notifyOverwrite: nothing, isQuiet: true },
+  evictions: { tick: nothing, notifyOverwrite: nothing, isQuiet: true, hasEvictedAsReplica: false },
   peerRequests: dataParts(dependencies).peerRequests,
 })

@@ -7,5 +7,6 @@ import { KeysAhead } from '#sdk/protocol/index.js'
 export const handlerDefaults = {
   ahead: { keysAhead: new KeysAhead(), prepare: () => {} },
   watches: new Watches(0),
+  reportSilent: () => {},
   isServing: () => true,
 } satisfies Partial<SessionHandler>

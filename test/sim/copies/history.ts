@@ -50,6 +50,8 @@ export class History {
   acknowledged: AcknowledgedWrite | undefined
   /** The highest version that any operation has returned to a client. Later operations must not return a lower one. */
   shown = 0
+  /** The highest version that was acknowledged to a client with as many copies as the replication factor. */
+  complete = 0
   /**
    * How many times the highest version returned to clients (`shown`) was reset, for example because all copies of that
    * version were lost.
@@ -83,6 +85,7 @@ export class History {
 
   resetShown(): void {
     this.shown = 0
+    this.complete = 0
     this.hidings++
   }
 

@@ -26,6 +26,8 @@ const sometimes = [
   'late fill',
   'take',
   'key scan',
+  'hedged read',
+  'unresponsive',
 ]
 const runsPerReport = 200
 const crowdedEvery = 10

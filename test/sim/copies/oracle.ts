@@ -14,6 +14,8 @@
  *   - While no link has failed, a write executes once, however often it is retried.
  *   - While no link has failed, each key is linearizable: an operation sees at least the version that any previously
  *     completed operation saw or wrote. Versions order the writes, so this is checked as the run proceeds.
+ *   - While no link has failed, a hedged read sees every write that was acknowledged with all copies before it began.
+ *     This also holds while nodes are paused.
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
 import type { Change } from '#node/store/store.js'
@@ -56,6 +58,8 @@ export interface ClientRequest {
    */
   readonly shown: number
   readonly hidings: number
+  /** The highest version of the key that had been acknowledged with all copies when this request started. */
+  readonly complete: number
 }
 
 export interface OracleOptions {
@@ -90,6 +94,8 @@ export class Oracle {
    * checked only while this is true.
    */
   isStrict = true
+  /** Like `isStrict`, but a paused node does not count as a failed link. */
+  areLinksIntact = true
   /** The time at which the fleet last converged after link failures. */
   healedAt = Number.NEGATIVE_INFINITY
   /** Whether any node process has ended without leaving the fleet gracefully. */
@@ -419,8 +425,8 @@ export class Oracle {
   // Checks on the results that clients observe.
 
   ask(key: SimKey, command: ByteCommand, operation: number): ClientRequest {
-    const { shown, hidings } = this.history(key.name)
-    return { key, command, operation, at: this.#now(), shown, hidings }
+    const { shown, hidings, complete } = this.history(key.name)
+    return { key, command, operation, at: this.#now(), shown, hidings, complete }
   }
 
   /** Called when a client's operation has completed with an outcome. */
@@ -429,6 +435,8 @@ export class Oracle {
     // An operation must normally see the highest version that clients had seen when it started. Waive that rule if all
     // copies of that version were lost while the operation ran.
     const shown = asked.hidings === history.hidings ? asked.shown : 0
+    if ('copies' in outcome && (outcome.copies ?? 0) >= this.#copies)
+      history.complete = Math.max(history.complete, outcome.version ?? 0)
     switch (outcome.type) {
       case 'hit':
         this.#sawValue(history, outcome)
@@ -450,6 +458,21 @@ export class Oracle {
       case 'accepted':
         return
     }
+  }
+
+  /** Called when a replica has answered a client's read from its own copy. */
+  answeredByReplica({ key, complete, hidings }: ClientRequest, outcome: Outcome): void {
+    const history = this.history(key.name)
+    if (outcome.type === 'hit') this.#sawValue(history, outcome)
+    if (!this.areLinksIntact || complete === 0 || hidings !== history.hidings) return
+    if (outcome.type === 'hit') {
+      if (outcome.version < complete)
+        this.breach(`a hedged read of ${key.name} returned ${outcome.version} after ${complete} had all its copies`)
+      return
+    }
+    const isDeleted = history.issued.get(complete)?.type === 'tombstone' || history.isDeletedAbove(complete)
+    if (!isDeleted && !history.isGone(complete, this.#now() + expiryToleranceMs))
+      this.breach(`a hedged read missed ${key.name} after ${complete} had all its copies`)
   }
 
   #sawValue(history: History, { value, version }: Outcome & { type: 'hit' }): void {

@@ -80,6 +80,8 @@ export interface Plan {
    * on timeout.
    */
   readonly hasPlainCaller?: boolean
+  /** The delay after which clients and forwarding nodes hedge reads. If absent, hedging and quick failover are off. */
+  readonly hedgeAfterMs?: number
   /** Limits so small that a run reaches them many times. If absent, the limits in sim-settings.ts apply. */
   readonly limits?: TinyLimits
   readonly chaosMs: number
@@ -177,10 +179,17 @@ export function planOf(seed: number): Plan {
     tombstoneGraceMs: oneOf(random, [24_000, 60_000, 180_000]),
     ...(streamOf(seed, 'clears')() < 0.3 && { clears: true }),
     ...(seed % 4 === 3 && { hasTickets: true }),
+    ...hedgingOf(streamOf(seed, 'hedging')),
     ...(isTiny && { limits: tinyLimitsOf(streamOf(seed, 'limits')) }),
     chaosMs: Math.round(isSeedGone ? partitionedUntilMs : chaosMs),
     faults: faults.sort((a, b) => a.at - b.at),
   }
+}
+
+/** Most plans hedge reads. A short delay makes them do so all the time, even while all nodes are healthy. */
+function hedgingOf(random: Random): Pick<Plan, 'hedgeAfterMs'> {
+  if (random() < 0.2) return {}
+  return { hedgeAfterMs: oneOf(random, [1, 10, 50]) }
 }
 
 function tinyLimitsOf(random: Random): TinyLimits {

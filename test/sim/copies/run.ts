@@ -64,6 +64,7 @@ function phases(world: World): void {
   for (const name of world.seedNames) world.start(name)
   if (!converge(world, 'at the start', startMsMax)) return
   oracle.isStrict = true
+  oracle.areLinksIntact = true
   world.isChaos = true
   for (const load of loads) load.start()
   chaos.begin()
@@ -76,6 +77,7 @@ function phases(world: World): void {
   if (!wait(callMsMax) || !converge(world, 'after the faults', convergeMsMax)) return
   if (!oracle.isStrict) oracle.healedAt = world.now
   oracle.isStrict = true
+  oracle.areLinksIntact = true
   for (const history of oracle.histories) history.resetShown()
   for (const load of loads) load.start()
   if (!wait(finalTrafficMs)) return

@@ -41,7 +41,7 @@ interface Call extends Omit<RoutedCall, 'attempts'> {
   /** The call's sequence number within its client, which is part of a write's idempotency key. */
   readonly sequence: number
   readonly until: number
-  readonly end: (ending: Ending) => void
+  readonly end: (ending: Ending, isHedged?: boolean) => void
   mayHaveRun: boolean
   isOver: boolean
 }
@@ -72,7 +72,8 @@ export class SimClient implements End {
     check()
   }
 
-  call(key: string, command: ByteCommand, end: (ending: Ending) => void): void {
+  /** `mayHedge` allows a read to be answered by a replica, which `end` is then told. */
+  call(key: string, command: ByteCommand, end: Call['end'], mayHedge = false): void {
     const until = this.#world.now + callTimeoutMs
     const call: Call = {
       key,
@@ -88,8 +89,30 @@ export class SimClient implements End {
     }
     this.#world.schedule.at(until, () => this.#fail(call))
     const { plan, clients } = this.#world
-    if (plan.hasPlainCaller && this === clients.at(-1)) this.#sendPlain(call)
-    else this.#step(call)
+    const { hedgeAfterMs } = plan
+    const isHedged = mayHedge && hedgeAfterMs !== undefined && command.type === 'get'
+    // The last client sends its reads through any node, so that nodes hedge too.
+    if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) return this.#sendPlain(call)
+    this.#step(call)
+    if (isHedged) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
+  }
+
+  /** Asks a replica. Unlike the SDK, this client also does so while it has a write of the key in flight. */
+  #hedge(call: Call): void {
+    const world = this.#world
+    const ring = this.#routes?.ring
+    const replicas = ring?.owners(ring.token(call.key)).slice(1) ?? []
+    if (call.isOver || replicas.length === 0) return
+    const to = world.named(oneOf(this.#random, replicas))
+    world.network.exchange<Answer>({
+      from: this,
+      to,
+      serve: (reply) => to?.command({ ...call, client: this.#number }, 'hedge', reply),
+      settled: (sent) => {
+        if (sent.type === 'reply' && sent.reply.type === 'outcome' && sent.reply.outcome.type !== 'held')
+          this.#succeed(call, sent.reply)
+      },
+    })
   }
 
   #sendPlain(call: Call): void {
@@ -110,7 +133,7 @@ export class SimClient implements End {
         to.command(sent, 'plain', reply)
       },
       settled: (settled) => {
-        if (settled.type === 'reply' && settled.reply.type === 'outcome') this.#succeed(call, settled.reply.outcome)
+        if (settled.type === 'reply' && settled.reply.type === 'outcome') this.#succeed(call, settled.reply)
         else this.#fail(call)
       },
     })
@@ -189,7 +212,7 @@ export class SimClient implements End {
         this.#breaker(node).succeeded()
         const { reply } = sent
         if (reply.ring !== ring.checksum) world.schedule.after(500 + 500 * this.#random(), () => this.refresh(node))
-        if (reply.type === 'outcome') return this.#succeed(call, reply.outcome)
+        if (reply.type === 'outcome') return this.#succeed(call, reply)
         const failure = { type: 'reply', node, error: reply.error, ring: reply.ring } as const
         if (executedOf(failure) === 'no') call.mayHaveRun = mayHaveRun
         this.#failed(call, ring, failure)
@@ -223,10 +246,10 @@ export class SimClient implements End {
     this.#world.schedule.after(ms, () => this.#step(call))
   }
 
-  #succeed(call: Call, outcome: Outcome): void {
+  #succeed(call: Call, { outcome, isHedged }: Answer & { type: 'outcome' }): void {
     if (call.isOver) return
     call.isOver = true
-    call.end(outcome)
+    call.end(outcome, isHedged)
   }
 
   #fail(call: Call): void {

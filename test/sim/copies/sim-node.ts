@@ -38,7 +38,7 @@ import type { World } from './world.ts'
 
 /** A node's reply to a client's command. */
 export type Answer =
-  | { readonly type: 'outcome'; readonly outcome: Outcome; readonly by: string; readonly ring: string }
+  | { readonly type: 'outcome'; readonly outcome: Outcome; readonly by: string; readonly ring: string; readonly isHedged: boolean }
   | { readonly type: 'error'; readonly error: RingholdError; readonly ring: string }
 
 /** A command as a client sends it, with the idempotency key and deadline that stay the same across retries. */
@@ -274,9 +274,9 @@ export class SimNode implements Server {
         view.caller = caller
         view.dueAt = this.localNow + until - this.#world.now
       }
-      const succeed = ({ outcome, by }: CommandResult) => {
+      const succeed = ({ outcome, by, isHedged }: CommandResult) => {
         if (by === this.name) this.#world.oracle.executed(this, command, outcome)
-        reply({ type: 'outcome', outcome, by, ring: this.ring.checksum })
+        reply({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
       }
       const fail = (error: RingholdError) => reply({ type: 'error', error, ring: this.ring.checksum })
       try {
@@ -390,6 +390,7 @@ export class SimNode implements Server {
         this.#gossipAnswers.delete(effect.requestId)
       } else if (effect.type === 'view') this.#viewChanged()
       else if (effect.type === 'woke') this.#perform(this.copies.woke(this.#moment))
+      else if (effect.type === 'unresponsive') this.#unresponsive(effect.member, effect.since)
       else if (effect.type === 'drop-entries') this.#dropEverything()
       else if (effect.type === 'stop') this.end('down')
     }
@@ -423,6 +424,11 @@ export class SimNode implements Server {
     this.#world.viewChanged(this)
   }
 
+  #unresponsive(member: string, since: number): void {
+    this.#world.count('unresponsive')
+    this.#perform(this.copies.unresponsive(member, since, this.#moment))
+  }
+
   #dropEverything(): void {
     this.isDroppingAll = true
     this.#world.deleting.rejoinedEmpty()
@@ -437,6 +443,8 @@ export class SimNode implements Server {
     for (let effect = this.#effects.shift(); effect; effect = this.#effects.shift()) {
       if (effect.type === 'ask') this.#ask(effect)
       else if (effect.type === 'answer') this.#answer(effect)
+      else if (effect.type === 'probe') this.#gossip(this.membership.probeSilent(effect.member, this.localNow))
+      else if (effect.type === 'drain') this.#later(0.01, () => this.#perform(this.copies.drained(true, this.#moment)))
       else if (effect.type === 'suspect-ring') {
         const url = this.member(effect.member)?.urls.peer
         if (url !== undefined) this.#gossip(this.membership.suspectRing(url, this.localNow))

@@ -10,8 +10,10 @@ export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<Membersh
   return { revisitMs: 3_000, apartMsMax: tombstoneGraceMs / 2 }
 }
 
-export function copiesSettings({ tombstoneGraceMs, seed, limits }: Plan): Partial<ReplicationSettings> {
+export function copiesSettings({ tombstoneGraceMs, seed, limits, hedgeAfterMs = 0 }: Plan): Partial<ReplicationSettings> {
   return {
+    hedgeAfterMs,
+    permitMs: 6_000,
     compareIntervalMs: 2_000,
     tombstoneGraceMs,
     // Small pages force the transfer of entries between nodes to take many steps and to reach its size limits.

@@ -5,7 +5,7 @@
 import type { ByteCommand, Condition } from '@ringhold/sdk/protocol'
 import { bytesMaxMin } from '#node/store/byte-store.js'
 import { bytesOf, cacheName, contentType, type SimKey } from './keys.ts'
-import { callTimeoutMs, type SimClient } from './sim-client.ts'
+import { callTimeoutMs, type Ending, type SimClient } from './sim-client.ts'
 import { between, oneOf, type Random, streamOf } from './streams.ts'
 import type { World } from './world.ts'
 
@@ -94,13 +94,16 @@ export class Traffic {
     const world = this.#world
     const asked = world.oracle.ask(key, command, operation)
     this.inFlight++
-    oneOf(this.#random, world.clients as SimClient[]).call(key.name, command, (ending) => {
+    const end = (ending: Ending, isHedged = false) => {
       this.inFlight--
       this.endings.set(ending.type, (this.endings.get(ending.type) ?? 0) + 1)
       world.trace(`end ${ending.type}`, operation)
       if (ending.type === 'failed') return
-      world.oracle.answered(asked, ending)
+      if (isHedged) world.count('hedged read')
+      if (isHedged) world.oracle.answeredByReplica(asked, ending)
+      else world.oracle.answered(asked, ending)
       if ('version' in ending && ending.version !== undefined) this.#seen.set(key.name, ending.version)
-    })
+    }
+    oneOf(this.#random, world.clients as SimClient[]).call(key.name, command, end, this.#isOn)
   }
 }

@@ -294,7 +294,10 @@ export class World {
   faultsChanged(): void {
     const { network } = this
     const isCut = [...network.cuts.keys()].some((pair) => !pair.includes('client'))
-    if (isCut || network.loss > 0 || network.resets > 0 || network.slow.size > 0) this.#notStrict('links are broken')
+    if (isCut || network.loss > 0 || network.resets > 0 || network.slow.size > 0) {
+      this.oracle.areLinksIntact = false
+      this.#notStrict('links are broken')
+    }
     for (const node of this.running) if (node.condition === 'frozen') this.markUnreliable(node)
     if (network.loss > 0 || network.resets > 0 || network.slow.size > 0) {
       for (const node of this.running) this.markUnreliable(node)

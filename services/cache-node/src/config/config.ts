@@ -165,6 +165,13 @@ export const variables = Type.Object({
     default: 10_000,
     description: 'How long a stopping node waits for other nodes to take over its entries, in milliseconds',
   }),
+  RINGHOLD_HEDGE_AFTER_MS: Type.Integer({
+    minimum: 0,
+    maximum: 10_000,
+    default: 50,
+    description:
+      'How long a forwarded read waits before a replica is asked too, in milliseconds; 0 turns off hedged reads and the quick failover',
+  }),
 })
 
 type VariableName = keyof typeof variables.properties
@@ -232,6 +239,7 @@ export interface NodeConfig {
   readonly logLevel: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal' | 'silent'
   readonly joinTimeoutMs: number
   readonly leaveTimeoutMs: number
+  readonly hedgeAfterMs: number
 }
 
 /**
@@ -270,6 +278,7 @@ export function configOf(environment: NodeJS.ProcessEnv): NodeConfig {
     logLevel: values.RINGHOLD_LOG_LEVEL,
     joinTimeoutMs: values.RINGHOLD_JOIN_TIMEOUT_MS,
     leaveTimeoutMs: values.RINGHOLD_LEAVE_TIMEOUT_MS,
+    hedgeAfterMs: values.RINGHOLD_HEDGE_AFTER_MS,
   }
 }
 

@@ -25,6 +25,11 @@ export type MembershipEffect =
   | { readonly type: 'view' }
   /** This node has joined the fleet, and its status is now alive. */
   | { readonly type: 'joined' }
+  /**
+   * Neither this node nor the nodes that it asked got a reply from the member, to probes that were sent at the time
+   * `since`. The member's status is unchanged.
+   */
+  | { readonly type: 'unresponsive'; readonly member: string; readonly since: number }
   /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */
   | { readonly type: 'woke'; readonly stoodStillMs: number }
   /**

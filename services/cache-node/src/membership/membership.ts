@@ -9,6 +9,7 @@
  *    │ message-handler · own-record   applying gossip about other members and about this node │
  *    │ dissemination · push-pull      gossip rounds and broadcasts; full state exchange       │
  *    │ detector · probe               direct and indirect probes, suspicion, declaring dead   │
+ *    │ quick-probes                   confirming early that a member does not respond         │
  *    │ reconnector · partition        contacting dead members; detecting outdated entries     │
  *    │ fence                          refusing commands after the process was paused          │
  *    │        all share one MembershipCore: member list, heartbeats, broadcasts, exchanges    │
@@ -40,6 +41,7 @@ import { NameConflict } from './name-conflict.ts'
 import { OwnRecord } from './own-record.ts'
 import { IndirectProber } from './probe.ts'
 import { PushPull } from './push-pull.ts'
+import { QuickProbes } from './quick-probes.ts'
 import { Reconnector } from './reconnector.ts'
 import { AloneWarning, Seeds } from './seeds.ts'
 import { type MembershipSettings, settingsOf } from './settings.ts'
@@ -79,6 +81,7 @@ export class Membership {
   readonly #pushPull: PushPull
   readonly #detector: Detector
   readonly #indirectProber: IndirectProber
+  readonly #quickProbes: QuickProbes
   readonly #reconnector: Reconnector
   readonly #seeds: Seeds
   readonly #aloneWarning: AloneWarning
@@ -147,6 +150,7 @@ export class Membership {
       rival: (heard) => this.#nameConflict.begin(heard),
     })
     this.#indirectProber = new IndirectProber(core, builder)
+    this.#quickProbes = new QuickProbes(core, builder)
     this.#reconnector = new Reconnector(core, builder, (peerUrl) => this.#pushPull.hint(peerUrl))
     this.#seeds = new Seeds(core, this.#pushPull, {
       met: () => this.#onSyncedWithSeed(),
@@ -293,6 +297,11 @@ export class Membership {
       for (const name of memberList.live)
         if (memberList.livePeer(name)?.urls.peer === peerUrl) this.#detector.hint(name)
     })
+  }
+
+  /** Probes a member that has left requests unanswered. An 'unresponsive' effect follows if no probe gets a reply. */
+  probeSilent(name: string, now: number): MembershipEffect[] {
+    return this.#handle(now, () => this.#quickProbes.begin(name))
   }
 
   /**

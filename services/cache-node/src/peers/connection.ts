@@ -91,6 +91,11 @@ export class Connection {
     return this.#socket.destroyed
   }
 
+  /** Whether the connection has stopped handling its input, because of backpressure or to let others run. */
+  get hasBacklog(): boolean {
+    return !this.#mayHandle
+  }
+
   /** Processes a received chunk, and takes ownership of its memory. */
   receive(chunk: Uint8Array): void {
     // Use a plain Uint8Array, because creating views of a Buffer is several times slower.

@@ -31,6 +31,8 @@ export interface GossipEvents {
   readonly onView: () => void
   /** Called when the process resumes from a pause. Other nodes may have taken over its ring tokens. */
   readonly onWake: () => void
+  /** Called when a member has not replied to any of the probes that were sent at the time `since`. */
+  readonly onUnresponsive: (member: string, since: number) => void
   /** Called when the node's entries may be outdated. They must be dropped before anything else is sent. */
   readonly onDropEntries: (why: string) => void
   /** Called when a node that has already joined must leave the fleet, for example after losing a name conflict. */
@@ -103,6 +105,11 @@ export class Gossiper {
     this.#perform(this.#options.membership.receive(requestId, message, this.#now()))
   }
 
+  /** Checks whether a member that has left requests unanswered responds to probes. */
+  probeSilent(member: string): void {
+    this.#perform(this.#options.membership.probeSilent(member, this.#now()))
+  }
+
   /** Requests a push/pull with a peer whose ring differs from this node's. */
   suspectRing(peerUrl: string): void {
     this.#perform(this.#options.membership.suspectRing(peerUrl, this.#now()))
@@ -140,6 +147,7 @@ export class Gossiper {
       else if (effect.type === 'answer') answer(effect.requestId, effect.message)
       else if (effect.type === 'view') events.onView()
       else if (effect.type === 'woke') events.onWake()
+      else if (effect.type === 'unresponsive') events.onUnresponsive(effect.member, effect.since)
       else if (effect.type === 'missed') clock.skip(effect.ms)
       else if (effect.type === 'declared-dead') logger.warn({ apartMs: effect.apartMs }, effect.why)
       else if (effect.type === 'drop-entries') events.onDropEntries(effect.why)

@@ -68,6 +68,12 @@ export class PeerServer<Request, Reply> {
     return this.#peers.size
   }
 
+  /** Whether any connection has received requests that it has not handled yet. */
+  get hasBacklog(): boolean {
+    for (const { connection } of this.#peers) if (connection.hasBacklog) return true
+    return false
+  }
+
   /** The protocol upgrade to register with the peer listener. */
   get offer(): UpgradeOffer {
     const { name, path } = this.#options.protocol

@@ -5,7 +5,7 @@
  *       Upgrade: ringhold-peer/1
  *       Ringhold-Fleet: ringhold
  *       Ringhold-To: node-2
- *       Ringhold-Knows: 8191
+ *       Ringhold-Knows: 16383
  *
  * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
  * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
@@ -80,7 +80,8 @@ export function replicationProtocol({
       // the link delay encoding them until the handshake. A request encoded before the handshake would fail if the peer
       // runs version 0.1.0.
       bitsOf: ({ request }) => {
-        if (request.type === 'command') return capabilityOf(request.command)
+        if (request.type === 'command') return request.hedge ? capabilities.hedges : capabilityOf(request.command)
+        if (request.type === 'permit') return capabilities.hedges
         if (request.type === 'cut') return capabilities.cuts
         if (request.type === 'missed-cuts') return capabilities.floors
         return request.type === 'scan' ? capabilities.scans : 0

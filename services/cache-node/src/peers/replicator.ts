@@ -43,6 +43,8 @@ export interface ReplicatorOptions {
   readonly view: () => View
   /** Called with the peer URL of a node whose ring differs from this node's. */
   readonly onRingSuspect: (peerUrl: string) => void
+  /** Called with the name of a member that has left requests unanswered, and should be probed. */
+  readonly onSilent: (member: string) => void
   /** Called when a whole cache, or all entries with a tag, were invalidated. */
   readonly onInvalidated: (cache: string, isOfTag: boolean) => void
 }
@@ -139,6 +141,16 @@ export class Replicator {
     this.#perform(this.#options.copies.woke(this.#moment()))
   }
 
+  /** Passes on a client's report that a member does not respond. */
+  reportSilent(member: string): void {
+    this.#perform(this.#options.copies.reportSilent(member, this.#moment()))
+  }
+
+  /** Reports that a member has not replied to any of the probes that were sent at the time `since`. */
+  unresponsive(member: string, since: number): void {
+    this.#perform(this.#options.copies.unresponsive(member, since, this.#moment()))
+  }
+
   dropEverything(): void {
     this.#perform(this.#options.copies.dropEverything(this.#moment()))
   }
@@ -195,7 +207,7 @@ export class Replicator {
   }
 
   #performOne(effect: ReplicationEffect): void {
-    const { logger, view, onRingSuspect, onInvalidated } = this.#options
+    const { logger, view, onRingSuspect, onSilent, onInvalidated } = this.#options
     switch (effect.type) {
       case 'ask':
         this.#send(effect)
@@ -208,12 +220,23 @@ export class Replicator {
         if (peerUrl !== undefined) onRingSuspect(peerUrl)
         break
       }
+      case 'probe':
+        onSilent(effect.member)
+        break
+      case 'drain':
+        // The event loop polls all sockets once between these two callbacks.
+        setImmediate(() => setImmediate(() => this.#drained()))
+        break
       case 'cut':
         onInvalidated(effect.cache, effect.isOfTag)
         break
       case 'log':
         logger[effect.level](effect.fields, effect.text)
     }
+  }
+
+  #drained(): void {
+    if (!this.#isClosed) this.#perform(this.#options.copies.drained(!this.server.hasBacklog, this.#moment()))
   }
 
   #send(effect: Extract<ReplicationEffect, { type: 'ask' }>): void {

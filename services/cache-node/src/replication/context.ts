@@ -11,6 +11,7 @@ import { type KeyLocation, type ReadTarget, type ReplicatedStore, rangeOf } from
 import { AbsentMembers } from './absences.ts'
 import { Leases } from './commands/leases.ts'
 import { Watches } from './commands/watches.ts'
+import { PeerContacts } from './contacts.ts'
 import { DedupTable } from './dedup/dedup-table.ts'
 import { FloorExchange } from './floor-exchange.ts'
 import { OpenRounds } from './invalidation/open-rounds.ts'
@@ -47,6 +48,7 @@ export class ReplicationContext {
   readonly random: () => number
   readonly effects: ReplicationEffect[] = []
   readonly rpc: PeerRpc
+  readonly contacts = new PeerContacts(this)
   readonly absences = new AbsentMembers(this)
   readonly floors = new FloorExchange(this)
   readonly leases = new Leases()
@@ -203,6 +205,10 @@ export type ReplicationEffect =
   | { readonly type: 'answer'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
   /** Exchange membership views with this member, because its ring differs from the local one. */
   | { readonly type: 'suspect-ring'; readonly member: string }
+  /** Probe this member, because it has left requests unanswered. Call `unresponsive()` if no probe gets a reply. */
+  | { readonly type: 'probe'; readonly member: string }
+  /** Pass the peer requests that have already reached this machine to `receive()`, and then call `drained()`. */
+  | { readonly type: 'drain' }
   /** Report that a whole cache, or all entries with a tag, were invalidated. */
   | { readonly type: 'cut'; readonly cache: string; readonly isOfTag: boolean }
   | {

@@ -16,13 +16,13 @@ import { TokenSync } from './rebalance/sync.ts'
  * stubs.
  */
 export interface DataParts {
-  readonly sync: Omit<TokenSync, 'onClaimed' | 'pulled' | 'lost'>
+  readonly sync: Omit<TokenSync, 'onClaimed' | 'formerOwnersOf' | 'pulled' | 'lost'>
   readonly repair: Pick<
     Repair,
-    'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'countUnderReplicated' | 'bytesSent'
+    'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'countUnderReplicated' | 'bytesSent' | 'currentChanges' | 'currentTokens'
   >
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
-  readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet'>
+  readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet' | 'hasEvictedAsReplica'>
   readonly peerRequests: PeerRequestHandler
 }
 
@@ -46,6 +46,7 @@ export const dataParts: PartsFactory = ({ context, ownership }) => {
   const sync = new TokenSync({ context, ownership, pulls, applier, fetched, acceptsFetched })
   const repair = new Repair({ context, ownership, sync, pulls, differences })
   sync.onClaimed = (tokens) => repair.claimed(tokens)
+  evictions.formerOwnersOf = (token) => sync.formerOwnersOf(token)
   applier.onNewerRecord = (token) => repair.markServedPagesOutdated(token)
   const strays = new Strays({ context, ownership, applier })
   const peerRequests = new PeerRequestHandler({

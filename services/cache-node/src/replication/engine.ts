@@ -32,6 +32,9 @@ import { Writes } from './commands/writes.ts'
 import type { ReplicationEffect } from './context.ts'
 import { ReplicationContext } from './context.ts'
 import { type DataParts, dataParts, type PartsFactory } from './data-parts.ts'
+import { HedgedForwards } from './hedging/hedged-forwards.ts'
+import { Permits } from './hedging/permits.ts'
+import { ReplicaReads } from './hedging/replica-reads.ts'
 import type { HitSink } from './hit-sink.ts'
 import { type InvalidationRequest, Invalidator } from './invalidation/invalidations.ts'
 import { Claims } from './ownership/claims.ts'
@@ -94,9 +97,14 @@ export class ReplicationEngine {
   readonly #failovers: Failover
   readonly #routing: Routing
   readonly #scan: Scan
+  readonly #writes: Writes
+  readonly #permits: Permits
+  readonly #replicaReads: ReplicaReads
+  /** The time of the last tick, by which the engine notices that the process has stalled. */
+  #tickedAt = Number.POSITIVE_INFINITY
   #areRolesStale = false
-  /** Whether the event that the replication engine is handling has changed the membership view. */
-  #hasViewChanged = false
+  /** Whether the current event may have unblocked any waiting command, as a change of the membership view does. */
+  #resumesAll = false
   /**
    * The number of records that were already buffered for replicas when the engine began to handle the current command,
    * message or tick.
@@ -114,10 +122,16 @@ export class ReplicationEngine {
     const waiting = new WaitingCommands(context)
     const invalidator = new Invalidator(context)
     const claims = new Claims({ context, ownership, sync, invalidator, readiness: answers })
-    const hints = new HintedHandoff({ context, repair })
+    const hints = new HintedHandoff({ context, repair, onMissed: (replica) => this.#permits.missed(replica) })
+    const permits = new Permits({
+      context,
+      repair,
+      hasHints: (replica) => hints.has(replica),
+      onFenceLifted: (takenOver) => this.#fenceLifted(takenOver),
+    })
     const replicas = new Replicas({ context, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const writes = new Writes({ context, ownership, replicas, evictions, counters, answers, resume })
+    const writes = new Writes({ context, ownership, replicas, evictions, permits, counters, answers, resume })
     const execution = new LocalExecution({
       context,
       writes,
@@ -125,7 +139,11 @@ export class ReplicationEngine {
       waiting,
       counters,
     })
+    const replicaReads = new ReplicaReads({ context, ownership, execution, evictions, counters, answers })
     this.#context = context
+    this.#writes = writes
+    this.#permits = permits
+    this.#replicaReads = replicaReads
     this.#answers = answers
     this.#check = new CommandCheck(limits)
     this.#ownership = ownership
@@ -147,6 +165,9 @@ export class ReplicationEngine {
       waiting,
       execution,
       failovers: this.#failovers,
+      permits,
+      replicaReads,
+      hedges: new HedgedForwards({ context, waiting, replicaReads, counters }),
       counters,
       answers,
     })
@@ -188,6 +209,7 @@ export class ReplicationEngine {
       const executed = this.#execution.tryExecute(command, done, sink)
       if (executed !== 'must-wait') return executed
     }
+    if (origin === 'hedge' && !this.#ownership.holds(token)) return this.#readAsReplica(command, done)
     const kept = command.isBorrowed ? command.kept() : command
     const { dueAt } = command
     return this.#routing.start(newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context))
@@ -225,6 +247,30 @@ export class ReplicationEngine {
     return this.#end()
   }
 
+  /** Completes a 'drain' effect. `isComplete` is false if some requests from peers are still waiting to be handled. */
+  drained(isComplete: boolean, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#replicaReads.drained(isComplete)
+    return this.#end()
+  }
+
+  /** Handles a client's report that a member does not respond. */
+  reportSilent(member: string, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    this.#context.contacts.probe(member)
+    return this.#end()
+  }
+
+  /** Handles the failure of the probes that were sent to a member at the time `since`. Its commands then fail over. */
+  unresponsive(member: string, since: number, moment: Moment): ReplicationEffect[] {
+    this.#begin(moment)
+    if (this.#context.contacts.probesFailed(member, since)) {
+      this.#context.rpc.abandonCommands(member)
+      this.#resumesAll = true
+    }
+    return this.#end()
+  }
+
   /**
    * Handles the reply to a request that this node sent, or its failure. Unknown and timed-out request ids are ignored.
    */
@@ -254,14 +300,15 @@ export class ReplicationEngine {
    */
   tick(moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
+    this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions } = this.#data
-    for (const part of [this.#context.rpc, this.#claims, this.#hints, this.#invalidator]) part.tick()
+    for (const part of [this.#context.rpc, this.#context.contacts, this.#claims, this.#hints, this.#invalidator]) part.tick()
     this.#replicas.flush()
     this.#context.leases.tick(moment.now)
     this.#context.dedup.tick(moment.now)
     if (this.#areRolesStale) this.#updateStoreRoles()
-    for (const part of [sync, repair, strays, evictions]) part.tick()
+    for (const part of [sync, repair, strays, evictions, this.#permits]) part.tick()
     return this.#end()
   }
 
@@ -276,11 +323,14 @@ export class ReplicationEngine {
     context.view = view
     context.ring = ring
     context.incarnation = incarnation
-    this.#hasViewChanged = true
+    this.#resumesAll = true
     context.floors.viewChanged({ view: viewBefore, ring: before }, context.absences.viewChanged())
     this.#invalidator.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
+    this.#replicaReads.viewChanged()
+    context.contacts.viewChanged()
+    if (hasRingChanged) this.#permits.ringChanged()
     // A higher incarnation means that peers may have declared this node dead and taken over its tokens.
     if (isRefuted) this.#releaseAll()
     if (hasRingChanged) this.#releaseProvisional(before)
@@ -312,6 +362,7 @@ export class ReplicationEngine {
     this.#begin(moment)
     this.#ownership.epoch++
     this.#hints.clear()
+    this.#replicaReads.suspend()
     this.#data.sync.dropped()
     this.#data.repair.dropped()
     this.#releaseAll()
@@ -375,13 +426,38 @@ export class ReplicationEngine {
    * all of its entries.
    */
   #isReady(token: number): boolean {
-    return this.#ownership.holds(token) && this.#data.sync.isSynced(token) && this.#answers(this.#context.now) === 'yes'
+    const isCoordinator = this.#ownership.holds(token) && !this.#permits.isFenced(token)
+    return isCoordinator && this.#data.sync.isSynced(token) && this.#answers(this.#context.now) === 'yes'
   }
 
   #begin({ now, wallMs }: Moment): void {
-    this.#context.now = now
-    this.#context.wallMs = wallMs
+    const context = this.#context
+    const { stallMs, tickIntervalMs } = context.settings
+    const gapMs = now - context.now
+    context.now = now
+    context.wallMs = wallMs
     this.#bufferedBefore = this.#replicas.buffered
+    if (gapMs > 2 * tickIntervalMs) this.#writes.stalled()
+    if (now - this.#tickedAt <= stallMs) return
+    this.#tickedAt = now
+    this.#permits.stalled()
+    this.#replicaReads.suspend()
+  }
+
+  /** Resumes the commands that waited after a stall, and takes back the tokens that a replica took over during it. */
+  #fenceLifted(takenOver: TokenSet | undefined): void {
+    this.#resumesAll = true
+    if (takenOver === undefined || takenOver.size === 0) return
+    this.#ownership.epoch++
+    this.#claims.claimAgain(takenOver, 'owners')
+  }
+
+  /** Answers a hedged read from this replica's copy, or declines it. */
+  #readAsReplica(command: CommandView, done: CommandCallback): CommandResult | undefined {
+    const declined = { outcome: { type: 'held' }, by: this.#context.self } as const
+    if (command.type !== 'get' || !this.#replicaReads.mayAnswer(command.token)) return declined
+    this.#replicaReads.read(command.isBorrowed ? command.kept() : command, (result) => done.succeed(result ?? declined))
+    return undefined
   }
 
   /**
@@ -391,7 +467,7 @@ export class ReplicationEngine {
   #end(): ReplicationEffect[] {
     const ownership = this.#ownership
     for (;;) {
-      const hasChanged = this.#hasViewChanged || ownership.changed.size > 0
+      const hasChanged = this.#resumesAll || ownership.changed.size > 0
       if (hasChanged) {
         this.#areRolesStale = true
         this.#context.leases.retainTokens((token) => ownership.holds(token))
@@ -401,8 +477,8 @@ export class ReplicationEngine {
           break
         }
       }
-      const resumable = this.#waiting.take(this.#hasViewChanged ? 'everything' : ownership.changed)
-      this.#hasViewChanged = false
+      const resumable = this.#waiting.take(this.#resumesAll ? 'everything' : ownership.changed)
+      this.#resumesAll = false
       if (hasChanged) ownership.changed.clear()
       if (resumable.length === 0) break
       for (const pending of resumable) this.#routing.resume(pending)
@@ -410,10 +486,12 @@ export class ReplicationEngine {
     return this.#replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#context.takeEffects()
   }
 
-  #serve(requestId: number, { from, clock }: PeerEnvelope, request: PeerRequest): void {
+  #serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {
+    const { from, clock } = envelope
     const reply = (message: PeerReply) => this.#context.sendReply(requestId, message)
     if (request.type === 'command') this.#serveCommand(request, clock, reply)
-    else if (request.type === 'claim') this.#claims.handleClaim(request, from, reply)
+    else if (request.type === 'claim') this.#serveClaim(request, from, reply)
+    else if (request.type === 'permit') reply(this.#replicaReads.handlePermit(request, envelope))
     else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#invalidator.serve(request))
     else if (request.type === 'scan') reply(this.#scan.serve(request))
     else if (request.type === 'apply') {
@@ -428,8 +506,14 @@ export class ReplicationEngine {
     }
   }
 
+  #serveClaim(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
+    const isBlocked = [...claim.tokens].some((token) => this.#permits.isBlocked(token))
+    if (isBlocked) this.#permits.afterReply(() => this.#serveClaim(claim, from, reply))
+    else this.#claims.handleClaim(claim, from, reply)
+  }
+
   #serveCommand(
-    { command, failover }: PeerRequest & { type: 'command' },
+    { command, failover, hedge }: PeerRequest & { type: 'command' },
     sentAt: Version,
     reply: (reply: PeerReply) => void,
   ): void {
@@ -441,7 +525,7 @@ export class ReplicationEngine {
     try {
       const view = CommandView.of(command)
       if (view.sequence !== 0) view.dueAt = now + view.leftMs - this.#context.clock.agoMs(sentAt, wallMs)
-      const executed = this.execute(view, failover ? 'failover' : 'forwarded', { now, wallMs }, done)
+      const executed = this.execute(view, hedge ? 'hedge' : failover ? 'failover' : 'forwarded', { now, wallMs }, done)
       if (executed !== undefined && executed !== HIT_IN_SINK) done.succeed(executed)
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error

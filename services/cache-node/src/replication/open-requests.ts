@@ -25,6 +25,12 @@ export class OpenRequests<Request> {
     this.size++
   }
 
+  /** Returns the request with this id, or undefined if it is not open. */
+  get(number: number): Request | undefined {
+    const at = number & (ringBufferSize - 1)
+    return this.#numbers[at] === number ? this.#newest[at] : this.#older.get(number)
+  }
+
   /** Removes and returns the request with this id, or returns undefined if it is not open. */
   take(number: number): Request | undefined {
     const at = number & (ringBufferSize - 1)

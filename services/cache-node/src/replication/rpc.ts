@@ -20,6 +20,8 @@ interface RpcCall {
   readonly request: PeerRequest
   readonly onResult: (outcome: RpcResult) => void
   readonly timeoutMs: number
+  /** Called on each tick once the request has waited for `hedgeAfterMs`. */
+  readonly onSlow?: (() => void) | undefined
 }
 
 /**
@@ -27,7 +29,7 @@ interface RpcCall {
  * small for replicated writes, because clients wait for them. Forwarded commands have their own rule, and
  * ownership claims for ring tokens already have a long timeout.
  */
-const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = { apply: 2, command: 1, claim: 1 }
+const timeoutFactors: Partial<Record<PeerRequest['type'], number>> = { apply: 2, permit: 2, command: 1, claim: 1 }
 const defaultTimeoutFactor = 8
 /** How many timed-out requests are remembered, so that their late replies can still be measured. */
 const overdueKept = 256
@@ -102,6 +104,18 @@ export class PeerRpc {
   /** Records that all requests so far have been handed to the I/O layer, and so may time out. */
   markSent(): void {
     this.#lastSentId = this.#lastId
+  }
+
+  /** Returns the requests in flight that were sent up to the given time. */
+  sentBefore(time: number): OpenCall[] {
+    return this.#open.numbers(({ sentAt }) => sentAt <= time).map((id) => this.#open.get(id) as OpenCall)
+  }
+
+  /** Fails the commands that were forwarded to a member, without waiting for their timeouts. */
+  abandonCommands(member: string): void {
+    const isForwarded = ({ call }: OpenCall) => call.to === member && call.request.type === 'command'
+    for (const id of this.#open.numbers((open, id) => id <= this.#lastSentId && isForwarded(open)))
+      this.#open.take(id)?.call.onResult(failed)
   }
 
   /** Fails the requests whose timeout has passed. */

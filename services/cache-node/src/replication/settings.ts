@@ -18,6 +18,18 @@ export interface ReplicationSettings {
    */
   readonly suspectTimeoutMs: number
   /**
+   * How long a forwarded read waits for its coordinator before it is also sent to a replica. 0 turns off hedged reads
+   * and the quick failover, both by this node and for its ring tokens. Default: 50.
+   */
+  readonly hedgeAfterMs: number
+  /**
+   * After a stall of this length, a coordinator asks its replicas whether they have taken over. It must be below the
+   * probe timeout of the membership protocol, which is the earliest time of a quick failover. Default: 700.
+   */
+  readonly stallMs: number
+  /** How long a replica's permit to answer hedged reads lasts. It is renewed at half that time. Default: 20,000. */
+  readonly permitMs: number
+  /**
    * The timeout of a command that is forwarded to another node, or that waits for this node to take ownership of its
    * ring token. The client retries after this timeout. It grows up to fourfold while peers are replying late.
    * Default: 1,000.
@@ -108,6 +120,9 @@ export const defaultReplicationSettings: ReplicationSettings = {
   idleTickIntervalMs: 100,
   replicaTimeoutMs: 500,
   suspectTimeoutMs: 250,
+  hedgeAfterMs: 50,
+  stallMs: 700,
+  permitMs: 20_000,
   commandTimeoutMs: 1_000,
   plainTimeoutMs: 3_000,
   requestTimeoutMs: 1_000,

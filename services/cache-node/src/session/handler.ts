@@ -30,6 +30,8 @@ export interface SessionHandler {
    * Records the start of a traced command and returns a function to call when it ends. Absent if debug logging is off.
    */
   readonly trace?: ((traceparent: string, command: ByteCommand) => () => void) | undefined
+  /** Passes on a client's report that another node does not respond. */
+  readonly reportSilent: (node: string) => void
   /** Returns whether this node may currently serve requests on behalf of the fleet. */
   readonly isServing: () => boolean
   /** Returns the checksum of the current ring. */

@@ -12,6 +12,7 @@ import {
   capabilities,
   type FrameReader,
   type FrameWriter,
+  frameFlags,
   type Hello,
   type Names,
   type Outcome,
@@ -102,7 +103,8 @@ export class Responder {
     command.client = this.#client
     command.valueBytesMax = this.#hit.valueBytesMax
     if (command.sequence !== 0) command.dueAt = this.#clock.dueAt(command, receivedAt)
-    this.#execute(command, receivedAt)
+    const isHedge = command.type === 'get' && (this.#reader.flags & frameFlags.hedge) !== 0
+    this.#execute(command, receivedAt, isHedge)
   }
 
   /** Logs the next command as part of the trace that `traceparent` identifies. */
@@ -158,12 +160,13 @@ export class Responder {
     })
   }
 
-  #execute(command: CommandView, receivedAt: number): void {
+  #execute(command: CommandView, receivedAt: number, isHedge = false): void {
     const { id, isDirect } = command
+    const origin = isHedge ? 'hedge' : isDirect ? 'direct' : 'plain'
     this.#hit.command = command
     if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
     try {
-      const executed = this.#handler.execute(command, isDirect ? 'direct' : 'plain', this.#hit, receivedAt)
+      const executed = this.#handler.execute(command, origin, this.#hit, receivedAt)
       if (executed === undefined) {
         if (this.#hit.isPutOff) this.blocked = command.kept()
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)

@@ -21,6 +21,7 @@ import {
   protocolRelease,
   type RingholdError,
   readHello,
+  readSilent,
   readTrace,
   writeError,
   writeHello,
@@ -287,6 +288,7 @@ export class Session {
       if ((reader.flags & frameFlags.watch) === 0) writeSignal(this.#writer, 'pong')
       else this.#responder.confirm(reader.id)
     } else if (type === frameTypes.trace) this.#responder.trace(readTrace(reader))
+    else if (type === frameTypes.silent) this.#options.handler.reportSilent(readSilent(reader))
     else throw reader.bad('nodes do not accept this frame type from clients')
   }
 

@@ -53,6 +53,11 @@ const anyInvalidation = fc.oneof(
   fc.record({ ...invalidationFields, isComing: fc.constant(true) }),
 )
 const anyTokens = fc.array(token, { maxLength: 20 }).map((tokens) => TokenSet.of(tokens))
+/** Sets on both sides of the size at which a short token set changes from a list to a bitmap. */
+const shortOrLongTokens = fc.oneof(
+  anyTokens,
+  fc.constantFrom(1_023, 1_024, 1_025).map((size) => TokenSet.of(Array.from({ length: size }, (_, at) => 7 * at))),
+)
 const ring = fc.stringMatching(/^[0-9a-f]{0,16}$/)
 
 export const anyEnvelope: fc.Arbitrary<PeerEnvelope> = fc.record({
@@ -64,6 +69,8 @@ export const anyEnvelope: fc.Arbitrary<PeerEnvelope> = fc.record({
 export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('command'), command: anyCommand }),
   fc.record({ type: type('command'), command: anyCommand, failover: fc.constant(true) }),
+  fc.record({ type: type('command'), command: anyCommand, hedge: fc.constant(true) }),
+  fc.record({ type: type('permit'), ring, incarnation: whole, number: whole, tokens: shortOrLongTokens }),
   list(anyRecord).map(applyOf),
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
   fc.record({ type: type('cut'), cuts: list(anyInvalidation) }),
@@ -116,6 +123,7 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),
   fc.record({ type: type('copies'), copies: list(anyRecord), cursor: maybe(whole) }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
+  fc.record({ type: type('permitted'), isAccepted: fc.boolean(), takenOver: shortOrLongTokens }),
   fc.record({ type: type('noted') }),
 )
 

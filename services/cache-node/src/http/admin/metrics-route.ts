@@ -155,6 +155,12 @@ function addNode(add: Add, node: NodeStats, members: ReadonlyMap<string, number>
   add('ringhold_wrong_owner_total', 'counter', 'Commands rejected because another node coordinates their key.', [
     node.wrongOwner,
   ])
+  add('ringhold_hedged_reads_total', 'counter', 'Forwarded reads for which this node also asked a replica.', [
+    node.hedgedReads,
+  ])
+  add('ringhold_replica_reads_total', 'counter', 'Hedged reads that this node answered as a replica.', [
+    node.replicaReads,
+  ])
   add('ringhold_evictions_total', 'counter', 'Entries evicted to free memory.', [node.evictions])
   add('ringhold_expirations_total', 'counter', 'Entries removed because their TTL expired.', [node.expirations])
   add(

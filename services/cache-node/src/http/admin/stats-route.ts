@@ -127,6 +127,8 @@ const NodeStats = Type.Object({
   deletes: Count,
   forwarded: Count,
   wrongOwner: Count,
+  hedgedReads: Count,
+  replicaReads: Count,
   evictions: Count,
   expirations: Count,
   hotKeys: Type.Array(Type.Object({ cache: Type.String(), key: Type.String(), perSecond: Type.Number() }), {

@@ -22,6 +22,8 @@ export class Confirmations {
    * detect that a cached result is outdated.
    */
   revocations = 0
+  /** A counter that increases whenever a replica gains the in-sync status for a ring token. */
+  gains = 0
 
   constructor(ring: Ring) {
     this.#ring = ring
@@ -53,7 +55,9 @@ export class Confirmations {
 
   confirm(token: number, owner: string): void {
     const rank = this.#rankOf(token, owner)
-    if (rank >= 0) this.#bits[token] = (this.#bits[token] as number) | (1 << rank)
+    if (rank < 0 || ((this.#bits[token] as number) & (1 << rank)) !== 0) return
+    this.#bits[token] = (this.#bits[token] as number) | (1 << rank)
+    this.gains++
   }
 
   revoke(token: number, owner: string): void {

@@ -75,6 +75,11 @@ export class Repair implements PullListener {
   readonly #options: RepairOptions
   readonly #context: ReplicationContext
   readonly #confirmations: Confirmations
+  /**
+   * The replicas that were confirmed once and have missed no write since. Unlike `#confirmations`, this ignores digests
+   * that differ later, because under constant writes they differ all the time.
+   */
+  readonly #current: Confirmations
   readonly #comparisons = new Map<string, Comparison>()
   readonly #incarnations = new Map<string, number>()
   /** Tokens that have received newer records from a pull that is still running. */
@@ -88,6 +93,7 @@ export class Repair implements PullListener {
     this.#view = options.context.view
     this.#ring = options.context.ring
     this.#confirmations = new Confirmations(options.context.ring)
+    this.#current = new Confirmations(options.context.ring)
     options.pulls.addListener(this)
   }
 
@@ -108,6 +114,22 @@ export class Repair implements PullListener {
     return count
   }
 
+  /** A counter that increases whenever the result of `currentTokens` may have changed. */
+  get currentChanges(): number {
+    return this.#current.gains + this.#current.revocations
+  }
+
+  /** Returns the ring tokens coordinated here of which a replica has missed no write, except for pending hints. */
+  currentTokens(replica: string): TokenSet {
+    const { ownership, sync } = this.#options
+    const tokens = new TokenSet()
+    for (const token of ownership.coordinated) {
+      const isCurrent = this.#current.isOwner(token, replica) && !this.#current.isUnconfirmed(token, replica)
+      if (isCurrent && ownership.holds(token) && sync.isSynced(token)) tokens.add(token)
+    }
+    return tokens
+  }
+
   /**
    * Marks the replicas of ring tokens that this node has just acquired as not known to be in sync, and schedules digest
    * comparisons with all replicas.
@@ -115,6 +137,7 @@ export class Repair implements PullListener {
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
       this.#confirmations.clear(token)
+      this.#current.clear(token)
       this.markServedPagesOutdated(token)
     }
     this.#scheduleAll()
@@ -136,27 +159,28 @@ export class Repair implements PullListener {
     this.#view = view
     this.#ring = ring
     this.#confirmations.setRing(ring)
+    this.#current.setRing(ring)
     for (const peer of peers) {
       const incarnation = view.get(peer)?.incarnation as number
       const before = this.#incarnations.get(peer)
       this.#incarnations.set(peer, incarnation)
       if (before === undefined || before === incarnation) continue
       // A peer with a new incarnation may have restarted and lost entries.
-      this.#confirmations.revokeAll(peer)
+      this.#revokeAll(peer)
       this.#options.differences.forget(peer)
       this.#comparisonWith(peer).scheduleBy(this.#context.now + ringChangeDelayMs)
     }
     for (const peer of this.#comparisons.keys()) {
       if (peers.includes(peer)) continue
       this.#comparisons.delete(peer)
-      this.#confirmations.revokeAll(peer)
+      this.#revokeAll(peer)
     }
     this.#options.differences.retain(peers)
   }
 
   /** Schedules anti-entropy repair for a replica that missed a write which hinted handoff will not deliver. */
   ownerMissed(token: number, member: string): void {
-    this.#confirmations.revoke(token, member)
+    this.#revoke(token, member)
     const comparison = this.#comparisonWith(member)
     comparison.miss(token)
     comparison.scheduleBy(this.#context.now + this.#recheckMs)
@@ -181,7 +205,7 @@ export class Repair implements PullListener {
     // The other replicas may lack the entries that this coordinator has just pulled from one peer.
     for (const owner of this.#context.ring.owners(token)) {
       if (owner === source || owner === this.#context.self) continue
-      if (wasUpdated) this.#confirmations.revoke(token, owner)
+      if (wasUpdated) this.#revoke(token, owner)
       const comparison = this.#comparisonWith(owner)
       comparison.toRecheck.add(token)
       comparison.scheduleBy(this.#context.now + this.#recheckMs)
@@ -217,6 +241,22 @@ export class Repair implements PullListener {
   /** The time after which a write in flight has either completed or failed. */
   get #recheckMs(): number {
     return this.#context.settings.replicaTimeoutMs + 2 * this.#context.settings.tickIntervalMs
+  }
+
+  #confirm(token: number, replica: string): void {
+    this.#confirmations.confirm(token, replica)
+    this.#current.confirm(token, replica)
+  }
+
+  /** Records that a replica lacks some of a ring token's records. */
+  #revoke(token: number, replica: string): void {
+    this.#confirmations.revoke(token, replica)
+    this.#current.revoke(token, replica)
+  }
+
+  #revokeAll(replica: string): void {
+    this.#confirmations.revokeAll(replica)
+    this.#current.revokeAll(replica)
   }
 
   #isMine(token: number): boolean {
@@ -303,7 +343,7 @@ export class Repair implements PullListener {
         this.#handleDifference(peer, comparison, theirs)
         continue
       }
-      this.#confirmations.confirm(token, peer)
+      this.#confirm(token, peer)
       const rest = known.get(token)
       if (rest === undefined) this.#options.differences.equal(peer, [token])
       if (rest === undefined || this.#isKnown(peer, rest)) comparison.agree(token, digest.low)
@@ -323,7 +363,7 @@ export class Repair implements PullListener {
     // A replica applies a write before the coordinator does. Under constant writes the digest in the request is
     // therefore outdated, but the digest in the replica's reply can match the coordinator's current one.
     if (status === 'equal') {
-      this.#confirmations.confirm(token, peer)
+      this.#confirm(token, peer)
       return
     }
     comparison.toRecheck.add(token)
@@ -333,7 +373,7 @@ export class Repair implements PullListener {
       this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
     if (isServed) {
-      this.#confirmations.confirm(token, peer)
+      this.#confirm(token, peer)
       comparison.toRecheck.delete(token)
     } else this.#confirmations.revoke(token, peer)
   }

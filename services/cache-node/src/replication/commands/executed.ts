@@ -8,6 +8,8 @@ import type { Outcome, RingholdError } from '@ringhold/sdk/protocol'
 export interface CommandResult {
   readonly outcome: Outcome
   readonly by: string
+  /** Set if a replica answered a hedged read from its own copy. */
+  readonly isHedged?: true
 }
 
 /**

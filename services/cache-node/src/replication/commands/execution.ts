@@ -72,10 +72,7 @@ export class LocalExecution {
     done: CommandCallback,
     sink?: HitSink,
   ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
-    if (command.type === 'get') {
-      const mayWait = command.client !== 0 && this.#writes.hasUnappliedWrite(command)
-      return mayWait ? 'must-wait' : this.#read(command, sink)
-    }
+    if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasKey = isDeduplicated(command)
     const number = hasKey ? this.#context.dedup.find(command) : 0
     if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
@@ -102,6 +99,11 @@ export class LocalExecution {
     }
     this.#waiting.dismiss(pending)
     return result as CommandResult | undefined
+  }
+
+  /** Reads a key from the local store, whether or not this node coordinates its token. */
+  readCopy(command: CommandView): CommandResult {
+    return this.#read(command) as CommandResult
   }
 
   #lease(command: CommandView, done: CommandCallback): CommandResult | undefined {
@@ -228,11 +230,15 @@ export interface Counters {
   forwarded: number
   /** The number of commands refused with RINGHOLD_WRONG_OWNER (HTTP 421). */
   wrongOwner: number
+  /** The number of forwarded reads that this node also sent to a replica, or looked up in its own copy. */
+  hedgedReads: number
+  /** The number of hedged reads, from clients or nodes, that this node answered as a replica. */
+  replicaReads: number
   readonly cacheReads: CacheReads
 }
 
 export function newCounters(): Counters {
-  return { hits: 0, misses: 0, sets: 0, deletes: 0, forwarded: 0, wrongOwner: 0, cacheReads: new CacheReads() }
+  return { hits: 0, misses: 0, sets: 0, deletes: 0, forwarded: 0, wrongOwner: 0, hedgedReads: 0, replicaReads: 0, cacheReads: new CacheReads() }
 }
 
 /** The most caches whose reads are counted separately. A limit is needed because a miss can name any cache. */

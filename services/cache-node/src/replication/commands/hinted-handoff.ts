@@ -44,6 +44,8 @@ interface HintBacklog {
 export interface HintedHandoffOptions {
   readonly context: ReplicationContext
   readonly repair: Pick<Repair, 'ownerMissed'>
+  /** Called whenever an owner has missed a write. */
+  readonly onMissed: (owner: string) => void
 }
 
 /**
@@ -62,17 +64,24 @@ export function idempotencyKeyIn(
 export class HintedHandoff {
   readonly #context: ReplicationContext
   readonly #repair: Pick<Repair, 'ownerMissed'>
+  readonly #onMissed: HintedHandoffOptions['onMissed']
   readonly #backlogs = new Map<string, HintBacklog>()
   #size = 0
   #retryAt = 0
 
-  constructor({ context, repair }: HintedHandoffOptions) {
+  constructor({ context, repair, onMissed }: HintedHandoffOptions) {
+    this.#onMissed = onMissed
     this.#context = context
     this.#repair = repair
   }
 
   get size(): number {
     return this.#size
+  }
+
+  /** Returns whether an owner has undelivered hints. */
+  has(owner: string): boolean {
+    return (this.#backlogs.get(owner)?.hints.length ?? 0) > 0
   }
 
   /** The ring tokens that have undelivered hints. A hint counts only if its target node still owns the token. */
@@ -108,11 +117,13 @@ export class HintedHandoff {
     backlog.hints.push({ place, version: write.change.version, idempotencyKey, at: this.#context.now })
     backlog.bytes += bytes
     this.#size++
+    this.#onMissed(owner)
   }
 
   /** Schedules anti-entropy repair for a token in which an owner missed a write. */
   leaveToRepair(owner: string, { token }: Pick<KeyLocation, 'token'>): void {
     this.#repair.ownerMissed(token, owner)
+    this.#onMissed(owner)
   }
 
   /** Sends an owner its next batch of hints, unless a batch is already in flight. */

@@ -161,8 +161,9 @@ export class Replicas {
   }
 
   #isSkipped(replica: Replica): boolean {
+    const { now, settings, contacts } = this.#context
+    if (contacts.isUnresponsive(replica.name)) return true
     if (replica.retryAt === undefined) return false
-    const { now, settings } = this.#context
     if (now < replica.retryAt) return true
     replica.retryAt = now + settings.replicaTimeoutMs
     return false

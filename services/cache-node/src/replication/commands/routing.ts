@@ -3,16 +3,19 @@
  *
  *      decide ─┬─► here      after fetching the key, if its token is still syncing
  *              ├─► wait      until the token's ownership changes
- *              ├─► forward   to the coordinator; if it is unreachable, or suspect and silent, to the next owner;
- *              │             if that owner is this node, it fails over and coordinates the token provisionally
+ *              ├─► forward   to the coordinator; if it is unreachable, unresponsive, or suspect and silent, to the
+ *              │             next owner; if that is this node, it fails over and coordinates the token provisionally
  *              └─► refuse
  *
  * A node fails over only if it cannot reach any earlier owner and was a replica when the coordinator disappeared (see
- * `Failover`). A token can therefore have two coordinators only if a link is broken, or so slow that a node becomes
- * suspect.
+ * `Failover`). A token can therefore have two coordinators only if a link is broken, or so slow that a node
+ * replies to no probe.
  */
 import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
+import type { Permits } from '../hedging/permits.ts'
+import type { ReplicaReads } from '../hedging/replica-reads.ts'
 import type { Claims } from '../ownership/claims.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
@@ -46,6 +49,9 @@ export interface RoutingOptions {
   readonly waiting: WaitingCommands
   readonly execution: LocalExecution
   readonly failovers: Failover
+  readonly permits: Pick<Permits, 'isFenced'>
+  readonly replicaReads: Pick<ReplicaReads, 'hasPermit'>
+  readonly hedges: HedgedForwards
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
 }
@@ -64,7 +70,7 @@ export class Routing {
   /** Records that a message arrived from a member, which is therefore reachable. */
   noteContact(member: string): void {
     this.#unreachableAt.delete(member)
-    this.#options.failovers.recordContact(member)
+    this.#context.contacts.record(member)
   }
 
   /**
@@ -97,6 +103,11 @@ export class Routing {
     if (decision.type === 'refuse') throw this.#refusal(decision)
     // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
     if (decision.type !== 'pass-on') pending.rank = 0
+    if (decision.type === 'here' && this.#options.permits.isFenced(token)) {
+      pending.waitReason = 'the node has stalled, and is asking its replicas whether they have taken over'
+      this.#options.waiting.park(pending)
+      return undefined
+    }
     if (decision.type === 'here') return this.#fetch(pending) ? execution.run(pending) : undefined
     pending.isFetched = false
     if (decision.type === 'pass-on') return this.#forward(pending, owners)
@@ -128,6 +139,7 @@ export class Routing {
   /** Routes a waiting command again, and delivers any result or error to its callback. */
   resume(pending: PendingCommand): void {
     const { waiting } = this.#options
+    if (isAnsweredByHedge(pending)) return
     try {
       if (pending.dueAt <= this.#context.now || pending.command.caller?.destroyed) throw waiting.timeoutError(pending)
       const result = this.#route(pending)
@@ -173,21 +185,26 @@ export class Routing {
   }
 
   #forward(pending: PendingCommand, owners: readonly string[]): CommandResult | undefined {
-    const { failovers } = this.#options
-    const { self, ring, now } = this.#context
+    const { failovers, hedges } = this.#options
+    const { self, ring, now, contacts } = this.#context
     if (pending.rankedUnder !== ring.checksum) {
       pending.rankedUnder = ring.checksum
       pending.rank = 0
     }
+    const coordinator = owners[0] as string
     if (pending.rank === 0) pending.firstTriedAt = now
+    // The sender has turned to this replica because it could not reach the coordinator.
+    if (pending.origin !== 'plain' || contacts.isUnresponsive(coordinator)) contacts.probe(coordinator)
+    if (!pending.command.isWrite && hedges.tryFirst(pending, coordinator, () => this.resume(pending))) return undefined
     for (let rank = pending.rank; rank < owners.length; rank++) {
       const owner = owners[rank] as string
       if (owner === self) {
-        const isBack = owners.slice(0, rank).some((before) => failovers.hasContactSince(before, pending.firstTriedAt))
+        const isBack = owners.slice(0, rank).some((before) => contacts.hasContactSince(before, pending.firstTriedAt))
         if (!isBack && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
         break
       }
       if (this.#context.isAway(owner) || this.#isUnreachable(owner)) continue
+      if (rank === 0 && this.#mayFailOverQuickly(pending.token, owners)) continue
       pending.rank = rank
       this.#sendTo(pending, owner)
       return undefined
@@ -197,6 +214,15 @@ export class Routing {
     pending.waitReason = 'no owner of the key is reachable'
     this.#options.waiting.backOff(pending)
     return undefined
+  }
+
+  /**
+   * Returns whether a command may bypass a coordinator that is not a suspect yet. The first replica takes over only with
+   * a permit, because the coordinator then asks it before serving again (see hedging/permits.ts).
+   */
+  #mayFailOverQuickly(token: number, [coordinator = '', replica]: readonly string[]): boolean {
+    if (replica === undefined || !this.#context.contacts.isUnresponsive(coordinator)) return false
+    return replica !== this.#context.self || this.#options.replicaReads.hasPermit(token)
   }
 
   /** Takes over a token provisionally, because all owners ranked before this node are unreachable. */
@@ -225,12 +251,9 @@ export class Routing {
     const request = failover
       ? ({ type: 'command', command, failover } as const)
       : ({ type: 'command', command } as const)
-    this.#context.sendRequest(
-      owner,
-      request,
-      (outcome) => this.#forwardCompleted(pending, { owner, sentAt: now }, outcome),
-      timeoutMs,
-    )
+    const onResult = (outcome: RpcResult) => this.#forwardCompleted(pending, { owner, sentAt: now }, outcome)
+    const onSlow = command.isWrite ? undefined : () => this.#options.hedges.slow(pending, owner)
+    this.#context.rpc.send({ to: owner, request, onResult, timeoutMs, onSlow })
   }
 
   /**
@@ -265,6 +288,7 @@ export class Routing {
     { owner, sentAt }: { owner: string; sentAt: number },
     outcome: RpcResult,
   ): void {
+    if (isAnsweredByHedge(pending)) return
     if (outcome.type !== 'reply') this.#unanswered(pending, { owner, sentAt }, outcome.type)
     else if (outcome.reply.type === 'outcome') {
       this.#options.waiting.dismiss(pending)
@@ -298,7 +322,7 @@ export class Routing {
     const { now } = this.#context
     // If a message from the owner arrived after the request was sent, the owner has restarted. Only the owner's
     // previous process failed to reply.
-    const isBack = this.#options.failovers.hasContactSince(owner, sentAt)
+    const isBack = this.#context.contacts.hasContactSince(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
     if (type === 'failed') markInDoubt(pending)
     pending.waitReason = `${owner} did not reply`
@@ -336,6 +360,10 @@ export class Routing {
     this.#options.counters.wrongOwner++
     return new RingholdError(code, { detail, owner, ring: this.#context.ring.checksum })
   }
+}
+
+function isAnsweredByHedge({ isHedged, isAdmitted }: PendingCommand): boolean {
+  return isHedged && !isAdmitted
 }
 
 /**

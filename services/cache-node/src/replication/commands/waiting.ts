@@ -178,6 +178,7 @@ export function newPendingCommand(
     isSentToPreviousHolder: false,
     backoffMs: settings.claimRetryMs,
     isFetched: false,
+    isHedged: false,
     mayBeExecuted: false,
     reserved: 0,
     timeoutCode: 'RINGHOLD_RING_UNSETTLED',
@@ -238,6 +239,8 @@ export interface PendingCommand {
    * rebalancing is still copying the token to this node.
    */
   isFetched: boolean
+  /** Whether the read was also sent to a replica. If it is then no longer admitted, it has been answered. */
+  isHedged: boolean
   /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
   mayBeExecuted: boolean
   /**

@@ -8,7 +8,7 @@
  *
  * Unconditional writes to a key may be reordered, and the highest version wins (last-write-wins). A conditional write
  * waits until no write to its key is in flight, and later writes queue behind it. A read waits only for unapplied
- * writes from its own client (read-your-writes).
+ * writes from its own client (read-your-writes), except just after a stall of this node.
  *
  * Keys are grouped into slots by a 16-bit hash. Keys that collide wait for each other, which is harmless.
  */
@@ -16,6 +16,7 @@ import { type CommandView, cachesMax, type Outcome, RingholdError, withUnknownOu
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
 import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { Permits } from '../hedging/permits.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
@@ -42,6 +43,7 @@ export interface WritesOptions {
   readonly ownership: Ownership
   readonly replicas: Replicas
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
+  readonly permits: Pick<Permits, 'isBlocked' | 'afterReply'>
   readonly counters: Counters
   readonly answers: (now: number) => Readiness
   /** Called when a command that was queued behind a write to its key can continue. */
@@ -67,6 +69,7 @@ export class Writes {
   readonly #applied = new Map<number, Write>()
   readonly #increments = new PipelinedIncrements()
   #size = 0
+  #readsWaitUntil = Number.NEGATIVE_INFINITY
 
   constructor(options: WritesOptions) {
     this.#options = options
@@ -104,11 +107,21 @@ export class Writes {
     return last.expiresAt === undefined || last.expiresAt > now ? last : undefined
   }
 
-  /** Returns whether the client of a read has an earlier write to the same key that is not applied yet. */
-  hasUnappliedWrite(command: CommandView): boolean {
+  /**
+   * Records a stall of this node that was long enough for reads to be hedged. A replica may have shown a client a write
+   * that is still in flight here, so for a moment reads wait for such writes instead of returning the older value.
+   */
+  stalled(): void {
+    if (this.#size > 0) this.#readsWaitUntil = this.#context.now + this.#context.settings.hedgeAfterMs
+  }
+
+  /** Returns whether a read must wait for a write to its key, such as an earlier one from the same client. */
+  mustReadWait(command: CommandView): boolean {
     const { client, token } = command
     if (this.#size === 0 || !this.#options.ownership.hasWritesInFlight(token)) return false
     const slot = slotOf(command)
+    if (this.#context.now < this.#readsWaitUntil && (this.#inFlight[slot] as number) > 0) return true
+    if (client === 0) return false
     if ((this.#unapplied[clientSlotOf(slot, client)] as number) > 0) return true
     return this.#queues.get(slot)?.some(({ command }) => command.client === client && command.isWrite) ?? false
   }
@@ -283,7 +296,7 @@ export class Writes {
     if (isHeld || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
     this.#reply(write)
-    // Tell the nodes that are leaving the fleet to evict the key's old value, but only if a replica holds the new one.
+    // Tell the key's former owners to evict its old value, but only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
       this.#options.evictions.notifyOverwrite(write.place, write.change.version)
     }
@@ -293,9 +306,10 @@ export class Writes {
   #reply(write: Write): void {
     const { done, error, epoch } = write
     if (done === undefined) return
-    const { ownership, answers } = this.#options
+    const { ownership, answers, permits } = this.#options
     const { self, now } = this.#context
-    if (epoch !== ownership.epoch || answers(now) === 'fenced') {
+    if (permits.isBlocked(write.place.token)) permits.afterReply(() => this.#reply(write))
+    else if (epoch !== ownership.epoch || answers(now) === 'fenced') {
       const detail = `${self} was paused or partitioned while the write was in flight, so its outcome is unknown`
       done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: self }))
     } else if (error !== undefined) done.fail(error)

@@ -17,9 +17,10 @@ import type { TokenState } from './ownership.ts'
 
 /**
  * The sender of a command: a client that does not know the ring ('plain'), a ring-aware client ('direct'), or a peer
- * that forwarded it to the coordinator ('forwarded') or to a replica ('failover').
+ * that forwarded it to the coordinator ('forwarded') or to a replica ('failover'). A 'hedge' is a read that a client or
+ * a peer sends to a replica because the coordinator is slow (see hedging/replica-reads.ts).
  */
-export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover'
+export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover' | 'hedge'
 
 /**
  * Whether the node may serve commands. It may not while it is joining the fleet, or while it is fenced, which means

@@ -20,16 +20,10 @@ export class Failover {
    * The ring tokens that this node replicates and whose coordinator has announced that it has taken ownership of them.
    */
   readonly #announced = new TokenSet()
-  readonly #lastContactAt = new Map<string, number>()
   #ring: Ring | undefined
 
   constructor(context: ReplicationContext) {
     this.#context = context
-  }
-
-  /** Records that a request or a reply has arrived from a member. */
-  recordContact(member: string): void {
-    this.#lastContactAt.set(member, this.#context.now)
   }
 
   /**
@@ -53,8 +47,7 @@ export class Failover {
    * longer replicates.
    */
   ringChanged(): void {
-    const { ring, self, view } = this.#context
-    for (const name of this.#lastContactAt.keys()) if (!view.has(name)) this.#lastContactAt.delete(name)
+    const { ring, self } = this.#context
     const before = this.#ring
     if (ring === before) return
     this.#ring = ring
@@ -65,11 +58,6 @@ export class Failover {
       const isOwner = own >= 0 && table.subarray(at, at + ownersPerToken).includes(own)
       if (!isOwner || ring.coordinator(token) !== before?.coordinator(token)) this.#announced.delete(token)
     }
-  }
-
-  /** Returns whether a request or a reply has arrived from the member after the given time. */
-  hasContactSince(member: string, since: number): boolean {
-    return (this.#lastContactAt.get(member) ?? Number.NEGATIVE_INFINITY) > since
   }
 
   /** Returns whether this node may take over a token from its unreachable coordinator. */

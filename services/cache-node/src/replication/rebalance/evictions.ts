@@ -4,7 +4,8 @@
  *
  * Nodes that are leaving the fleet are notified of evictions and also of overwrites. A leaving node keeps its entries
  * until all new owners have them. Without the notices, a new coordinator could pull an overwritten value from the
- * leaving node after the newer value has expired or been evicted.
+ * leaving node after the newer value has expired or been evicted. For the same reason, a coordinator that is still
+ * syncing a token reports overwrites and deletes to the token's former owners.
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
@@ -43,6 +44,8 @@ export class EvictionNotices {
   #leaving: readonly string[] = []
   /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
+  /** Returns the nodes that hold entries of a syncing token without owning it. */
+  formerOwnersOf: (token: number) => readonly string[] = () => []
 
   constructor(context: ReplicationContext, ownership: Ownership) {
     this.#context = context
@@ -62,13 +65,15 @@ export class EvictionNotices {
   }
 
   /**
-   * Tells the nodes that are leaving the fleet to evict older versions of a key that this node has just written and
-   * replicated. The key's bytes are valid only during the call.
+   * Tells the nodes that are leaving the fleet, and the former owners of a token that is still syncing, to evict older
+   * versions of a key that this node has just written and replicated. The key's bytes are valid only during the call.
    */
   notifyOverwrite(location: KeyLocation, version: Version): void {
     // The eviction notice covers only older versions, because a replica that is leaving the fleet may hold the new
     // version too.
-    for (const name of this.#leavingNodes())
+    const leaving = this.#leavingNodes()
+    const formerOwners = this.formerOwnersOf(location.token)
+    for (const name of formerOwners.length === 0 ? leaving : new Set([...leaving, ...formerOwners]))
       this.queueNotice(name, { cache: location.cache, key: location.key, version: version - 1 })
   }
 

@@ -26,6 +26,8 @@ import type { PullListener, Pulls } from './pulls.ts'
 /** A placeholder digest for a peer that has not reported its digest of a ring token. It equals no real digest. */
 const unknown = { entries: 0, low: -1, high: -1 }
 
+const noPeers: readonly string[] = []
+
 interface SyncState {
   /** The groups of peers from which the ring token's entries remain to be pulled, starting with the current group. */
   readonly sources: SyncSource[]
@@ -218,6 +220,14 @@ export class TokenSync implements PullListener {
       if (equivalent === undefined) syncing.fallbacks.push({ digest, peers: [peer] })
       else if (!equivalent.peers.includes(peer)) equivalent.peers.push(peer)
     }
+  }
+
+  /** Returns the peers that reported entries of a token that is still syncing, and that do not own the token. */
+  formerOwnersOf(token: number): readonly string[] {
+    if (this.isSynced(token)) return noPeers
+    const { sources, fallbacks } = this.#syncing.get(token) as SyncState
+    const owners = this.#context.ring.owners(token)
+    return [...sources, ...fallbacks].flatMap(({ peers }) => peers).filter((peer) => !owners.includes(peer))
   }
 
   released(tokens: TokenSet): void {

@@ -152,6 +152,12 @@ export function writeFloors(writer: FrameWriter, floors: readonly TokenFloor[]):
   }
 }
 
+/** Appends a token set as the last field of a frame: as a list if that is shorter than the bitmap. */
+export function writeShortTokenSet(writer: FrameWriter, tokens: TokenSet): void {
+  if (2 * tokens.size >= tokenSetBytes) writer.raw(tokens.bits)
+  else for (const token of tokens) writer.u16(token)
+}
+
 export function digestsBytes(digests: readonly TokenDigest[]): number {
   return digests.length * digestBytes
 }
@@ -280,6 +286,18 @@ export class FieldReader {
 
   tokenSet(): TokenSet {
     return new TokenSet(new Uint8Array(this.#reader.view(tokenSetBytes)))
+  }
+
+  shortTokenSet(): TokenSet {
+    const reader = this.#reader
+    if (reader.end - reader.at === tokenSetBytes) return this.tokenSet()
+    const tokens = new TokenSet()
+    while (this.more) {
+      const token = reader.u16()
+      if (token >= tokenCount) throw reader.bad(`ring token ${token} is out of range`)
+      tokens.add(token)
+    }
+    return tokens
   }
 
   cache(chars = this.#reader.u8()): string {

@@ -4,8 +4,8 @@
  *
  * Every frame holds an envelope (name chars u8 · incarnation u53 · clock u53 · name) and then one of these bodies:
  *
- *      command           [client u53] · a complete client frame (flag: failover). Its send time holds the envelope's
- *                        clock minus the write's reserved version, or 0 if no version was reserved
+ *      command           [client u53] · a complete client frame (flags: failover, hedge). Its send time holds the
+ *                        envelope's clock minus the write's reserved version, or 0 if no version was reserved
  *      answer            the complete frame of the command's outcome or error
  *      apply, copies     [cursor u53] · record …
  *      fetch, evict,
@@ -27,6 +27,8 @@
  *      cut               [checksum chars u8 · checksum] · invalidation …
  *      missed-cuts       position u53 · whole log u53
  *      cuts              position u53 · invalidation …
+ *      permit            checksum chars u8 · checksum · incarnation u53 · number u53 · short token set
+ *      permitted         accepted u8 · short token set
  *
  * The bodies are made of these fields:
  *
@@ -38,7 +40,7 @@
  *      saved reply   bytes u32 · the frame of an outcome
  *      key version   cache chars u8 · key bytes u16 · version u53 · cache · key
  *      digest        token u16 · entries u32 · low u32 · high u32
- *      token set     a bitmap of 2,048 bytes
+ *      token set     a bitmap of 2,048 bytes; a short token set is token u16 … instead if that takes fewer bytes
  *
  * With the flag `floors`, a frame that has digests or is the last page of a list or pull begins with count u16 · floor
  * …, after its cursor. A floor is token u16 · version u53 · dropped u53 · ttl u32, and belongs to its token's digest.
@@ -68,6 +70,7 @@ export const peerFrames = {
   scan: 74,
   cut: 75,
   'missed-cuts': 76,
+  permit: 77,
   answer: 96,
   applied: 97,
   released: 98,
@@ -79,6 +82,7 @@ export const peerFrames = {
   'compared-buckets': 104,
   scanned: 105,
   cuts: 106,
+  permitted: 107,
 } as const
 
 /**
@@ -96,6 +100,8 @@ export const frameFlags = {
   clearing: 128,
   /** On a scan: include stale values. It shares its bit with `failover`, which only commands have. */
   stale: 2,
+  /** On a command: a hedged read. It shares its bit with `invalidations`, which commands do not have. */
+  hedge: 8,
 } as const
 
 /** The flag bits of an encoded record. */

@@ -120,9 +120,22 @@ export interface PeerEnvelope {
 export type PeerRequest =
   /**
    * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
-   * a replica to forward the command or to take over the token.
+   * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from its
+   * own copy.
    */
-  | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean }
+  | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean; readonly hedge?: boolean }
+  /**
+   * Permits a replica to answer hedged reads of these ring tokens, and replaces any earlier permit from the sender. It
+   * is valid only under the ring with this checksum and for this incarnation of the replica. `number` orders the
+   * sender's permits.
+   */
+  | {
+      readonly type: 'permit'
+      readonly ring: string
+      readonly incarnation: number
+      readonly number: number
+      readonly tokens: TokenSet
+    }
   /** Replicates encoded records (see records.ts). The receiver stores each one that is newer than its own version. */
   | { readonly type: 'apply'; readonly records: Uint8Array }
   /**
@@ -280,6 +293,8 @@ export type PeerReply =
    * more keys. If the rings differ, the reply is 'other-ring' instead.
    */
   | { readonly type: 'scanned'; readonly keys: readonly Uint8Array[]; readonly to: number }
+  /** The reply to 'permit'. `takenOver` lists the requester's ring tokens that the replica has taken over. */
+  | { readonly type: 'permitted'; readonly isAccepted: boolean; readonly takenOver: TokenSet }
   /** An acknowledgement without data. */
   | { readonly type: 'noted' }
   | { readonly type: 'refused'; readonly error: RingholdError }

@@ -106,6 +106,15 @@ export class PeerReader extends FrameReader {
           type: 'command',
           command: this.#command(clock),
           ...(this.#has(frameFlags.failover) && { failover: true }),
+          ...(this.#has(frameFlags.hedge) && { hedge: true }),
+        }
+      case peerFrames.permit:
+        return {
+          type: 'permit',
+          ring: fields.text(),
+          incarnation: fields.number(),
+          number: fields.number(),
+          tokens: fields.shortTokenSet(),
         }
       case peerFrames.claim:
         return {
@@ -168,6 +177,8 @@ export class PeerReader extends FrameReader {
         return { type: 'cuts', position: fields.number(), cuts: this.#invalidations() }
       case peerFrames.scanned:
         return this.#scanned()
+      case peerFrames.permitted:
+        return { type: 'permitted', isAccepted: this.u8() === 1, takenOver: fields.shortTokenSet() }
       case peerFrames.noted:
         return { type: 'noted' }
       default:

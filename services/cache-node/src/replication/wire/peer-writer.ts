@@ -24,6 +24,7 @@ import {
   writeFloors,
   writeInvalidations,
   writeKeyVersion,
+  writeShortTokenSet,
 } from './fields.ts'
 import {
   applyResults,
@@ -91,7 +92,9 @@ export class PeerWriter extends FrameWriter {
       case 'apply':
         return this.#apply(request.records)
       case 'command':
-        return this.#command(request.command, request.failover ? frameFlags.failover : 0)
+        return this.#command(request.command, (request.failover ? frameFlags.failover : 0) | (request.hedge ? frameFlags.hedge : 0))
+      case 'permit':
+        return this.#permit(request)
       case 'claim':
         return this.#claim(request)
       case 'reclaim':
@@ -148,6 +151,8 @@ export class PeerWriter extends FrameWriter {
         return this.#invalidations(reply)
       case 'scanned':
         return this.#scanned(reply)
+      case 'permitted':
+        return this.#permitted(reply)
       case 'noted':
         return this.#begin('noted', 0) && this.#end()
     }
@@ -310,6 +315,22 @@ export class PeerWriter extends FrameWriter {
     if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
     this.#text(ring)
     this.raw(tokens.bits)
+    return this.#end()
+  }
+
+  #permit({ ring, incarnation, number, tokens }: Extract<PeerRequest, { type: 'permit' }>): boolean {
+    if (!this.#begin('permit', 1 + ring.length + 2 * u53Bytes + tokenSetBytes)) return false
+    this.#text(ring)
+    this.u53(incarnation)
+    this.u53(number)
+    writeShortTokenSet(this, tokens)
+    return this.#end()
+  }
+
+  #permitted({ isAccepted, takenOver }: Extract<PeerReply, { type: 'permitted' }>): boolean {
+    if (!this.#begin('permitted', 1 + tokenSetBytes)) return false
+    this.u8(Number(isAccepted))
+    writeShortTokenSet(this, takenOver)
     return this.#end()
   }
 

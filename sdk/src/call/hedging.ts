@@ -1,0 +1,157 @@
+/**
+ * Reads around a slow node. A read that has waited for `hedgeAfterMs` is also sent to a replica, and the first answer
+ * wins (Dean and Barroso, "The Tail at Scale", 2013). The replica declines if it may have missed a write.
+ *
+ *       a call is slow ─► ping its node ─┬─► the node responds    hedges are paid from a budget
+ *                                        └─► the node is silent   hedges are free, and new reads ask the replica first
+ *
+ * Writes are not hedged. For a slow write, the client tells the key's replica that the coordinator is silent. The replica
+ * then starts probing, and is ready to take over by the time that the client gives up on the connection.
+ */
+import type { Fleet, Peer } from '../fleet/fleet.ts'
+import { RecentWrites } from '../fleet/recent-writes.ts'
+import { capabilities, type GetCommand, HedgeBudget, type Outcome } from '../protocol/index.ts'
+import { now } from '../time/timers.ts'
+import type { Attempt, Carrier } from '../transport/attempt.ts'
+import type { Call, Counters } from './call.ts'
+import type { LateDeletes } from './late-deletes.ts'
+
+export interface HedgingOptions {
+  readonly afterMs: number
+  readonly fleet: Fleet
+  readonly counters: Counters
+  readonly lateDeletes: LateDeletes
+  /** Sends a call on its normal route. */
+  readonly route: (call: Call) => void
+}
+
+export class Hedging {
+  readonly writes = new RecentWrites()
+  readonly #options: HedgingOptions
+  readonly #budget = new HedgeBudget()
+
+  constructor(options: HedgingOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Sends a new read to a replica instead of its silent coordinator. Returns false, and does nothing, if the call must
+   * take its normal route. The call also takes that route later if the replica declines or is slow too.
+   */
+  tryFirst(call: Call, coordinator: Peer): boolean {
+    if (!this.#isSilent(coordinator, call.sentMs)) return false
+    // Keep pinging, because no call may reach the coordinator to find out that it has recovered.
+    coordinator.connection.ping()
+    const replica = this.#mayHedge(call, call.sentMs) ? this.#replicaOf(call, call.sentMs) : undefined
+    if (replica !== undefined) this.#send(call, replica, () => this.#options.route(call))
+    return replica !== undefined
+  }
+
+  /** Handles a call that has been waiting for `afterMs`. It is called repeatedly until the call ends. */
+  slow(call: Call): void {
+    const { fleet, counters } = this.#options
+    const { hedge, command } = call
+    // A lease request can wait for another client, so its delay says nothing about the node.
+    if (command.type === 'lease') return
+    if (hedge !== undefined) {
+      if (hedge.isPending) hedge.peer.connection.ping()
+      hedge.fallBack()
+      return
+    }
+    const coordinator = fleet.coordinatorAt(call.token)
+    if (coordinator === undefined) return
+    const nowMs = now()
+    const isSilent = this.#isSilent(coordinator, nowMs)
+    coordinator.connection.ping()
+    if (command.type !== 'get') {
+      if (isSilent) this.#replicaOf(call, nowMs)?.connection.reportSilent(coordinator.name ?? '')
+      return
+    }
+    if (!(isSilent || this.#budget.allows(counters.requests)) || !this.#mayHedge(call, nowMs)) return
+    const replica = this.#replicaOf(call, nowMs)
+    if (replica === undefined) return
+    if (!isSilent) this.#budget.spend()
+    this.#send(call, replica, undefined)
+  }
+
+  #isSilent({ connection }: Peer, nowMs: number): boolean {
+    return connection.silentMs(nowMs) >= this.#options.afterMs
+  }
+
+  #mayHedge({ command, token }: Call, nowMs: number): boolean {
+    const isRead = command.type === 'get' && this.#options.lateDeletes.before(command) === undefined
+    return isRead && !this.writes.blocks(token, nowMs)
+  }
+
+  /** Returns the first replica of a call's key that responds and supports hedged reads. */
+  #replicaOf({ token }: Call, nowMs: number): Peer | undefined {
+    const { fleet } = this.#options
+    for (const name of fleet.routes?.ring.owners(token).slice(1) ?? []) {
+      const peer = fleet.node(name)
+      if (peer === undefined || !peer.breaker.allows(nowMs) || this.#isSilent(peer, nowMs)) continue
+      // The capabilities are 0 before the handshake. An older node treats a hedged read as a normal one.
+      const known = peer.connection.capabilities
+      if (known === 0 || (known & capabilities.hedges) !== 0) return peer
+    }
+    return undefined
+  }
+
+  #send(call: Call, replica: Peer, route: (() => void) | undefined): void {
+    const { counters } = this.#options
+    counters.hedgedReads++
+    replica.requests++
+    call.hedge = new Hedge(call, replica, route, counters)
+    replica.connection.submit(call.hedge)
+  }
+}
+
+/** The attempt that carries a read to a replica, beside the call's own attempts. */
+export class Hedge implements Attempt {
+  readonly command: GetCommand
+  readonly peer: Peer
+  readonly isDirect = true
+  readonly isHedge = true
+  readonly sequence = 0
+  readonly sentMs = 0
+  readonly leftMs = 0
+  id = 0
+  isCancelled = false
+  carrier: Carrier | undefined = undefined
+  /** Whether the replica has yet to answer. */
+  isPending = true
+  readonly #call: Call
+  readonly #counters: Counters
+  #route: (() => void) | undefined
+
+  /** `route` sends the call to its coordinator, and is undefined if that has happened already. */
+  constructor(call: Call, peer: Peer, route: (() => void) | undefined, counters: Counters) {
+    // Only the coordinator reports changes to a near cache, so the hedge does not subscribe to them.
+    const { cache, key, isWhole } = call.command as GetCommand
+    this.command = { type: 'get', cache, key, isWhole }
+    this.peer = peer
+    this.#call = call
+    this.#route = route
+    this.#counters = counters
+  }
+
+  succeed(outcome: Outcome): void {
+    if (outcome.type === 'held') this.fail()
+    else {
+      this.isPending = false
+      this.#counters.hedgeWins++
+      this.#call.answeredBy(this.peer, outcome)
+    }
+  }
+
+  fail(): void {
+    this.isPending = false
+    this.fallBack()
+  }
+
+  /** Sends the call on its normal route, unless that has happened already. */
+  fallBack(): void {
+    const route = this.#route
+    this.#route = undefined
+    route?.()
+  }
+}

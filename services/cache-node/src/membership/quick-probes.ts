@@ -1,0 +1,89 @@
+/**
+ * Checks within one probe timeout whether a member has stopped responding, by sending the direct and the indirect
+ * probes together. A replica uses the result to take over writes long before the member becomes a suspect.
+ *
+ * The result changes no status and is not gossiped, so a short pause costs the member neither a new incarnation nor its
+ * place on the ring. The failure detector (detector.ts) runs independently.
+ */
+import type { Member } from '@ringhold/sdk/membership'
+import type { MembershipCore } from './core.ts'
+import { sample } from './dissemination.ts'
+import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
+import type { MessageBuilder } from './message-builder.ts'
+import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
+
+interface QuickProbe {
+  readonly name: string
+  readonly since: number
+  /** The number of probes without a result. */
+  pending: number
+  /** The number of further probes that must report silence. The direct probe is not counted. */
+  witnessesNeeded: number
+}
+
+export class QuickProbes {
+  readonly #core: MembershipCore
+  readonly #builder: MessageBuilder
+  readonly #running = new Map<string, QuickProbe>()
+
+  constructor(core: MembershipCore, builder: MessageBuilder) {
+    this.#core = core
+    this.#builder = builder
+  }
+
+  /** Probes a member, unless that is in progress or this node is itself too slow to judge others. */
+  begin(name: string): void {
+    const { memberList, settings, health, random, now, self, liveCount, deadlineMs } = this.#core
+    const member = memberList.livePeer(name)
+    if (!member || health.multiplier > 1 || this.#running.has(name) || this.#running.size >= settings.investigationsMax)
+      return
+    const probe: QuickProbe = { name, since: now, pending: 0, witnessesNeeded: liveCount > 2 ? 1 : 0 }
+    this.#running.set(name, probe)
+    if (!this.#send(probe, member, this.#builder.gossip(name))) {
+      this.#running.delete(name)
+      return
+    }
+    const accept = (relay: string): boolean =>
+      relay !== name && relay !== self.name && memberList.livePeer(relay)?.status === 'alive'
+    const target = { name, peer: member.urls.peer }
+    for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
+      const message = { type: 'probe', ...this.#builder.envelope(), target, deadlineMs: Math.round(deadlineMs) } as const
+      this.#send(probe, memberList.livePeer(relay) as Member, message)
+    }
+  }
+
+  #send(probe: QuickProbe, to: Member, message: PeerMessage): boolean {
+    const isDirect = to.name === probe.name
+    let isCounted = false
+    const isSent = this.#core.send(to.urls.peer, message, (outcome) => {
+      const found = isDirect ? directResultOf(outcome) : indirectResultOf(outcome)
+      // A late reply to an indirect probe has been counted as a timeout already.
+      if (isCounted && found !== 'reply') return
+      isCounted = true
+      this.#count(probe, found, isDirect)
+    })
+    if (isSent) probe.pending++
+    return isSent
+  }
+
+  #count(probe: QuickProbe, found: ProbeOutcome, isDirect: boolean): void {
+    const { name, since } = probe
+    if (this.#running.get(name) !== probe) return
+    if (found === 'silent' && !isDirect) probe.witnessesNeeded--
+    // A member that refuses connections has crashed, which the failure detector handles without delay.
+    const isRefuted = found === 'reply' || found === 'refused' || (isDirect && found !== 'silent')
+    if (!isRefuted && --probe.pending > 0) return
+    this.#running.delete(name)
+    if (!isRefuted && probe.witnessesNeeded <= 0) this.#core.effects.push({ type: 'unresponsive', member: name, since })
+  }
+}
+
+/** Only a timeout counts as silence, because a connection can break long before the member would notice a stall. */
+function directResultOf(outcome: ExchangeOutcome): ProbeOutcome {
+  if (outcome.type === 'reply') return 'reply'
+  return outcome.type === 'failed' ? 'unknown' : probeFailureOf(outcome)
+}
+
+function indirectResultOf(outcome: ExchangeOutcome): ProbeOutcome {
+  return outcome.type === 'reply' && outcome.message.type === 'probed' ? outcome.message.outcome : 'unknown'
+}

@@ -1,0 +1,96 @@
+/**
+ * Hedges the reads that this node forwards for clients that do not know the ring: if the coordinator is slow, a replica
+ * is asked too, and the first answer wins (Dean and Barroso, "The Tail at Scale", 2013). While the coordinator is
+ * silent, the replica is asked first.
+ */
+import { HedgeBudget } from '@ringhold/sdk/protocol'
+import type { CommandResult } from '../commands/executed.ts'
+import type { Counters } from '../commands/execution.ts'
+import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { RpcResult } from '../wire/messages.ts'
+import type { ReplicaReads } from './replica-reads.ts'
+
+export interface HedgedForwardsOptions {
+  readonly context: ReplicationContext
+  readonly waiting: WaitingCommands
+  readonly replicaReads: ReplicaReads
+  readonly counters: Counters
+}
+
+export class HedgedForwards {
+  readonly #options: HedgedForwardsOptions
+  readonly #context: ReplicationContext
+  readonly #budget = new HedgeBudget()
+
+  constructor(options: HedgedForwardsOptions) {
+    this.#options = options
+    this.#context = options.context
+  }
+
+  /**
+   * Sends a read to a replica instead of its silent coordinator. Returns false, and does nothing, if the command must
+   * be forwarded as usual. `fallBack` is called once if the replica declines or is slow too.
+   */
+  tryFirst(pending: PendingCommand, coordinator: string, fallBack: () => void): boolean {
+    const replica = this.#context.contacts.isSilent(coordinator) ? this.#replicaFor(pending) : undefined
+    if (replica === undefined) return false
+    this.#options.waiting.admit(pending)
+    let hasFallenBack = false
+    this.#send(pending, replica, () => {
+      if (hasFallenBack) return
+      hasFallenBack = true
+      fallBack()
+    })
+    return true
+  }
+
+  /** Hedges a forwarded command whose coordinator has not replied yet, if it is a read and the budget allows it. */
+  slow(pending: PendingCommand, coordinator: string): void {
+    const { counters } = this.#options
+    const isFree = this.#context.contacts.isSilent(coordinator)
+    if (!pending.isAdmitted || !(isFree || this.#budget.allows(counters.forwarded))) return
+    const replica = this.#replicaFor(pending)
+    if (replica === undefined) return
+    if (!isFree) this.#budget.spend()
+    this.#send(pending, replica, undefined)
+  }
+
+  /** Returns the node to which a command's hedge can go, or undefined if the command cannot be hedged now. */
+  #replicaFor({ command, origin, token, isHedged }: PendingCommand): string | undefined {
+    if (isHedged || command.type !== 'get' || origin !== 'plain') return undefined
+    const { ring, self, contacts } = this.#context
+    const replicas = ring.owners(token).slice(1)
+    if (replicas.includes(self) && this.#options.replicaReads.mayAnswer(token)) return self
+    return replicas.find((name) => name !== self && !contacts.isSilent(name))
+  }
+
+  #send(pending: PendingCommand, replica: string, fallBack: (() => void) | undefined): void {
+    const { waiting, replicaReads, counters } = this.#options
+    const { self, settings, rpc } = this.#context
+    const { command } = pending
+    pending.isHedged = true
+    counters.hedgedReads++
+    const done = (result: CommandResult | undefined): void => {
+      if (!pending.isAdmitted) return
+      if (result === undefined) fallBack?.()
+      else {
+        waiting.dismiss(pending)
+        pending.done.succeed(result)
+      }
+    }
+    if (replica === self) replicaReads.read(command, done)
+    else {
+      const request = { type: 'command', command, hedge: true } as const
+      const onResult = (result: RpcResult) => done(answerIn(result, replica))
+      rpc.send({ to: replica, request, onResult, timeoutMs: settings.commandTimeoutMs, onSlow: fallBack })
+    }
+  }
+}
+
+/** Returns a replica's answer to a hedged read, or undefined if the replica declined or failed. */
+function answerIn(result: RpcResult, by: string): CommandResult | undefined {
+  if (result.type !== 'reply' || result.reply.type !== 'outcome') return undefined
+  const { outcome } = result.reply
+  return outcome.type === 'held' ? undefined : { outcome, by, isHedged: true }
+}

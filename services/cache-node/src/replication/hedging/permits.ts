@@ -1,0 +1,192 @@
+/**
+ * The coordinator's side of hedged reads and quick failover. A permit lists the ring tokens of which a replica has
+ * missed no write. With it, the replica may answer hedged reads of those tokens (replica-reads.ts), and may take them
+ * over as soon as the coordinator is unresponsive (contacts.ts).
+ *
+ * The coordinator withdraws a permit by sending an empty one, and grants a new one later:
+ *
+ *      event                          until the replica replies or the request times out
+ *      the replica misses a write     nothing waits, because the write is acknowledged with fewer copies
+ *      the ring changes               writes that no longer go to the replica are not acknowledged, and their tokens
+ *                                     are not handed over
+ *      the coordinator has stalled    all commands for the permit's tokens wait (fencing), because the replica may have
+ *                                     taken them over; its reply says so
+ */
+import type { Repair } from '../anti-entropy/repair.ts'
+import type { ReplicationContext } from '../context.ts'
+import { TokenSet } from '../token-set.ts'
+import type { RpcResult } from '../wire/messages.ts'
+
+/** The shortest time between two permits to one replica, other than withdrawals. */
+const grantGapMs = 200
+
+/** The state of the permit for one replica. */
+class Grant {
+  /** The tokens for which the replica may hold a permit. They include withdrawals that it has not confirmed. */
+  readonly held = new TokenSet()
+  /** The tokens of the last permit, or undefined if that request failed. */
+  sent: TokenSet | undefined = new TokenSet()
+  /** The number of the last permit. */
+  number = 0
+  isInFlight = false
+  /** The earliest time for the next permit, and the time at which the last one must be renewed. */
+  nextAt = 0
+  renewAt = 0
+  /** The value of `Repair.currentChanges` for which the last permit was computed, or -1 if it must be computed again. */
+  changes = -1
+}
+
+/** A withdrawal for whose reply some work must wait. */
+interface Barrier {
+  readonly tokens: TokenSet
+  /** Whether commands wait too, and not only acknowledgements and handovers. */
+  readonly isFence: boolean
+}
+
+export interface PermitsOptions {
+  readonly context: ReplicationContext
+  readonly repair: Pick<Repair, 'currentChanges' | 'currentTokens'>
+  /** Returns whether a replica has missed writes that are waiting for hinted handoff. */
+  readonly hasHints: (replica: string) => boolean
+  /** Called when a fence is lifted, with the tokens that the replica took over during the stall. */
+  readonly onFenceLifted: (takenOver: TokenSet | undefined) => void
+}
+
+export class Permits {
+  readonly #options: PermitsOptions
+  readonly #context: ReplicationContext
+  readonly #grants = new Map<string, Grant>()
+  readonly #barriers = new Set<Barrier>()
+  #waiting: (() => void)[] = []
+  #lastNumber = 0
+
+  constructor(options: PermitsOptions) {
+    this.#options = options
+    this.#context = options.context
+  }
+
+  /** Returns whether commands for a token must wait, because a replica may have taken it over during a stall. */
+  isFenced(token: number): boolean {
+    if (this.#barriers.size === 0) return false
+    for (const { tokens, isFence } of this.#barriers) if (isFence && tokens.has(token)) return true
+    return false
+  }
+
+  /** Returns whether acknowledging a write of a token, or handing the token over, must wait for a replica's reply. */
+  isBlocked(token: number): boolean {
+    if (this.#barriers.size === 0) return false
+    for (const { tokens } of this.#barriers) if (tokens.has(token)) return true
+    return false
+  }
+
+  /** Calls `retry` after the next reply that blocked work is waiting for. The work may still be blocked then. */
+  afterReply(retry: () => void): void {
+    this.#waiting.push(retry)
+  }
+
+  /** Withdraws the permit of a replica that has missed a write. */
+  missed(replica: string): void {
+    const grant = this.#grants.get(replica)
+    if (grant === undefined) return
+    grant.changes = -1
+    if (grant.sent !== undefined && grant.sent.size > 0) this.#withdraw(replica, grant)
+  }
+
+  /** Withdraws all permits, because each is valid for one ring. */
+  ringChanged(): void {
+    const { ring, view } = this.#context
+    for (const [replica, grant] of this.#grants) {
+      // A member that has left the ring on its own, or was declared dead, cannot be waited for.
+      if (this.#context.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
+      else if (grant.held.size > 0) {
+        const lost = TokenSet.of([...grant.held].filter((token) => !ring.owners(token).includes(replica)))
+        this.#withdraw(replica, grant, lost.size > 0 ? { tokens: lost, isFence: false } : undefined)
+      } else grant.changes = -1
+    }
+  }
+
+  /** Fences the tokens that replicas may have taken over while this node was stalled. */
+  stalled(): void {
+    for (const [replica, grant] of this.#grants) {
+      if (grant.held.size > 0) this.#withdraw(replica, grant, { tokens: TokenSet.of(grant.held), isFence: true })
+    }
+  }
+
+  /** Grants, updates or renews at most one permit, because computing one takes a pass over the ring tokens. */
+  tick(): void {
+    const { now, ring, self, settings } = this.#context
+    const { repair, hasHints } = this.#options
+    if (settings.hedgeAfterMs === 0 || ring.ownersPerToken < 2) return
+    for (const { name } of ring.members) {
+      if (name === self) continue
+      const grant = this.#grants.get(name) ?? this.#newGrant(name)
+      const isDue = grant.changes !== repair.currentChanges || now >= grant.renewAt
+      if (!isDue || grant.isInFlight || now < grant.nextAt) continue
+      const isBehind = hasHints(name)
+      const tokens = isBehind ? new TokenSet() : repair.currentTokens(name)
+      const isUnchanged = tokens.size === 0 ? grant.held.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
+      grant.changes = isBehind ? -1 : repair.currentChanges
+      grant.nextAt = now + grantGapMs
+      if (tokens.size === 0 || !isUnchanged) grant.renewAt = now + settings.permitMs / 2
+      if (!isUnchanged) this.#send(name, grant, tokens)
+      return
+    }
+  }
+
+  #newGrant(replica: string): Grant {
+    const grant = new Grant()
+    this.#grants.set(replica, grant)
+    return grant
+  }
+
+  #withdraw(replica: string, grant: Grant, barrier?: Barrier): void {
+    grant.changes = -1
+    if (barrier !== undefined) this.#barriers.add(barrier)
+    this.#send(replica, grant, new TokenSet(), barrier)
+  }
+
+  #send(replica: string, grant: Grant, tokens: TokenSet, barrier?: Barrier): void {
+    const { ring, view, settings } = this.#context
+    const number = ++this.#lastNumber
+    for (const token of tokens) grant.held.add(token)
+    grant.sent = tokens
+    grant.number = number
+    grant.isInFlight = true
+    const incarnation = view.get(replica)?.incarnation ?? 0
+    const onResult = (result: RpcResult) => {
+      if (grant.number === number) this.#completed(grant, tokens, result)
+      if (barrier !== undefined) this.#lift(barrier, result)
+    }
+    const request = { type: 'permit', ring: ring.checksum, incarnation, number, tokens } as const
+    this.#context.sendRequest(replica, request, onResult, settings.replicaTimeoutMs)
+  }
+
+  #completed(grant: Grant, tokens: TokenSet, result: RpcResult): void {
+    const { now, settings } = this.#context
+    const reply = result.type === 'reply' ? result.reply : undefined
+    grant.isInFlight = false
+    // After a timeout, the replica may hold this permit or an earlier one.
+    if (reply !== undefined) grant.held.clear()
+    if (reply?.type === 'permitted' && reply.isAccepted) for (const token of tokens) grant.held.add(token)
+    else {
+      grant.changes = -1
+      grant.sent = reply === undefined && tokens.size > 0 ? tokens : undefined
+      grant.renewAt = now
+      // A node of an older version refuses permits.
+      grant.nextAt = now + (reply?.type === 'refused' ? settings.permitMs / 2 : grantGapMs)
+    }
+  }
+
+  #lift(barrier: Barrier, result: RpcResult): void {
+    this.#barriers.delete(barrier)
+    const reply = result.type === 'reply' && result.reply.type === 'permitted' ? result.reply : undefined
+    if (barrier.isFence) this.#options.onFenceLifted(reply?.takenOver)
+    const waiting = this.#waiting
+    this.#waiting = []
+    for (const retry of waiting) retry()
+  }
+}
+
+function isEqual(tokens: TokenSet, others: TokenSet | undefined): boolean {
+  return tokens.size === others?.size && tokens.bits.every((bits, at) => bits === others.bits[at])
+}

@@ -1,0 +1,156 @@
+/**
+ * The replica's side of hedged reads. It answers a read from its own copy if the token's coordinator has permitted that
+ * (permits.ts), and declines the read otherwise.
+ *
+ * The withdrawal of a permit may be waiting in a socket when a read arrives through another one. The replica therefore
+ * handles the requests that it has already received before it answers, and answers nothing for a while after a stall.
+ */
+import type { CommandView } from '@ringhold/sdk/protocol'
+import type { ReadTarget } from '../../store/store.ts'
+import type { CommandResult } from '../commands/executed.ts'
+import type { Counters, LocalExecution } from '../commands/execution.ts'
+import type { ReplicationContext } from '../context.ts'
+import type { Readiness } from '../ownership/decide.ts'
+import type { Ownership } from '../ownership/ownership.ts'
+import type { EvictionNotices } from '../rebalance/evictions.ts'
+import { TokenSet } from '../token-set.ts'
+import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
+
+/** The largest value that a replica returns to a hedged read. Larger values are slow to send, wherever they are. */
+export const hedgedValueBytesMax = 262_144
+/**
+ * How long a replica ignores its permits after it has stalled. That leaves a coordinator the time to reconnect and to
+ * repeat a withdrawal.
+ */
+const suspensionMs = 2_000
+
+interface Permit {
+  readonly tokens: TokenSet
+  readonly number: number
+  /** The incarnations of the coordinator and of this node, and the count of ring changes, when the permit arrived. */
+  readonly incarnation: number
+  readonly ownIncarnation: number
+  readonly ringChanges: number
+  readonly until: number
+}
+
+interface WaitingRead {
+  readonly command: CommandView
+  /** Called with the result, or with undefined if the replica declines. */
+  readonly done: (result: CommandResult | undefined) => void
+}
+
+export interface ReplicaReadsOptions {
+  readonly context: ReplicationContext
+  readonly ownership: Ownership
+  readonly execution: Pick<LocalExecution, 'readCopy'>
+  readonly evictions: Pick<EvictionNotices, 'hasEvictedAsReplica'>
+  readonly counters: Counters
+  readonly answers: (now: number) => Readiness
+}
+
+export class ReplicaReads {
+  readonly #options: ReplicaReadsOptions
+  readonly #context: ReplicationContext
+  readonly #permits = new Map<string, Permit>()
+  /** A read target without a buffer, which finds a value's length without copying the value. */
+  readonly #lengthOnly: ReadTarget = {
+    target: new Uint8Array(0),
+    at: 0,
+    length: 0,
+    contentType: '',
+    version: 0,
+    expiresAt: undefined,
+    isWhole: false,
+  }
+  /** The reads that wait for the current 'drain' effect, and those that arrived later and need the next one. */
+  #draining: WaitingRead[] = []
+  #next: WaitingRead[] = []
+  #suspendedUntil = Number.NEGATIVE_INFINITY
+
+  constructor(options: ReplicaReadsOptions) {
+    this.#options = options
+    this.#context = options.context
+  }
+
+  /** Stores a coordinator's permit in place of its earlier one, and reports which of its tokens were taken over. */
+  handlePermit(request: PeerRequest & { type: 'permit' }, { from, incarnation }: PeerEnvelope): PeerReply {
+    const { ring, ringChanges, incarnation: ownIncarnation, now, settings } = this.#context
+    const last = this.#permits.get(from)
+    const isOutdated = last !== undefined && (incarnation - last.incarnation || request.number - last.number) < 0
+    const isAccepted = !isOutdated && request.ring === ring.checksum && request.incarnation === ownIncarnation
+    if (!isOutdated) {
+      const tokens = isAccepted ? request.tokens : new TokenSet()
+      const { number } = request
+      this.#permits.set(from, { tokens, number, incarnation, ownIncarnation, ringChanges, until: now + settings.permitMs })
+    }
+    const takenOver = this.#options.ownership.tokensInState('provisional')
+    for (const token of [...takenOver]) if (ring.coordinator(token) !== from) takenOver.delete(token)
+    return { type: 'permitted', isAccepted, takenOver }
+  }
+
+  /** Returns whether this node holds a valid permit for a token. */
+  hasPermit(token: number): boolean {
+    const { ring, view, ringChanges, incarnation, now, settings } = this.#context
+    const coordinator = ring.coordinator(token) ?? ''
+    const permit = this.#permits.get(coordinator)
+    if (permit === undefined || settings.hedgeAfterMs === 0 || !permit.tokens.has(token)) return false
+    const isSameFleet =
+      permit.ringChanges === ringChanges &&
+      permit.ownIncarnation === incarnation &&
+      permit.incarnation === view.get(coordinator)?.incarnation
+    return isSameFleet && now < permit.until && now >= this.#suspendedUntil
+  }
+
+  /**
+   * Returns whether this node can currently answer hedged reads of a token. A node that is claiming tokens may have been
+   * away, and may still lack invalidations.
+   */
+  mayAnswer(token: number): boolean {
+    const { ownership, answers } = this.#options
+    return this.hasPermit(token) && !ownership.isClaiming && answers(this.#context.now) === 'yes'
+  }
+
+  /** Starts a hedged read. `done` is called during a later call to the engine. */
+  read(command: CommandView, done: WaitingRead['done']): void {
+    this.#next.push({ command, done })
+    if (this.#draining.length === 0) this.#drain()
+  }
+
+  /** Answers the waiting reads. `isComplete` is false if some requests from peers are still waiting to be handled. */
+  drained(isComplete: boolean): void {
+    for (const { command, done } of this.#draining) done(isComplete ? this.#answer(command) : undefined)
+    this.#draining = []
+    if (this.#next.length > 0) this.#drain()
+  }
+
+  /** Suspends all permits, because this node has stalled or has dropped its entries. */
+  suspend(): void {
+    this.#suspendedUntil = this.#context.now + suspensionMs
+  }
+
+  /** Forgets the permits of members that have left the view, whose names may return with a lower incarnation. */
+  viewChanged(): void {
+    for (const name of this.#permits.keys()) if (!this.#context.view.has(name)) this.#permits.delete(name)
+  }
+
+  #drain(): void {
+    this.#draining = this.#next
+    this.#next = []
+    this.#context.effects.push({ type: 'drain' })
+  }
+
+  #answer(command: CommandView): CommandResult | undefined {
+    const { store, now } = this.#context
+    const { execution, evictions, counters } = this.#options
+    if (!this.mayAnswer(command.token)) return undefined
+    this.#lengthOnly.isWhole = command.isWhole
+    const found = store.readInto(command.token, command, now, this.#lengthOnly)
+    if (found === 'hit' && this.#lengthOnly.length > hedgedValueBytesMax) return undefined
+    // The coordinator may hold a key that this node has evicted on its own.
+    const mayBeEvicted = found === 'evicted' || evictions.hasEvictedAsReplica
+    if (found !== 'hit' && mayBeEvicted && store.version(command, now) === undefined) return undefined
+    counters.replicaReads++
+    return { ...execution.readCopy(command), isHedged: true }
+  }
+}
