@@ -5,7 +5,6 @@
  */
 
 import { isOnRing, RingholdError, type Topology, type TopologyMember } from '../protocol/index.ts'
-import { tokenCount } from '../ring/hash.ts'
 import { now } from '../time/timers.ts'
 import type { Connection } from '../transport/connection.ts'
 import { Availability, Breaker, type BreakerState } from './health.ts'
@@ -49,8 +48,8 @@ export class Fleet {
   /** The latest topology and its ring. Undefined until the first topology has been fetched. */
   routes: Routes | undefined = undefined
   readonly availability: Availability
-  /** The coordinator of each ring token, or undefined if that node has no usable address. */
-  #coordinators: readonly (Peer | undefined)[] = []
+  /** The peer of each ring member, in the ring's order, or undefined if that node has no usable address. */
+  #members: readonly (Peer | undefined)[] = []
 
   constructor(options: FleetOptions) {
     this.#options = options
@@ -77,7 +76,7 @@ export class Fleet {
 
   /** Returns the node that coordinates a ring token, like `coordinatorOf`. */
   coordinatorAt(token: number): Peer | undefined {
-    return token < 0 ? undefined : this.#coordinators[token]
+    return token < 0 ? undefined : this.#members[(this.routes as Routes).ring.coordinatorIndex(token)]
   }
 
   /** Returns the name of a key's coordinator, or undefined if there is no topology yet. */
@@ -139,12 +138,11 @@ export class Fleet {
     this.routes = routes
     const problems = this.#readAddresses(topology)
     for (const peer of this.#peers.values()) peer.name = undefined
-    const peers = routes.ring.members.map(({ name }) => {
+    this.#members = routes.ring.members.map(({ name }) => {
       const peer = this.node(name)
       if (peer) peer.name = name
       return peer
     })
-    this.#coordinators = Array.from({ length: tokenCount }, (_, token) => peers[routes.ring.coordinatorIndex(token)])
     this.#closeDeparted()
     return problems
   }

@@ -159,6 +159,12 @@ function sortedMembers(members: readonly RingMember[]): Required<RingMember>[] {
   return sorted
 }
 
+/**
+ * Keeps the helper objects of the last ring computation alive. V8 discards compiled code when no object of a shape that
+ * the code uses is left, so every ring would otherwise be computed by the interpreter and be compiled again.
+ */
+const lastComputation: { objects?: readonly object[] } = {}
+
 function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: number): Uint16Array {
   const scores = new Scores(members)
   const mean = tokenCount / scores.vnodes
@@ -172,8 +178,11 @@ function assignTokens(members: readonly Required<RingMember>[], ownersPerToken: 
   // Fast path for a node that has just started and is alone: the zero-filled table already assigns every token to
   // member 0.
   if (members.length === 1) return table
+  const candidates = { token: 0, scores: scores.of(0), zones, lastTokenOfZone }
+  lastComputation.objects = [scores, candidates]
   for (let token = 0; token < tokenCount; token++) {
-    const candidates = { token, scores: scores.of(token), zones, lastTokenOfZone }
+    candidates.token = token
+    candidates.scores = scores.of(token)
     for (let rank = 0; rank < ownersPerToken; rank++) {
       const left = capacity[rank] as Int32Array
       const owner = bestMember(candidates, left, capacity[0] as Int32Array)

@@ -6,6 +6,7 @@ import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
 import { refuseSmallContainer, serviceVariables } from './config/container.ts'
 import { secretWarnings } from './config/values.ts'
+import { freeEarly } from './runtime/tuning/free.ts'
 import { endLog, helpText, newLogger, newNode, oneLine } from './start-node.ts'
 
 /**
@@ -37,6 +38,7 @@ export async function runNode(): Promise<void> {
         newLogger(config).warn({ ignored }, 'ignoring variables injected for Kubernetes Services or Docker links')
       for (const warning of secretWarnings(process.env)) newLogger(config).warn(warning)
       keepTicksFast()
+      if (config.seeds.length > 0) freeEarly()
       const node = newNode(config, { onFatal: fail })
       closeWithGrace({ delay: config.leaveTimeoutMs + stopMsMax, skip: faultSignals }, async ({ err }) => {
         if (err) process.stderr.write(`${oneLine(err)}\n`)

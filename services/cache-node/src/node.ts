@@ -433,7 +433,7 @@ export class CacheNode {
     if (hasRingChanged) {
       this.#clients.streams.notifyRingChange(ring.checksum)
       const members = ring.members.map((member) => member.name)
-      const tokens = ring.tokensOf().get(this.config.name) ?? 0
+      const tokens = this.#copies.assignedTokens
       this.#options.logger.info({ ring: ring.checksum, members, tokens }, 'ring changed')
       this.events.add({ type: 'ring', ring: ring.checksum, members: members.length, tokens })
     }

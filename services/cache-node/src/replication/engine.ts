@@ -103,6 +103,8 @@ export class ReplicationEngine {
   /** The time of the last tick, by which the engine notices that the process has stalled. */
   #tickedAt = Number.POSITIVE_INFINITY
   #areRolesStale = false
+  /** The tokens that the store was last told this node coordinates. */
+  #roles: TokenSet | undefined
   /** Whether the current event may have unblocked any waiting command, as a change of the membership view does. */
   #resumesAll = false
   /**
@@ -176,6 +178,11 @@ export class ReplicationEngine {
   /** The subscriptions to changes of the keys that this node coordinates. */
   get watches(): Watches {
     return this.#context.watches
+  }
+
+  /** The number of tokens that the ring assigns to this node as their coordinator. */
+  get assignedTokens(): number {
+    return this.#ownership.coordinated.length
   }
 
   /** The ring by which commands are currently routed. */
@@ -507,8 +514,7 @@ export class ReplicationEngine {
   }
 
   #serveClaim(claim: PeerRequest & { type: 'claim' }, from: string, reply: (reply: PeerReply) => void): void {
-    const isBlocked = [...claim.tokens].some((token) => this.#permits.isBlocked(token))
-    if (isBlocked) this.#permits.afterReply(() => this.#serveClaim(claim, from, reply))
+    if (this.#permits.isAnyBlocked(claim.tokens)) this.#permits.afterReply(() => this.#serveClaim(claim, from, reply))
     else this.#claims.handleClaim(claim, from, reply)
   }
 
@@ -560,11 +566,11 @@ export class ReplicationEngine {
   /** Tells the store which tokens this node coordinates, because the coordinator decides what to evict. */
   #updateStoreRoles(): void {
     this.#areRolesStale = false
-    const { ring, self, store } = this.#context
-    const index = ring.members.findIndex(({ name }) => name === self)
-    store.setCoordinatedTokens(
-      (token) => this.#ownership.holds(token) || (index >= 0 && ring.coordinatorIndex(token) === index),
-    )
+    const tokens = this.#held()
+    tokens.addAll(this.#ownership.coordinatedSet)
+    if (this.#roles?.size === tokens.size && tokens.without(this.#roles).size === 0) return
+    this.#roles = tokens
+    this.#context.store.setCoordinatedTokens((token) => tokens.has(token))
   }
 }
 

@@ -15,7 +15,7 @@
  */
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
-import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { Ring } from '@ringhold/sdk/ring'
 import type { Digest, KeyLocation } from '../store/store.ts'
 import type { ReplicationContext } from './context.ts'
 import { TokenSet } from './token-set.ts'
@@ -171,11 +171,11 @@ export class FloorExchange {
       return member?.status === 'dead' || member?.instance !== before.view.get(name)?.instance
     })
     if (own < 0 || (!hasMemberReturned && !isLost.includes(true))) return
-    for (let token = 0, at = 0; token < tokenCount; token++, at += ownersPerToken) {
-      let isReplica = false
-      for (let rank = 1; rank < ownersPerToken; rank++) isReplica ||= table[at + rank] === own
-      if (!isReplica || store.floors.isOpen(token)) continue
-      const isOrphaned = isLost[table[at] as number] === true
+    for (let at = table.indexOf(own); at >= 0; at = table.indexOf(own, at + 1)) {
+      const rank = at % ownersPerToken
+      const token = (at - rank) / ownersPerToken
+      if (rank === 0 || store.floors.isOpen(token)) continue
+      const isOrphaned = isLost[table[at - rank] as number] === true
       if (store.floors.wasComplete(token)) {
         if (isOrphaned || hasMemberReturned) store.floors.fixCeiling(token)
       } else if (isOrphaned && ring.coordinator(token) === self) {

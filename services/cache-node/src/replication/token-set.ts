@@ -33,7 +33,7 @@ export class TokenSet {
 
   /** The number of tokens in the set. */
   get size(): number {
-    if (this.#size < 0) this.#size = this.#bits.reduce((sum, byte) => sum + ones(byte), 0)
+    if (this.#size < 0) this.#size = ones(this.#bits)
     return this.#size
   }
 
@@ -62,6 +62,24 @@ export class TokenSet {
     return true
   }
 
+  /** Adds all tokens of another set. */
+  addAll({ bits }: TokenSet): void {
+    const own = this.#bits
+    for (let byte = 0; byte < bytes; byte++) own[byte] = (own[byte] as number) | (bits[byte] as number)
+    this.#size = -1
+  }
+
+  /** Returns a new set with the tokens that are not in `others`. */
+  without({ bits }: TokenSet): TokenSet {
+    const rest = this.#bits.slice()
+    for (let byte = 0; byte < bytes; byte++) rest[byte] = (rest[byte] as number) & ~(bits[byte] as number)
+    return new TokenSet(rest)
+  }
+
+  copy(): TokenSet {
+    return new TokenSet(this.#bits.slice())
+  }
+
   clear(): void {
     this.#bits.fill(0)
     this.#size = 0
@@ -79,8 +97,8 @@ export class TokenSet {
   }
 }
 
-function ones(byte: number): number {
+function ones(bits: Uint8Array): number {
   let count = 0
-  for (let rest = byte; rest !== 0; rest &= rest - 1) count++
+  for (let byte = 0; byte < bytes; byte++) for (let rest = bits[byte] as number; rest !== 0; rest &= rest - 1) count++
   return count
 }

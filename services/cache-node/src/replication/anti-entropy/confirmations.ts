@@ -4,6 +4,7 @@
  * ring change.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import { TokenSet } from '../token-set.ts'
 
 /**
  * The number of positions in a ring token's replica set for which the coordinator tracks whether the replica is in
@@ -69,6 +70,7 @@ export class Confirmations {
 
   /** Marks a replica as no longer known to be in sync for any ring token. */
   revokeAll(owner: string): void {
+    if (this.#indexOf(owner) < 0) return
     for (let token = 0; token < tokenCount; token++) if (this.#bits[token] !== 0) this.revoke(token, owner)
   }
 
@@ -85,6 +87,17 @@ export class Confirmations {
   isUnconfirmed(token: number, member: string): boolean {
     const rank = this.#rankOf(token, member)
     return rank > 0 && ((this.#bits[token] as number) & (1 << rank)) === 0
+  }
+
+  /** Returns those of the given ring tokens for which the member is a replica that is in sync. */
+  confirmedAmong(tokens: readonly number[], member: string): TokenSet {
+    const index = this.#indexOf(member)
+    const confirmed = new TokenSet()
+    for (const token of tokens) {
+      const bits = this.#bits[token] as number
+      if (bits !== 0 && (bits & (1 << Math.max(0, this.#rankAt(token, index))) & ~1) !== 0) confirmed.add(token)
+    }
+    return confirmed
   }
 
   isOwner(token: number, member: string): boolean {

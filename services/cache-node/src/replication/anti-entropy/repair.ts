@@ -121,13 +121,10 @@ export class Repair implements PullListener {
 
   /** Returns the ring tokens coordinated here of which a replica has missed no write, except for pending hints. */
   currentTokens(replica: string): TokenSet {
-    const { ownership, sync } = this.#options
-    const tokens = new TokenSet()
-    for (const token of ownership.coordinated) {
-      const isCurrent = this.#current.isOwner(token, replica) && !this.#current.isUnconfirmed(token, replica)
-      if (isCurrent && ownership.holds(token) && sync.isSynced(token)) tokens.add(token)
-    }
-    return tokens
+    const { ownership } = this.#options
+    const tokens = this.#current.confirmedAmong(ownership.coordinated, replica)
+    // A token's bits are cleared when it is acquired. Until then, they may be left over from an earlier ring.
+    return tokens.without(ownership.tokensInState('claiming'))
   }
 
   /**

@@ -12,6 +12,7 @@
  *      the coordinator has stalled    all commands for the permit's tokens wait (fencing), because the replica may have
  *                                     taken them over; its reply says so
  */
+import type { Ring } from '@ringhold/sdk/ring'
 import type { Repair } from '../anti-entropy/repair.ts'
 import type { ReplicationContext } from '../context.ts'
 import { TokenSet } from '../token-set.ts'
@@ -79,6 +80,11 @@ export class Permits {
     return false
   }
 
+  isAnyBlocked(tokens: TokenSet): boolean {
+    for (const barrier of this.#barriers) if (tokens.without(barrier.tokens).size < tokens.size) return true
+    return false
+  }
+
   /** Calls `retry` after the next reply that blocked work is waiting for. The work may still be blocked then. */
   afterReply(retry: () => void): void {
     this.#waiting.push(retry)
@@ -99,7 +105,7 @@ export class Permits {
       // A member that has left the ring on its own, or was declared dead, cannot be waited for.
       if (this.#context.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
       else if (grant.held.size > 0) {
-        const lost = TokenSet.of([...grant.held].filter((token) => !ring.owners(token).includes(replica)))
+        const lost = notOwnedBy(replica, grant.held, ring)
         this.#withdraw(replica, grant, lost.size > 0 ? { tokens: lost, isFence: false } : undefined)
       } else grant.changes = -1
     }
@@ -108,7 +114,7 @@ export class Permits {
   /** Fences the tokens that replicas may have taken over while this node was stalled. */
   stalled(): void {
     for (const [replica, grant] of this.#grants) {
-      if (grant.held.size > 0) this.#withdraw(replica, grant, { tokens: TokenSet.of(grant.held), isFence: true })
+      if (grant.held.size > 0) this.#withdraw(replica, grant, { tokens: grant.held.copy(), isFence: true })
     }
   }
 
@@ -148,7 +154,7 @@ export class Permits {
   #send(replica: string, grant: Grant, tokens: TokenSet, barrier?: Barrier): void {
     const { ring, view, settings } = this.#context
     const number = ++this.#lastNumber
-    for (const token of tokens) grant.held.add(token)
+    grant.held.addAll(tokens)
     grant.sent = tokens
     grant.number = number
     grant.isInFlight = true
@@ -167,7 +173,7 @@ export class Permits {
     grant.isInFlight = false
     // After a timeout, the replica may hold this permit or an earlier one.
     if (reply !== undefined) grant.held.clear()
-    if (reply?.type === 'permitted' && reply.isAccepted) for (const token of tokens) grant.held.add(token)
+    if (reply?.type === 'permitted' && reply.isAccepted) grant.held.addAll(tokens)
     else {
       grant.changes = -1
       grant.sent = reply === undefined && tokens.size > 0 ? tokens : undefined
@@ -187,6 +193,16 @@ export class Permits {
   }
 }
 
+/** Returns the tokens that a member does not own under a ring. */
+function notOwnedBy(member: string, tokens: TokenSet, { members, table, ownersPerToken }: Ring): TokenSet {
+  const index = members.findIndex(({ name }) => name === member)
+  const others = tokens.copy()
+  for (const token of tokens) {
+    for (let rank = 0; rank < ownersPerToken; rank++) if (table[token * ownersPerToken + rank] === index) others.delete(token)
+  }
+  return others
+}
+
 function isEqual(tokens: TokenSet, others: TokenSet | undefined): boolean {
-  return tokens.size === others?.size && tokens.bits.every((bits, at) => bits === others.bits[at])
+  return tokens.size === others?.size && tokens.without(others).size === 0
 }

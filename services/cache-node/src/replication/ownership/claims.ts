@@ -136,12 +136,11 @@ export class Claims {
     this.#open.clear()
     const tokens = new TokenSet()
     const deferred: number[] = []
-    for (let token = 0; token < tokenCount; token++) {
-      const state = this.#ownership.state(token)
-      if (state === 'held') continue
-      if (!this.#ownership.isMine(token)) {
-        if (state === 'claiming') this.#ownership.set(token, 'none')
-      } else if (state === 'none' && this.#previousCoordinator(token) !== undefined) deferred.push(token)
+    const ownership = this.#ownership
+    const mine = ownership.coordinatedSet
+    for (const token of ownership.tokensInState('claiming').without(mine)) ownership.set(token, 'none')
+    for (const token of mine.without(ownership.tokensInState('held'))) {
+      if (ownership.state(token) === 'none' && this.#previousCoordinator(token) !== undefined) deferred.push(token)
       else tokens.add(token)
     }
     this.#queued.clear()
@@ -255,8 +254,7 @@ export class Claims {
     const { changes } = this.#ownership
     if (this.#idleScan?.ring === ring && this.#idleScan.changes === changes) return
     const tokensOf = new Map<string, TokenSet>()
-    for (let token = 0; token < tokenCount; token++) {
-      if (!this.#ownership.holds(token) || this.#ownership.isMine(token)) continue
+    for (const token of this.#ownership.tokensInState('held', 'provisional').without(this.#ownership.coordinatedSet)) {
       const coordinator = ring.coordinator(token)
       if (coordinator === undefined) continue
       const tokens = tokensOf.get(coordinator) ?? new TokenSet()
@@ -335,8 +333,9 @@ export class Claims {
 
   #beginQueued(from: number): void {
     const tokens = new TokenSet()
-    for (let token = from; token < tokenCount && tokens.size < this.#context.settings.claimTokensMax; token++) {
-      if (this.#queued.delete(token)) tokens.add(token)
+    for (const token of this.#queued) {
+      if (tokens.size === this.#context.settings.claimTokensMax) break
+      if (token >= from && this.#queued.delete(token)) tokens.add(token)
     }
     this.#startedAt = this.#context.now
     this.#begin(tokens, 'all-peers')
@@ -377,7 +376,7 @@ export class Claims {
     progress.retryAt = now + settings.requestTimeoutMs
     // The request gets a copy of the token set, because acquired tokens are removed from the original while the request
     // is in flight.
-    const tokens = new TokenSet(claim.tokens.bits.slice())
+    const tokens = claim.tokens.copy()
     const isOpen = () => claim.progressByPeer.get(name) === progress && !progress.hasReplied
     const onReleased = (reply: PeerReply & { type: 'released' }) => {
       if (!isOpen()) return
@@ -493,7 +492,5 @@ function newPeerProgress(incarnation: number | undefined, backoffMs: number): Pe
 }
 
 function intersection(a: TokenSet, b: TokenSet): TokenSet {
-  const both = new TokenSet()
-  for (const token of b) if (a.has(token)) both.add(token)
-  return both
+  return a.without(a.without(b))
 }

@@ -53,10 +53,12 @@ export class Failover {
     this.#ring = ring
     const own = indexIn(ring, self)
     const { table, ownersPerToken } = ring
+    const indexNow = before?.members.map(({ name }) => indexIn(ring, name)) ?? []
     for (const token of this.#announced) {
       const at = token * ownersPerToken
-      const isOwner = own >= 0 && table.subarray(at, at + ownersPerToken).includes(own)
-      if (!isOwner || ring.coordinator(token) !== before?.coordinator(token)) this.#announced.delete(token)
+      let isOwner = false
+      for (let rank = 0; rank < ownersPerToken; rank++) isOwner ||= table[at + rank] === own
+      if (!isOwner || table[at] !== indexNow[before?.coordinatorIndex(token) ?? -1]) this.#announced.delete(token)
     }
   }
 

@@ -19,6 +19,8 @@ import { TokenSet } from '../token-set.ts'
  */
 export type TokenState = 'none' | 'claiming' | 'held' | 'provisional'
 
+type ActiveState = Exclude<TokenState, 'none'>
+
 const noOwner = -1
 const states = ['none', 'claiming', 'held', 'provisional'] as const
 const codes: Record<TokenState, number> = { none: 0, claiming: 1, held: 2, provisional: 3 }
@@ -39,7 +41,8 @@ export class Ownership {
    */
   readonly #holding = new TokenSet()
   readonly #writes = new Uint32Array(tokenCount)
-  readonly #counts = [tokenCount, 0, 0, 0]
+  /** The tokens in each state other than 'none', so that they can be listed without a pass over all tokens. */
+  readonly #byState = { claiming: new TokenSet(), held: new TokenSet(), provisional: new TokenSet() }
   readonly #heldSince = new Float64Array(tokenCount)
   readonly #inheritedUpTo = new Float64Array(tokenCount)
   readonly #releases = new Set<Release>()
@@ -47,6 +50,7 @@ export class Ownership {
   #ring: Ring | undefined
   readonly #ranks = new Int16Array(tokenCount).fill(noOwner)
   #coordinated: readonly number[] = []
+  #coordinatedSet = new TokenSet()
   /**
    * A counter that is incremented when the node was paused or its store was emptied. Writes that began before the last
    * increment are not acknowledged.
@@ -86,8 +90,8 @@ export class Ownership {
     return this.#inheritedUpTo[token] as number
   }
 
-  count(state: TokenState): number {
-    return this.#counts[codes[state]] as number
+  count(state: ActiveState): number {
+    return this.#byState[state].size
   }
 
   get isClaiming(): boolean {
@@ -118,22 +122,30 @@ export class Ownership {
     return this.#coordinated
   }
 
+  /** The same tokens as `coordinated`, as a set. */
+  get coordinatedSet(): TokenSet {
+    if (this.#ring !== this.#context.ring) this.#computeRanks(this.#context.ring)
+    return this.#coordinatedSet
+  }
+
   #computeRanks(ring: Ring): void {
     this.#ring = ring
     this.#ranks.fill(noOwner)
     this.#coordinated = []
+    this.#coordinatedSet = new TokenSet()
     const self = ring.members.findIndex(({ name }) => name === this.#context.self)
     if (self < 0) return
     const { table, ownersPerToken } = ring
     const coordinated: number[] = []
-    for (let token = 0, at = 0; token < tokenCount; token++) {
-      for (let rank = 0; rank < ownersPerToken; rank++, at++) {
-        if (table[at] !== self) continue
-        this.#ranks[token] = rank
-        if (rank === 0) coordinated.push(token)
-      }
+    // `indexOf` skips the other members' tokens in native code, which is much faster than a loop that V8 has not compiled.
+    for (let at = table.indexOf(self); at >= 0; at = table.indexOf(self, at + 1)) {
+      const rank = at % ownersPerToken
+      const token = (at - rank) / ownersPerToken
+      this.#ranks[token] = rank
+      if (rank === 0) coordinated.push(token)
     }
     this.#coordinated = coordinated
+    this.#coordinatedSet = TokenSet.of(coordinated)
   }
 
   set(token: number, state: TokenState): void {
@@ -146,8 +158,8 @@ export class Ownership {
     if (code >= heldCode) this.#inheritedUpTo[token] = this.#context.clock.last
     this.#setCeiling(token, state)
     if (state === 'held') this.#heldSince[token] = this.#context.now
-    this.#counts[before] = (this.#counts[before] as number) - 1
-    this.#counts[code] = (this.#counts[code] as number) + 1
+    if (before !== codes.none) this.#byState[states[before] as ActiveState].delete(token)
+    if (state !== 'none') this.#byState[state].add(token)
     this.changed.add(token)
     this.changes++
   }
@@ -166,10 +178,9 @@ export class Ownership {
   }
 
   /** Returns the tokens that are in any of the given states. */
-  tokensInState(...wanted: readonly TokenState[]): TokenSet {
+  tokensInState(...wanted: readonly ActiveState[]): TokenSet {
     const found = new TokenSet()
-    if (wanted.every((state) => this.count(state) === 0)) return found
-    for (let token = 0; token < tokenCount; token++) if (wanted.includes(this.state(token))) found.add(token)
+    for (const state of wanted) if (this.count(state) > 0) found.addAll(this.#byState[state])
     return found
   }
 

@@ -32,6 +32,14 @@ export function free({ byteLength, buffer }: Uint8Array): void {
   closedPort.postMessage(undefined, [buffer])
 }
 
+/**
+ * Makes the first transfer now. That transfer makes V8 discard all compiled code, and a member of a fleet otherwise
+ * makes it just after joining. The code for ring changes would then be compiled again during the next one.
+ */
+export function freeEarly(): void {
+  free(new Uint8Array(bytesMin))
+}
+
 /** Frees a chunk that was read from a socket and held `items` commands or records, if the items were large. */
 export function freeRead(chunk: Uint8Array, items: number): void {
   if (chunk.length > bytesPerItemMin * items) free(chunk)
