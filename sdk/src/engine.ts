@@ -83,7 +83,15 @@ export class Engine implements CallDependencies {
   readonly deadlines: Deadlines
   readonly hedging: Hedging
   readonly budget = new RetryBudget()
-  readonly counters: Counters = { requests: 0, retries: 0, redirects: 0, timeouts: 0, failures: 0, hedgedReads: 0, hedgeWins: 0 }
+  readonly counters: Counters = {
+    requests: 0,
+    retries: 0,
+    redirects: 0,
+    timeouts: 0,
+    failures: 0,
+    hedgedReads: 0,
+    hedgeWins: 0,
+  }
   readonly lateDeletes = new LateDeletes({
     send: (command) => this.#deleteLate(command),
     onChange: (change) => this.events.emit('lateDelete', change),

@@ -13,6 +13,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/invalidation/invalidations#invalidationRoundsMax',
     ],
   },
+  'node/replication/hedging': {
+    'a replica declines a large value, and a key that it has evicted': [
+      'replication/hedging/replica-reads#hedgedValueBytesMax',
+    ],
+  },
   'node/store/deletion-records': {
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
       'store/version-floors#tombstonesShareMax',

@@ -263,7 +263,12 @@ testEachTransport(
   'three failures open the circuit breaker for a second, and then one call probes the node',
   async (t, transport) => {
     const fleet = await fakeFleet(t, 2)
-    await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, checkIntervalMs: 60_000 })
+    await using cache = await Ringhold.connect({
+      transport,
+      nodes: fleet.urls,
+      checkIntervalMs: 60_000,
+      hedgeAfterMs: 0,
+    })
     const node = fleet.owner('a')
     const breaker = () => cache.stats().nodes[node.name]?.breaker
     node.onCommand = silent

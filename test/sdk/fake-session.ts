@@ -45,6 +45,7 @@ export interface FrameSink {
 export class Exchange {
   readonly command: Command
   readonly isDirect: boolean
+  readonly isHedge: boolean
   readonly hasIdentity: boolean
   readonly sequence: number
   readonly #id: number
@@ -60,6 +61,7 @@ export class Exchange {
     this.command = command
     this.sequence = sequence
     this.isDirect = (flags & frameFlags.direct) !== 0
+    this.isHedge = command.type === 'get' && (flags & frameFlags.hedge) !== 0
     this.hasIdentity = (flags & frameFlags.identity) !== 0
   }
 

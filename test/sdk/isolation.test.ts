@@ -112,7 +112,7 @@ test('destroy also rejects a call to a node that has left the ring', async (t) =
   for (const transport of ['stream', 'post'] as const) {
     const fleet = await fakeFleet(t, 2)
     const [stays, leaves] = fleet.members as [(typeof fleet.members)[0], (typeof fleet.members)[0]]
-    const cache = await Ringhold.connect({ transport, nodes: stays.url, checkIntervalMs: 20 })
+    const cache = await Ringhold.connect({ transport, nodes: stays.url, checkIntervalMs: 20, hedgeAfterMs: 0 })
     const key = keys.find((each) => fleet.owner(each) === leaves) as string
     leaves.onCommand = silent
     const get = t.rejects(cache.get(key, { timeoutMs: 60_000 }), { code: 'RINGHOLD_CLOSED' })

@@ -20,6 +20,7 @@ test('every option has its documented default', async (t) => {
     cache: 'default',
     addressMap: {},
     timeoutMs: 2000,
+    hedgeAfterMs: 50,
     connectTimeoutMs: 1000,
     checkIntervalMs: 5000,
     token: undefined,

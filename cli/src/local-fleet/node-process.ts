@@ -31,6 +31,7 @@ export const sharedVariables = [
   'RINGHOLD_LOG_LEVEL',
   'RINGHOLD_JOIN_TIMEOUT_MS',
   'RINGHOLD_LEAVE_TIMEOUT_MS',
+  'RINGHOLD_HEDGE_AFTER_MS',
 ]
 
 /** The node's default for RINGHOLD_LEAVE_TIMEOUT_MS, and the extra time that it gets to exit after leaving. */

@@ -10,7 +10,17 @@
  */
 
 import type { Fleet, Peer } from '../fleet/fleet.ts'
-import { type Decision, decide, executedOf, noAttempts, pauseOf, type RoutedCall, type Routes, type Step, stepOf } from '../fleet/router.ts'
+import {
+  type Decision,
+  decide,
+  executedOf,
+  noAttempts,
+  pauseOf,
+  type RoutedCall,
+  type Routes,
+  type Step,
+  stepOf,
+} from '../fleet/router.ts'
 import type { TopologyWatch } from '../fleet/topology-watch.ts'
 import {
   type Command,

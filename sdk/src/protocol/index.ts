@@ -68,6 +68,7 @@ export {
 } from './frame-layout.ts'
 export { FrameReader, type FrameReaderOptions, type FrameRoom } from './frame-reader.ts'
 export { FrameWriter, type HandedOver, type WriterMemory } from './frame-writer.ts'
+export { HedgeBudget } from './hedge-budget.ts'
 export {
   defaultContentType,
   errorOf,
@@ -113,16 +114,15 @@ export {
   readRing,
   readSilent,
   readTrace,
-  writeSilent,
   writeAsk,
   writeHello,
   writeNews,
   writeRing,
   writeSignal,
+  writeSilent,
   writeTrace,
 } from './session-frames.ts'
 export { freshOf, keptOf, keptType, missingType, staleMsOf, unmarkedType } from './stale-value.ts'
 export { encodeTag, packTags, tagHashSeed, tagsBytes, tagsIn, unpackTags, writeTags } from './tags.ts'
 export { isOnRing, readTopology, ringOf, type Topology, type TopologyMember } from './topology.ts'
 export { parseTraceparent } from './traceparent.ts'
-export { HedgeBudget } from './hedge-budget.ts'

@@ -119,8 +119,8 @@ export function sendingOf(attempt: Attempt, supported: number, feed?: object): S
   if (command.type === 'get' && command.watch !== undefined)
     command.watch.heardBy = (supported & capabilities.watches) === 0 ? undefined : feed
   if ((supported & capabilities.identity) !== 0) return attempt
-  const { id, isDirect } = attempt
-  return { id, isDirect }
+  const { id, isDirect, isHedge = false } = attempt
+  return { id, isDirect, isHedge }
 }
 
 /**

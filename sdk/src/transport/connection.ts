@@ -136,7 +136,12 @@ class NodeConnection implements Connection {
     this.url = url
     this.#usesStreams = transport === 'stream'
     this.#posts = new PostTransport({ ...options, onHello })
-    this.#streams = new StreamTransport({ ...options, onHello, onResponse: () => this.#responded(), onDeclined: (waiting) => this.#declined(waiting) })
+    this.#streams = new StreamTransport({
+      ...options,
+      onHello,
+      onResponse: () => this.#responded(),
+      onDeclined: (waiting) => this.#declined(waiting),
+    })
     const timeouts = { connect: { timeout: connectTimeoutMs, ...tls }, headersTimeout: 0, bodyTimeout: 0 }
     this.#plainPool = new HttpPool(url, { ...timeouts, connections: plainConnectionsMax })
   }

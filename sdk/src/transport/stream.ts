@@ -14,7 +14,16 @@
  */
 
 import type { Duplex } from 'node:stream'
-import { allCapabilities, capabilities, FrameWriter, RingholdError, writeAsk, writeHello, writeSignal, writeSilent } from '../protocol/index.ts'
+import {
+  allCapabilities,
+  capabilities,
+  FrameWriter,
+  RingholdError,
+  writeAsk,
+  writeHello,
+  writeSignal,
+  writeSilent,
+} from '../protocol/index.ts'
 import { clearInterval, now, setImmediate, setInterval } from '../time/timers.ts'
 import { flushMin, flushSizeOf } from '../tuning/flush-size.ts'
 import {

@@ -1,9 +1,10 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
+import { Ringhold } from '@ringhold/sdk'
 import { keyPath, ringOf, type Topology } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { startProcess } from '#support/node-process.js'
-import { until } from '#support/until.js'
+import { patienceMs, until } from '#support/until.js'
 import { send } from '../http/wire.ts'
 
 const topology = async (url: string): Promise<Topology> =>
@@ -43,6 +44,38 @@ test('a frozen node that resumes after being declared dead never serves stale va
       t.not((await send(url, { path: keyPath('default', key) })).body.toString(), 'old')
     }
   }
+})
+
+test('while a node is paused, replicas answer its reads and take its writes, and it serves nothing stale afterwards', async (t) => {
+  const first = await startProcess(t, { env: { RINGHOLD_NAME: 'a' } }).ready()
+  const paused = startProcess(t, { env: { RINGHOLD_NAME: 'b', RINGHOLD_SEEDS: first.peer } })
+  const { client } = await paused.ready()
+  await until(async () => (await statusOf(first.client, 'b')) === 'alive', 'the nodes have met')
+  await using cache = await Ringhold.connect({ nodes: [first.client], timeoutMs: patienceMs })
+  await until(() => Object.keys(cache.stats().nodes).length === 2, 'the client knows both nodes')
+  const keys = Array.from({ length: 40 }, (_, at) => `k${at}`).filter((key) => cache.ownerOf(key) === 'b')
+  const [key, other] = keys as [string, string]
+  for (const each of keys) await send(client, { method: 'PUT', path: keyPath('default', each), body: 'old' })
+  const stats = async () => JSON.parse((await send(first.client, { path: '/v1/stats' })).body.toString())
+  // A replica answers only once its coordinator has confirmed that it is in sync, so try short pauses until then.
+  await until(async () => {
+    paused.signal('SIGSTOP')
+    const reads = [
+      cache.getBytes(other).then((entry) => entry?.value),
+      send(first.client, { path: keyPath('default', other) }).then(({ body }) => body),
+    ]
+    const { replicaReads } = await stats()
+    await Promise.race([Promise.all(reads), new Promise((resolve) => setTimeout(resolve, 400))])
+    const hasAnswered = (await stats()).replicaReads >= replicaReads + 2
+    if (!hasAnswered) paused.signal('SIGCONT')
+    return (await Promise.all(reads)).every((value) => Buffer.from(value ?? []).toString() === 'old') && hasAnswered
+  }, 'the replica answers a hedged read from the client and one from its own HTTP API')
+  t.ok(cache.stats().hedgeWins > 0)
+  t.match(await cache.set(key, 'new'), { stored: true, copies: 1 })
+  const asked = send(client, { path: keyPath('default', key) })
+  paused.signal('SIGCONT')
+  t.not((await asked).body.toString(), 'old')
+  t.equal(await cache.get(key), 'new')
 })
 
 test('a write or clear has no effect if its client disconnected while the node was paused', async (t) => {

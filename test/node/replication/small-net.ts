@@ -123,6 +123,10 @@ export class SmallNode {
   aheadMs = 0
   /** While true, the node refuses connections and does not tick. */
   isDown = false
+  /** While true, the node does not tick. */
+  isPaused = false
+  /** Whether the node reports unhandled requests from peers when its engine asks it to drain them. */
+  hasBacklog = false
   /** The members that the engine has asked to probe. */
   readonly probed: string[] = []
   readonly #net: SmallNet
@@ -162,7 +166,7 @@ export class SmallNode {
   }
 
   tick(): void {
-    if (!this.isDown) this.perform(this.copies.tick(this.moment))
+    if (!this.isDown && !this.isPaused) this.perform(this.copies.tick(this.moment))
   }
 
   /** Starts a command and returns an object whose `answer` field is set when the command completes. */
@@ -209,7 +213,8 @@ export class SmallNode {
       if (effect.type === 'answer') this.#replies.get(effect.requestId)?.(effect)
       else if (effect.type === 'ask') this.#ask(effect)
       else if (effect.type === 'probe') this.probed.push(effect.member)
-      else if (effect.type === 'drain') this.#net.later(0, () => this.perform(this.copies.drained(true, this.moment)))
+      else if (effect.type === 'drain')
+        this.#net.later(0, () => this.perform(this.copies.drained(!this.hasBacklog, this.moment)))
     }
   }
 

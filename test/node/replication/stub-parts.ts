@@ -2,8 +2,9 @@
  * Stubs out rebalancing and anti-entropy repair for tests that cover only ring token ownership and writes. A node that
  * takes over a token is treated as having all of its entries immediately.
  */
-import { TokenSet } from '#node/replication/token-set.js'
+
 import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
+import { TokenSet } from '#node/replication/token-set.js'
 
 const nothing = () => {}
 

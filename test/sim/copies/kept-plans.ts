@@ -6,7 +6,53 @@ import type { Plan } from './plan.ts'
 /** Each store has room for about four tombstones, so both sides of the partition drop nearly all of them. */
 export const overflowingPartition = 'the budgets for deletion records overflow during a partition'
 
+export const shortPauses = 'coordinators pause for long enough to be taken over, but not to become suspects'
+
 export const keptPlans: Readonly<Record<string, Plan>> = {
+  [shortPauses]: {
+    seed: 49,
+    nodes: 3,
+    seedsKnown: 3,
+    copies: 2,
+    keys: 20,
+    clients: 3,
+    gapMs: 6,
+    latencyMs: [0.5, 3],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    hedgeAfterMs: 50,
+    chaosMs: 12000,
+    faults: [
+      { type: 'freeze', at: 1500, node: 1, ms: 1900 },
+      { type: 'freeze', at: 8000, node: 1, ms: 2200 },
+    ],
+  },
+  'a token changes coordinator twice before it is synced, and both drop a tombstone that a former owner has missed': {
+    seed: 20015328,
+    nodes: 2,
+    seedsKnown: 2,
+    copies: 2,
+    keys: 20,
+    clients: 3,
+    gapMs: 10,
+    latencyMs: [5, 60],
+    ordered: false,
+    duplicates: 0,
+    expiring: 0.4,
+    tombstoneGraceMs: 60000,
+    limits: {
+      bytesMax: 262144,
+      budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 1000000 },
+      settings: { dedupHandoverMax: 1 },
+    },
+    chaosMs: 2780,
+    faults: [
+      { type: 'crash', at: 1448, node: 2, ms: 35 },
+      { type: 'join', at: 1780, nodes: [3] },
+    ],
+  },
   'a coordinator drops a tombstone, then crashes and restarts while its only replica is still being filled': {
     seed: 20011460,
     nodes: 3,

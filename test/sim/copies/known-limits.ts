@@ -36,33 +36,6 @@ export const knownLimits: Readonly<Record<string, { readonly breach: RegExp; rea
         ],
       },
     },
-  'a token changes coordinator twice before it is synced, and both drop a tombstone that a former owner has missed': {
-    breach: /was read although it was deleted/,
-    plan: {
-      seed: 20015328,
-      nodes: 2,
-      seedsKnown: 2,
-      copies: 2,
-      keys: 20,
-      clients: 3,
-      gapMs: 10,
-      latencyMs: [5, 60],
-      ordered: false,
-      duplicates: 0,
-      expiring: 0.4,
-      tombstoneGraceMs: 60000,
-      limits: {
-        bytesMax: 262144,
-        budgets: { tombstoneBytesMax: 200, tagRecordsMax: 32, expiredVersionBytesMax: 1000000 },
-        settings: { dedupHandoverMax: 1 },
-      },
-      chaosMs: 2780,
-      faults: [
-        { type: 'crash', at: 1448, node: 2, ms: 35 },
-        { type: 'join', at: 1780, nodes: [3] },
-      ],
-    },
-  },
   'a replica misses an increment, receives the next one, which includes it, and takes over before the first is answered':
     {
       breach: /count-\d is \d+ after \d+ increments/,

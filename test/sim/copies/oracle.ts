@@ -15,7 +15,7 @@
  *   - While no link has failed, each key is linearizable: an operation sees at least the version that any previously
  *     completed operation saw or wrote. Versions order the writes, so this is checked as the run proceeds.
  *   - While no link has failed, a hedged read sees every write that was acknowledged with all copies before it began.
- *     This also holds while nodes are paused.
+ *     This also holds while nodes are paused, and a paused coordinator serves no read once its replica has taken over.
  */
 import { ackOf, type ByteCommand, conditionOf, type Outcome } from '@ringhold/sdk/protocol'
 import type { Change } from '#node/store/store.js'
@@ -390,11 +390,14 @@ export class Oracle {
 
   /** Called when a key's coordinator has finished executing a command. */
   executed(node: SimNode, command: ByteCommand, outcome: Outcome): void {
-    if (node.isZombie) this.breach(`${node.name} executed a command after a pause, before any peer had replied`)
+    const isDeclinedHedge = command.type === 'get' && outcome.type === 'held'
+    if (node.isZombie && !isDeclinedHedge)
+      this.breach(`${node.name} executed a command after a pause, before any peer had replied`)
     const history = this.#byName.get(Buffer.from(command.key).toString('latin1'))
     const { type } = outcome
     // Skip the keys of the counter and tag workloads, which run their own checks.
     if (history === undefined) return
+    if (type === 'hit' || type === 'miss') this.#checkNotTakenOver(node, history)
     if (type !== 'created' && type !== 'replaced' && type !== 'deleted' && type !== 'absent') return
     const { version, copies } = outcome
     if (version === undefined || copies === undefined) return
@@ -411,6 +414,14 @@ export class Oracle {
       this.breach(`${node.name} acknowledged ${copies} copies of ${name} at ${version}, but only ${ever} existed`)
     // Cap the count at the replication factor, because one of the copies may be on a former owner that will drop it.
     this.#acknowledged(history, version, Math.min(copies, ever, this.#copies))
+  }
+
+  /** Checks that a coordinator does not serve a read while a replica has taken the key's token over. */
+  #checkNotTakenOver(node: SimNode, { key }: History): void {
+    const other = this.#coordinatorBeside(node, key.token)
+    const isTakenOver = other?.copies.ownershipOf(key.token) === 'provisional' && other.pauses === 0
+    if (this.areLinksIntact && isTakenOver && node.copies.ownershipOf(key.token) === 'held')
+      this.breach(`${node.name} served a read of ${key.name} after ${other.name} had taken over`)
   }
 
   #acknowledged(history: History, version: number, copies: number): void {

@@ -1,5 +1,5 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
-import { overflowingPartition } from './kept-plans.ts'
+import { overflowingPartition, shortPauses } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import type { Plant } from './plant-hook.ts'
 
@@ -282,6 +282,27 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '/store/invalidations.js',
     find: 'if (entries > 0)',
     replace: 'if (false)',
+  },
+  {
+    name: 'a replica answers hedged reads without a permit',
+    seed: 1,
+    file: '/replication/hedging/replica-reads.js',
+    find: 'return this.hasPermit(token) && !ownership.isClaiming &&',
+    replace: 'return',
+  },
+  {
+    name: 'a replica gets a permit for tokens that it has not received yet',
+    seed: 1,
+    file: '/replication/anti-entropy/repair.js',
+    find: 'this.#current.confirmedAmong(ownership.coordinated, replica)',
+    replace: 'ownership.coordinatedSet',
+  },
+  {
+    name: 'a coordinator serves again after a stall without asking its replicas',
+    seed: shortPauses,
+    file: '/replication/engine.js',
+    find: 'this.#permits.stalled();',
+    replace: '',
   },
 ]
 

@@ -29,6 +29,9 @@ import type { World } from './world.ts'
 export type Ending = Outcome | { readonly type: 'failed'; readonly executed: 'no' | 'unknown' }
 
 export const callTimeoutMs = 2_500
+/** When the SDK reports a silent node to a replica, and when it gives up on its connection to that node. */
+const reportSilentMs = 120
+const closeSilentMs = 1_100
 const attemptsOfRefresh = 3
 const checkIntervalMs = 5_000
 const refreshIntervalMs = 100
@@ -92,9 +95,11 @@ export class SimClient implements End {
     const { hedgeAfterMs } = plan
     const isHedged = mayHedge && hedgeAfterMs !== undefined && command.type === 'get'
     // The last client sends its reads through any node, so that nodes hedge too.
-    if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) return this.#sendPlain(call)
-    this.#step(call)
-    if (isHedged) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
+    if (this === clients.at(-1) && (plan.hasPlainCaller || isHedged)) this.#sendPlain(call)
+    else {
+      this.#step(call)
+      if (isHedged) this.#world.schedule.after(hedgeAfterMs, () => this.#hedge(call))
+    }
   }
 
   /** Asks a replica. Unlike the SDK, this client also does so while it has a write of the key in flight. */
@@ -194,6 +199,23 @@ export class SimClient implements End {
     const to = world.named(node)
     const { mayHaveRun } = call
     this.#breaker(node).sent(begunMs)
+    let isOpen = true
+    if (world.plan.hedgeAfterMs !== undefined) {
+      // A running node answers the SDK's pings, even while a command is waiting.
+      const isSilent = () => isOpen && !call.isOver && to?.condition !== 'up'
+      world.schedule.after(reportSilentMs, () => {
+        const replica = ring.owners(ring.token(call.key)).find((owner) => owner !== node)
+        if (isSilent() && replica !== undefined) world.named(replica)?.reportSilent(node)
+      })
+      world.schedule.after(closeSilentMs, () => {
+        if (!isSilent()) return
+        isOpen = false
+        this.#breaker(node).failed(begunMs, world.now)
+        call.attempts = { ...call.attempts, retriedNode: node }
+        const error = new RingholdError('RINGHOLD_CONNECTION_LOST')
+        this.#failed(call, ring, { type: 'lost', node, error, ring: undefined })
+      })
+    }
     world.network.exchange<Answer>({
       from: this,
       to,
@@ -202,6 +224,8 @@ export class SimClient implements End {
         to?.command({ ...call, client: this.#number }, isDirect ? 'direct' : 'plain', reply)
       },
       settled: (sent) => {
+        if (!isOpen) return
+        isOpen = false
         if (sent.type !== 'reply') {
           this.#breaker(node).failed(begunMs, world.now)
           const type = sent.type === 'refused' ? 'refused' : 'lost'

@@ -38,7 +38,13 @@ import type { World } from './world.ts'
 
 /** A node's reply to a client's command. */
 export type Answer =
-  | { readonly type: 'outcome'; readonly outcome: Outcome; readonly by: string; readonly ring: string; readonly isHedged: boolean }
+  | {
+      readonly type: 'outcome'
+      readonly outcome: Outcome
+      readonly by: string
+      readonly ring: string
+      readonly isHedged: boolean
+    }
   | { readonly type: 'error'; readonly error: RingholdError; readonly ring: string }
 
 /** A command as a client sends it, with the idempotency key and deadline that stay the same across retries. */
@@ -69,6 +75,8 @@ export class SimNode implements Server {
   condition: Condition = 'up'
   isDroppingAll = false
   isLeaving = false
+  /** How many times this process has been paused. */
+  pauses = 0
   ringChangedAt = Number.NEGATIVE_INFINITY
   readonly #world: World
   readonly #clock: LocalClock
@@ -229,6 +237,7 @@ export class SimNode implements Server {
   freeze(): void {
     if (this.condition !== 'up') return
     this.condition = 'frozen'
+    this.pauses++
     this.#frozenAt = this.localNow
   }
 
@@ -326,6 +335,10 @@ export class SimNode implements Server {
       this.#answers.set(id, { command: request.type === 'command' ? request.command : undefined, reply })
       withBorrowedBuffers(request, (read) => this.#perform(this.copies.receive(id, envelope, read, this.#moment)))
     })
+  }
+
+  reportSilent(member: string): void {
+    this.#input(() => this.#perform(this.copies.reportSilent(member, this.#moment)))
   }
 
   disconnected(url: string): void {

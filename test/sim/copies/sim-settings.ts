@@ -10,7 +10,12 @@ export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<Membersh
   return { revisitMs: 3_000, apartMsMax: tombstoneGraceMs / 2 }
 }
 
-export function copiesSettings({ tombstoneGraceMs, seed, limits, hedgeAfterMs = 0 }: Plan): Partial<ReplicationSettings> {
+export function copiesSettings({
+  tombstoneGraceMs,
+  seed,
+  limits,
+  hedgeAfterMs = 0,
+}: Plan): Partial<ReplicationSettings> {
   return {
     hedgeAfterMs,
     permitMs: 6_000,

@@ -47,7 +47,12 @@ export class QuickProbes {
       relay !== name && relay !== self.name && memberList.livePeer(relay)?.status === 'alive'
     const target = { name, peer: member.urls.peer }
     for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
-      const message = { type: 'probe', ...this.#builder.envelope(), target, deadlineMs: Math.round(deadlineMs) } as const
+      const message = {
+        type: 'probe',
+        ...this.#builder.envelope(),
+        target,
+        deadlineMs: Math.round(deadlineMs),
+      } as const
       this.#send(probe, memberList.livePeer(relay) as Member, message)
     }
   }

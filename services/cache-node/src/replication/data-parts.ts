@@ -19,7 +19,14 @@ export interface DataParts {
   readonly sync: Omit<TokenSync, 'onClaimed' | 'formerOwnersOf' | 'pulled' | 'lost'>
   readonly repair: Pick<
     Repair,
-    'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'countUnderReplicated' | 'bytesSent' | 'currentChanges' | 'currentTokens'
+    | 'ringChanged'
+    | 'ownerMissed'
+    | 'dropped'
+    | 'tick'
+    | 'countUnderReplicated'
+    | 'bytesSent'
+    | 'currentChanges'
+    | 'currentTokens'
   >
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet' | 'hasEvictedAsReplica'>

@@ -310,7 +310,8 @@ export class ReplicationEngine {
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions } = this.#data
-    for (const part of [this.#context.rpc, this.#context.contacts, this.#claims, this.#hints, this.#invalidator]) part.tick()
+    for (const part of [this.#context.rpc, this.#context.contacts, this.#claims, this.#hints, this.#invalidator])
+      part.tick()
     this.#replicas.flush()
     this.#context.leases.tick(moment.now)
     this.#context.dedup.tick(moment.now)

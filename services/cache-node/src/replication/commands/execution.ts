@@ -238,7 +238,17 @@ export interface Counters {
 }
 
 export function newCounters(): Counters {
-  return { hits: 0, misses: 0, sets: 0, deletes: 0, forwarded: 0, wrongOwner: 0, hedgedReads: 0, replicaReads: 0, cacheReads: new CacheReads() }
+  return {
+    hits: 0,
+    misses: 0,
+    sets: 0,
+    deletes: 0,
+    forwarded: 0,
+    wrongOwner: 0,
+    hedgedReads: 0,
+    replicaReads: 0,
+    cacheReads: new CacheReads(),
+  }
 }
 
 /** The most caches whose reads are counted separately. A limit is needed because a miss can name any cache. */

@@ -198,7 +198,8 @@ function notOwnedBy(member: string, tokens: TokenSet, { members, table, ownersPe
   const index = members.findIndex(({ name }) => name === member)
   const others = tokens.copy()
   for (const token of tokens) {
-    for (let rank = 0; rank < ownersPerToken; rank++) if (table[token * ownersPerToken + rank] === index) others.delete(token)
+    for (let rank = 0; rank < ownersPerToken; rank++)
+      if (table[token * ownersPerToken + rank] === index) others.delete(token)
   }
   return others
 }

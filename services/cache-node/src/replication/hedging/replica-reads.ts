@@ -82,7 +82,14 @@ export class ReplicaReads {
     if (!isOutdated) {
       const tokens = isAccepted ? request.tokens : new TokenSet()
       const { number } = request
-      this.#permits.set(from, { tokens, number, incarnation, ownIncarnation, ringChanges, until: now + settings.permitMs })
+      this.#permits.set(from, {
+        tokens,
+        number,
+        incarnation,
+        ownIncarnation,
+        ringChanges,
+        until: now + settings.permitMs,
+      })
     }
     const takenOver = this.#options.ownership.tokensInState('provisional')
     for (const token of [...takenOver]) if (ring.coordinator(token) !== from) takenOver.delete(token)

@@ -92,7 +92,10 @@ export class PeerWriter extends FrameWriter {
       case 'apply':
         return this.#apply(request.records)
       case 'command':
-        return this.#command(request.command, (request.failover ? frameFlags.failover : 0) | (request.hedge ? frameFlags.hedge : 0))
+        return this.#command(
+          request.command,
+          (request.failover ? frameFlags.failover : 0) | (request.hedge ? frameFlags.hedge : 0),
+        )
       case 'permit':
         return this.#permit(request)
       case 'claim':
