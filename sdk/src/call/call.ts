@@ -254,8 +254,8 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     const { counters, lateDeletes } = this.#dependencies
     const { command, settings } = this
     counters.failures++
-    // Only the application's own deletes enter the retry queue here. A background retry is either still in the queue, or
-    // was dropped because the queue is full. Adding it back would push out another delete.
+    // Only the application's own deletes enter the retry queue here. A background retry is either still in the queue,
+    // or was dropped because the queue is full. Adding it back would push out another delete.
     const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
     if (isSwallowed && command.type === 'delete' && command.condition === undefined && isRetryable(error))
       lateDeletes.add(command)

@@ -5,8 +5,8 @@
  *       a call is slow ─► ping its node ─┬─► the node responds    hedges are paid from a budget
  *                                        └─► the node is silent   hedges are free, and new reads ask the replica first
  *
- * Writes are not hedged. For a slow write, the client tells the key's replica that the coordinator is silent. The replica
- * then starts probing, and is ready to take over by the time that the client gives up on the connection.
+ * Writes are not hedged. For a slow write, the client tells the key's replica that the coordinator is silent. The
+ * replica then starts probing, and is ready to take over by the time that the client gives up on the connection.
  */
 import type { Fleet, Peer } from '../fleet/fleet.ts'
 import { RecentWrites } from '../fleet/recent-writes.ts'

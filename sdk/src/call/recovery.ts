@@ -85,7 +85,8 @@ export class Recovery {
     const ringSent = call.routes?.ring.checksum ?? ''
     this.#note(call, failure)
     call.peer = undefined
-    // A node reports a timeout for a retry that arrives after its deadline. The rate limit remains the cause of the delay.
+    // A node reports a timeout for a retry that arrives after its deadline. The rate limit remains the cause of the
+    // delay.
     if (failure.error.code !== 'RINGHOLD_TIMEOUT' || !isRateLimit(call.lastError)) call.lastError = failure.error
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
     // From here on, this client's other calls on the same key queue behind this one.

@@ -124,8 +124,8 @@ export interface News {
   /** The name of a cache in which many entries were invalidated at once. */
   readonly cache?: string | undefined
   /**
-   * The hashes of the tags that were invalidated in `cache`. If it is undefined, any entry of the cache may be affected.
-   * The receiver must have the `tagWatches` capability.
+   * The hashes of the tags that were invalidated in `cache`. If it is undefined, any entry of the cache may be
+   * affected. The receiver must have the `tagWatches` capability.
    */
   readonly tags?: readonly number[] | undefined
   /** The id of the watch ping that this message replies to, or 0 if it is not a reply. */

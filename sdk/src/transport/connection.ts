@@ -51,7 +51,9 @@ export interface Connection {
   /** Performs the handshake if it has not happened yet. Resolves when it has completed or timed out. */
   handshake(): Promise<void>
   submit(attempt: Attempt): void
-  /** Checks whether the node responds, by sending a ping or by connecting. Does nothing while a check is in progress. */
+  /**
+   * Checks whether the node responds, by sending a ping or by connecting. Does nothing while a check is in progress.
+   */
   ping(): void
   /** Whether the node has not responded since `ping()` was called. */
   readonly isPinged: boolean

@@ -353,7 +353,10 @@ function typedValue(name: VariableName, text: string): string | number {
   return isOn === undefined ? text : String(Number(isOn))
 }
 
-/** Translates `warning`, and the words that turn the log on or off. Digits are not accepted, because they look like levels. */
+/**
+ * Translates `warning`, and the words that turn the log on or off. Digits are not accepted, because they look like
+ * levels.
+ */
 function logLevelOf(word: string): string {
   const isOn = /\d/.test(word) ? undefined : booleanOf(word)
   if (isOn !== undefined) return isOn ? 'info' : 'silent'

@@ -57,8 +57,8 @@ export class PeerContacts {
   }
 
   /**
-   * Records that the probes sent at the time `since` got no reply. Returns whether the member is now unresponsive, which
-   * it is not if a message has arrived from it in the meantime.
+   * Records that the probes sent at the time `since` got no reply. Returns whether the member is now unresponsive,
+   * which it is not if a message has arrived from it in the meantime.
    */
   probesFailed(member: string, since: number): boolean {
     if (this.hasContactSince(member, since)) return false
@@ -87,7 +87,9 @@ export class PeerContacts {
   }
 }
 
-/** Returns whether a healthy peer answers a request without a long wait. A lease request can wait for another client. */
+/**
+ * Returns whether a healthy peer answers a request without a long wait. A lease request can wait for another client.
+ */
 function expectsPromptReply(request: PeerRequest): boolean {
   return request.type === 'apply' || (request.type === 'command' && request.command.type !== 'lease')
 }

@@ -5,11 +5,13 @@
  *
  *      command ─► encode ─► log ─► flush ─► replica ─► reply ─► apply locally, from the bytes in the log
  *
- * The log is the only copy of a write's key and value while the write is in flight. Its bytes are never overwritten, and
- * are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled buffer.
+ * The log is the only copy of a write's key and value while the write is in flight. Its bytes are never overwritten,
+ * and are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled
+ * buffer.
  *
- * An unresponsive replica causes one timeout rather than one per write. After that it is skipped, except for one attempt
- * every `replicaTimeoutMs`, until it replies to any request. The writes that it misses are kept for hinted handoff.
+ * An unresponsive replica causes one timeout rather than one per write. After that it is skipped, except for one
+ * attempt every `replicaTimeoutMs`, until it replies to any request. The writes that it misses are kept for hinted
+ * handoff.
  */
 import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'

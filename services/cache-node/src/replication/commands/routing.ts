@@ -36,7 +36,9 @@ const unreachableMs = 250
  * faster than forwarding.
  */
 const behindMax = 8
-/** The largest factor by which the extra wait for the reply to a forwarded write grows while peers are replying late. */
+/**
+ * The largest factor by which the extra wait for the reply to a forwarded write grows while peers are replying late.
+ */
 const replyMarginFactor = 8
 /** The error codes of a node that is not yet ready to serve a token. A forwarded command that gets one is retried. */
 const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT_READY', 'RINGHOLD_RING_UNSETTLED'])
@@ -217,8 +219,8 @@ export class Routing {
   }
 
   /**
-   * Returns whether a command may bypass a coordinator that is not a suspect yet. The first replica takes over only with
-   * a permit, because the coordinator then asks it before serving again (see hedging/permits.ts).
+   * Returns whether a command may bypass a coordinator that is not a suspect yet. The first replica takes over only
+   * with a permit, because the coordinator then asks it before serving again (see hedging/permits.ts).
    */
   #mayFailOverQuickly(token: number, [coordinator = '', replica]: readonly string[]): boolean {
     if (replica === undefined || !this.#context.contacts.isUnresponsive(coordinator)) return false

@@ -33,7 +33,9 @@ class Grant {
   /** The earliest time for the next permit, and the time at which the last one must be renewed. */
   nextAt = 0
   renewAt = 0
-  /** The value of `Repair.currentChanges` for which the last permit was computed, or -1 if it must be computed again. */
+  /**
+   * The value of `Repair.currentChanges` for which the last permit was computed, or -1 if it must be computed again.
+   */
   changes = -1
 }
 

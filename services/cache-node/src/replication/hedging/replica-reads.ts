@@ -110,8 +110,8 @@ export class ReplicaReads {
   }
 
   /**
-   * Returns whether this node can currently answer hedged reads of a token. A node that is claiming tokens may have been
-   * away, and may still lack invalidations.
+   * Returns whether this node can currently answer hedged reads of a token. A node that is claiming tokens may have
+   * been away, and may still lack invalidations.
    */
   mayAnswer(token: number): boolean {
     const { ownership, answers } = this.#options

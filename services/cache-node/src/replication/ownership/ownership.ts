@@ -137,7 +137,8 @@ export class Ownership {
     if (self < 0) return
     const { table, ownersPerToken } = ring
     const coordinated: number[] = []
-    // `indexOf` skips the other members' tokens in native code, which is much faster than a loop that V8 has not compiled.
+    // `indexOf` skips the other members' tokens in native code, which is much faster than a loop that V8 has not
+    // compiled.
     for (let at = table.indexOf(self); at >= 0; at = table.indexOf(self, at + 1)) {
       const rank = at % ownersPerToken
       const token = (at - rank) / ownersPerToken

@@ -120,8 +120,8 @@ export interface PeerEnvelope {
 export type PeerRequest =
   /**
    * Forwards a command to its token's coordinator. With `failover`, the sender could not reach the coordinator and asks
-   * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from its
-   * own copy.
+   * a replica to forward the command or to take over the token. With `hedge`, it asks a replica to answer a read from
+   * its own copy.
    */
   | { readonly type: 'command'; readonly command: ByteCommand; readonly failover?: boolean; readonly hedge?: boolean }
   /**

@@ -35,7 +35,8 @@ interface SocketInternals extends Duplex {
  * Passes a socket's future reads to `receive`. Each chunk is valid only until `receive` returns. Data that was read
  * earlier still arrives as 'data' events. Returns false and changes nothing if the socket cannot use the shared buffer.
  *
- * A TLS socket decrypts into the shared buffer. After `pause()`, it still delivers the records that it has already read.
+ * A TLS socket decrypts into the shared buffer. After `pause()`, it still delivers the records that it has already
+ * read.
  */
 export function useSharedReadBuffer(socket: Duplex, receive: (chunk: Uint8Array) => void): boolean {
   const internals = socket as SocketInternals
