@@ -62,6 +62,26 @@ test('a replica that has missed a write declines until it has caught up', async 
   t.equal(hedge(net, b, key), 'new')
 })
 
+test('a new replica declines until it has applied the entries that it was sent', async (t) => {
+  const { net, a, b, c, key } = fleet()
+  // The replica holds one entry of the token, so it lists the coordinator's keys and then fetches the others.
+  const token = a.copies.ring.token(key)
+  let other = 0
+  while (a.copies.ring.token(`other-${other}`) !== token) other++
+  net.fate = ({ from, request }) => (from === 'c' && request.type === 'fetch' ? 'lost' : 1)
+  net.setView({ ...net.all, b: 'dead' }, ['a', 'c'])
+  b.isPaused = true
+  net.run(20)
+  a.set(`other-${other}`, 'new')
+  for (let waitedMs = 0; waitedMs < 8_000; waitedMs += 500) {
+    net.run(500)
+    t.equal(hedge(net, c, key), 'held')
+  }
+  net.fate = () => 1
+  net.run(2 * settings.compareIntervalMs)
+  t.equal(hedge(net, c, key), 'old')
+})
+
 test('a permit expires unless its coordinator renews it', async (t) => {
   const permitMs = 2_000
   const { net, a, b, key } = fleet({ settings: { permitMs } })

@@ -82,6 +82,11 @@ export class Comparison {
     this.#served.delete(token)
   }
 
+  /** Marks the replica's pulls of all ring tokens as outdated, except for the tokens that `isKept` selects. */
+  retainServed(isKept: (token: number) => boolean): void {
+    for (const token of [...this.#begun, ...this.#served]) if (!isKept(token)) this.markServedPagesOutdated(token)
+  }
+
   /**
    * Returns whether the replica has pulled all entries of the ring token and has missed no write since, and resets that
    * flag.

@@ -76,8 +76,9 @@ export class Repair implements PullListener {
   readonly #context: ReplicationContext
   readonly #confirmations: Confirmations
   /**
-   * The replicas that were confirmed once and have missed no write since. Unlike `#confirmations`, this ignores digests
-   * that differ later, because under constant writes they differ all the time.
+   * The replicas whose digest was once equal to this node's, and that have missed no write since. Only they may answer
+   * hedged reads. Unlike `#confirmations`, this ignores digests that differ later, because under constant writes they
+   * differ all the time. It is not enough that a replica was sent all pages, because it may not have applied them yet.
    */
   readonly #current: Confirmations
   readonly #comparisons = new Map<string, Comparison>()
@@ -147,7 +148,8 @@ export class Repair implements PullListener {
   ringChanged(): void {
     const { view, ring, peers } = this.#context
     if (view === this.#view && ring === this.#ring) return
-    if (ring !== this.#ring) {
+    const hasRingChanged = ring !== this.#ring
+    if (hasRingChanged) {
       this.#scheduleAll()
       // Recheck the digest mismatches that repair had given up on. This node may have dropped a token's entries under
       // the previous ring, and may own that token again under the new ring.
@@ -157,6 +159,10 @@ export class Repair implements PullListener {
     this.#ring = ring
     this.#confirmations.setRing(ring)
     this.#current.setRing(ring)
+    // A peer receives no writes of a token that it does not own, so the pages that it has pulled become outdated.
+    for (const [peer, comparison] of hasRingChanged ? this.#comparisons : []) {
+      comparison.retainServed((token) => this.#confirmations.isOwner(token, peer))
+    }
     for (const peer of peers) {
       const incarnation = view.get(peer)?.incarnation as number
       const before = this.#incarnations.get(peer)
@@ -165,6 +171,7 @@ export class Repair implements PullListener {
       // A peer with a new incarnation may have restarted and lost entries.
       this.#revokeAll(peer)
       this.#options.differences.forget(peer)
+      this.#comparisonWith(peer).retainServed(() => false)
       this.#comparisonWith(peer).scheduleBy(this.#context.now + ringChangeDelayMs)
     }
     for (const peer of this.#comparisons.keys()) {
@@ -240,7 +247,8 @@ export class Repair implements PullListener {
     return this.#context.settings.replicaTimeoutMs + 2 * this.#context.settings.tickIntervalMs
   }
 
-  #confirm(token: number, replica: string): void {
+  /** Records that a replica's digest of a ring token equals this node's. */
+  #confirmEqual(token: number, replica: string): void {
     this.#confirmations.confirm(token, replica)
     this.#current.confirm(token, replica)
   }
@@ -340,9 +348,11 @@ export class Repair implements PullListener {
         this.#handleDifference(peer, comparison, theirs)
         continue
       }
-      this.#confirm(token, peer)
       const rest = known.get(token)
-      if (rest === undefined) this.#options.differences.equal(peer, [token])
+      if (rest === undefined) {
+        this.#confirmEqual(token, peer)
+        this.#options.differences.equal(peer, [token])
+      } else this.#confirmations.confirm(token, peer)
       if (rest === undefined || this.#isKnown(peer, rest)) comparison.agree(token, digest.low)
       else comparison.toRecheck.add(token)
     }
@@ -360,7 +370,7 @@ export class Repair implements PullListener {
     // A replica applies a write before the coordinator does. Under constant writes the digest in the request is
     // therefore outdated, but the digest in the replica's reply can match the coordinator's current one.
     if (status === 'equal') {
-      this.#confirm(token, peer)
+      this.#confirmEqual(token, peer)
       return
     }
     comparison.toRecheck.add(token)
@@ -370,7 +380,7 @@ export class Repair implements PullListener {
       this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
     if (isServed) {
-      this.#confirm(token, peer)
+      this.#confirmations.confirm(token, peer)
       comparison.toRecheck.delete(token)
     } else this.#confirmations.revoke(token, peer)
   }
