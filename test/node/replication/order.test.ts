@@ -64,6 +64,23 @@ test('a forwarded write that is delayed is not reordered with later writes', asy
   t.strictSame([net.node('a').storedValue(key), net.node('b').storedValue(key)], ['second', 'second'])
 })
 
+test("writes that are queued behind slow ones time out only at their client's deadline", async (t) => {
+  const net = fleet()
+  const key = net.keyOf('b', ['b', 'a'])
+  net.fate = ({ request }) => (request.type === 'command' ? 0.3 * settings.commandTimeoutMs : 1)
+  const writes = [10, 10, 10, 1].map((timeouts, at) => {
+    const command = CommandView.of(commandOf('set', key, `value ${at}`))
+    Object.assign(command, { client: 4_711, sequence: at + 1, dueAt: net.now + timeouts * settings.commandTimeoutMs })
+    return net.node('a').execute(command, 'direct')
+  })
+  net.run(3 * settings.commandTimeoutMs)
+  t.match(
+    writes.map(({ answer }) => answer),
+    [{ by: 'b' }, { by: 'b' }, { by: 'b' }, { executed: 'no' }],
+  )
+  t.equal(net.node('b').storedValue(key), 'value 2')
+})
+
 test('a read between two writes returns the first value', async (t) => {
   const net = fleet()
   const send = clientOf(net.node('a'), net.keyOf('a', ['a', 'b']))

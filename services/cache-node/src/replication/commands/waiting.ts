@@ -17,6 +17,8 @@ const retryAfterMs = 1_000
  * retry costs only one message.
  */
 const backoffMsMax = 100
+/** The deadline of a queued command that must fail when its turn comes. */
+const failedAt = Number.NEGATIVE_INFINITY
 
 interface ParkedCommand {
   readonly pending: PendingCommand
@@ -73,7 +75,20 @@ export class WaitingCommands {
     this.#admitted--
     this.#bytes -= bytesOf(pending)
     if (isPlainDelete(pending)) this.#deletes--
-    for (const next of this.order.leave(pending)) this.#parked.push({ pending: next, until: this.#context.now })
+    for (const next of this.order.leave(pending)) {
+      this.#restartTimeout(next)
+      this.#parked.push({ pending: next, until: this.#context.now })
+    }
+  }
+
+  /**
+   * Gives a write the time for a full attempt once its turn has come, within its client's deadline. On a busy fleet,
+   * the writes that were queued behind a slow one would otherwise time out without being tried.
+   */
+  #restartTimeout(pending: PendingCommand): void {
+    const { command, origin, dueAt } = pending
+    if (origin !== 'direct' || dueAt === failedAt || command.dueAt === Number.POSITIVE_INFINITY) return
+    pending.dueAt = Math.min(command.dueAt, this.#context.now + attemptTimeoutMs(command, this.#context))
   }
 
   /**
@@ -81,7 +96,7 @@ export class WaitingCommands {
    * queued commands would otherwise run before that retry.
    */
   failQueuedBehind({ queue }: PendingCommand): void {
-    if (queue?.isWriting) for (const next of queue.behind) next.dueAt = this.#context.now
+    if (queue?.isWriting) for (const next of queue.behind) next.dueAt = failedAt
   }
 
   /** Holds a command until its token's ownership or the membership changes, or its deadline passes. */
