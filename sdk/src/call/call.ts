@@ -265,7 +265,7 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   #leave(answeredBy?: Peer, outcome?: Outcome): void {
     const { admission, deadlines, near, hedging } = this.#dependencies
     deadlines.remove(this)
-    if (this.hedge?.isPending) cancel(this.hedge)
+    if (this.hedge?.isPending) this.hedge.abandon()
     if (this.#isWrite) hedging.writes.ended(this.token, this.#isOnAllOwners(outcome), now)
     // Invalidate the near cache again, because a read that overlapped with this write may have cached the old value.
     if (this.sequence !== 0) near.wrote(this.command)

@@ -3,7 +3,7 @@
  * wins (Dean and Barroso, "The Tail at Scale", 2013). The replica declines if it may have missed a write.
  *
  *       a call is slow ─► ping its node ─┬─► the node responds    hedges are paid from a budget
- *                                        └─► the node is silent   hedges are free, and new reads ask the replica first
+ *                                        └─► the node is silent   useful hedges are free; new reads ask the replica first
  *
  * Writes are not hedged. For a slow write, the client tells the key's replica that the coordinator is silent. The
  * replica then starts probing, and is ready to take over by the time that the client gives up on the connection.
@@ -12,7 +12,7 @@ import type { Fleet, Peer } from '../fleet/fleet.ts'
 import { RecentWrites } from '../fleet/recent-writes.ts'
 import { capabilities, type GetCommand, HedgeBudget, type Outcome } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
-import type { Attempt, Carrier } from '../transport/attempt.ts'
+import { type Attempt, type Carrier, cancel } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
 import type { LateDeletes } from './late-deletes.ts'
 
@@ -43,13 +43,13 @@ export class Hedging {
     // Keep pinging, because no call may reach the coordinator to find out that it has recovered.
     coordinator.connection.ping()
     const replica = this.#mayHedge(call, call.sentMs) ? this.#replicaOf(call, call.sentMs) : undefined
-    if (replica !== undefined) this.#send(call, replica, () => this.#options.route(call))
+    if (replica !== undefined) this.#send(call, replica, { isPaid: false, route: () => this.#options.route(call) })
     return replica !== undefined
   }
 
   /** Handles a call that has been waiting for `afterMs`. It is called repeatedly until the call ends. */
   slow(call: Call): void {
-    const { fleet, counters } = this.#options
+    const { fleet } = this.#options
     const { hedge, command } = call
     // A lease request can wait for another client, so its delay says nothing about the node.
     if (command.type === 'lease') return
@@ -67,11 +67,8 @@ export class Hedging {
       if (isSilent) this.#replicaOf(call, nowMs)?.connection.reportSilent(coordinator.name ?? '')
       return
     }
-    if (!(isSilent || this.#budget.allows(counters.requests)) || !this.#mayHedge(call, nowMs)) return
-    const replica = this.#replicaOf(call, nowMs)
-    if (replica === undefined) return
-    if (!isSilent) this.#budget.spend()
-    this.#send(call, replica, undefined)
+    const replica = this.#mayHedge(call, nowMs) ? this.#replicaOf(call, nowMs) : undefined
+    if (replica !== undefined) this.#send(call, replica, { isPaid: !isSilent, route: undefined })
   }
 
   #isSilent({ connection }: Peer, nowMs: number): boolean {
@@ -79,8 +76,9 @@ export class Hedging {
   }
 
   #mayHedge({ command, token }: Call, nowMs: number): boolean {
-    const isRead = command.type === 'get' && this.#options.lateDeletes.before(command) === undefined
-    return isRead && !this.writes.blocks(token, nowMs)
+    const { counters, lateDeletes } = this.#options
+    if (command.type !== 'get' || !this.#budget.allows(counters.requests)) return false
+    return lateDeletes.before(command) === undefined && !this.writes.blocks(token, nowMs)
   }
 
   /** Returns the first replica of a call's key that responds and supports hedged reads. */
@@ -96,13 +94,23 @@ export class Hedging {
     return undefined
   }
 
-  #send(call: Call, replica: Peer, route: (() => void) | undefined): void {
+  #send(call: Call, replica: Peer, { isPaid, route }: Pick<HedgeOptions, 'isPaid' | 'route'>): void {
     const { counters } = this.#options
     counters.hedgedReads++
     replica.requests++
-    call.hedge = new Hedge(call, replica, route, counters)
+    if (isPaid) this.#budget.spend()
+    call.hedge = new Hedge(call, replica, { isPaid, route, counters, budget: this.#budget })
     replica.connection.submit(call.hedge)
   }
+}
+
+interface HedgeOptions {
+  /** Whether the hedge has been charged to the budget. */
+  readonly isPaid: boolean
+  /** Sends the call to its coordinator. It is undefined if that has happened already. */
+  readonly route: (() => void) | undefined
+  readonly counters: Counters
+  readonly budget: HedgeBudget
 }
 
 /** The attempt that carries a read to a replica, beside the call's own attempts. */
@@ -121,17 +129,20 @@ export class Hedge implements Attempt {
   isPending = true
   readonly #call: Call
   readonly #counters: Counters
+  readonly #budget: HedgeBudget
   #route: (() => void) | undefined
+  #isPaid: boolean
 
-  /** `route` sends the call to its coordinator, and is undefined if that has happened already. */
-  constructor(call: Call, peer: Peer, route: (() => void) | undefined, counters: Counters) {
+  constructor(call: Call, peer: Peer, { isPaid, route, counters, budget }: HedgeOptions) {
     // Only the coordinator reports changes to a near cache, so the hedge does not subscribe to them.
     const { cache, key, isWhole } = call.command as GetCommand
     this.command = { type: 'get', cache, key, isWhole }
     this.peer = peer
     this.#call = call
     this.#route = route
+    this.#isPaid = isPaid
     this.#counters = counters
+    this.#budget = budget
   }
 
   succeed(outcome: Outcome): void {
@@ -139,19 +150,34 @@ export class Hedge implements Attempt {
     else {
       this.isPending = false
       this.#counters.hedgeWins++
+      if (this.#route !== undefined) this.#budget.earn()
       this.#call.answeredBy(this.peer, outcome)
     }
   }
 
   fail(): void {
     this.isPending = false
+    this.#pay()
     this.fallBack()
+  }
+
+  /** Cancels the hedge, because its call has ended without it. */
+  abandon(): void {
+    cancel(this)
+    this.#pay()
   }
 
   /** Sends the call on its normal route, unless that has happened already. */
   fallBack(): void {
     const route = this.#route
+    if (route === undefined) return
     this.#route = undefined
-    route?.()
+    this.#pay()
+    route()
+  }
+
+  #pay(): void {
+    if (!this.#isPaid) this.#budget.spend()
+    this.#isPaid = true
   }
 }

@@ -1,6 +1,10 @@
 /**
  * Limits hedged reads to a small share of all requests, so that they cannot multiply the load on a fleet that is slow
  * because it is overloaded. Clients and forwarding nodes use the same rule.
+ *
+ * A hedge for a responding coordinator is paid for when it is sent. A hedge for a silent coordinator is paid for only
+ * if it turns out to be useless, and earns another hedge if it replaces the read at the coordinator. Hedging around a
+ * paused node is therefore unlimited for as long as the replicas answer.
  */
 
 /** The number of hedges that a full budget allows in a burst. */
@@ -20,6 +24,10 @@ export class HedgeBudget {
   }
 
   spend(): void {
-    this.#hedges--
+    this.#hedges = Math.max(-hedgeBurstMax, this.#hedges - 1)
+  }
+
+  earn(): void {
+    this.#hedges = Math.min(hedgeBurstMax, this.#hedges + 1)
   }
 }

@@ -42,6 +42,9 @@ interface Aborted {
 /** A topology with its ETag, or undefined if the topology has not changed since the ETag in the request. */
 export type TopologyReply = { readonly topology: Topology; readonly etag: string | undefined } | undefined
 
+/** How long a node must have sent nothing before it is pinged. Pinging a busy node would only add to its load. */
+const pingAfterMs = 40
+
 /** The interface through which the rest of the client communicates with one node. */
 export interface Connection {
   /** The node's origin: scheme, host and port. */
@@ -52,7 +55,8 @@ export interface Connection {
   handshake(): Promise<void>
   submit(attempt: Attempt): void
   /**
-   * Checks whether the node responds, by sending a ping or by connecting. Does nothing while a check is in progress.
+   * Checks whether the node responds, by sending a ping or by connecting. Does nothing while a check is in progress,
+   * or if the node has just sent data.
    */
   ping(): void
   /** Whether the node has not responded since `ping()` was called. */
@@ -174,6 +178,7 @@ class NodeConnection implements Connection {
   ping(): void {
     const stream = this.#streams.first
     if (!this.isPinged) {
+      if (stream !== undefined && stream.quietMs < pingAfterMs) return
       this.isPinged = true
       this.#pingedMs = now()
       stream?.ping()

@@ -163,6 +163,11 @@ export class Stream {
     }
   }
 
+  /** The time since the node last sent data. */
+  get quietMs(): number {
+    return now() - this.#receivedMs
+  }
+
   /** The extra time that the node may need to answer a ping, because much data was sent ahead of it. */
   get transferMs(): number {
     return (checkMs * this.#bytesSinceInput) / bytesPerExtraCheck

@@ -190,6 +190,20 @@ test('hedges for a coordinator that is slow but not silent are limited by a budg
   )
 })
 
+test('hedges for a silent coordinator are unlimited only while the replica answers them', async (t) => {
+  for (const isDeclining of [false, true]) {
+    const { net, a, b, c, key } = fleet()
+    pause(net, a)
+    b.hasBacklog = isDeclining
+    for (let ms = 0; ms < 800; ms++) {
+      c.get(key)
+      net.run(1)
+    }
+    const { hedgedReads } = c.counters
+    t.ok(isDeclining ? hedgedReads < 200 : hedgedReads === 800, `${hedgedReads} hedges`)
+  }
+})
+
 test('with hedging off, a node neither hedges nor permits it', async (t) => {
   const { net, a, b, c, key } = fleet({ settings: { hedgeAfterMs: 0 } })
   pause(net, a)

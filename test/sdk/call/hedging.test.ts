@@ -70,6 +70,29 @@ test('a read of a silent node goes to the replica first', async (t) => {
   t.equal(await read, 'x')
 })
 
+test('hedges that the replica declines use up the budget, even if the coordinator is silent', async (t) => {
+  const { cache, coordinator, hedges } = await slowFleet(t)
+  coordinator.deaf = true
+  const read = () => void cache.get('k').catch(() => {})
+  const requests = () => cache.stats().nodes[coordinator.name]?.requests
+  await until(() => {
+    const before = requests()
+    read()
+    return requests() === before
+  }, 'a read is not sent to the coordinator')
+  let declined = 0
+  await until(() => {
+    for (const hedge of hedges.splice(0)) {
+      hedge.answer({ type: 'held' })
+      declined++
+    }
+    const before = cache.stats().hedgedReads
+    for (let count = 0; count < 20; count++) read()
+    return declined >= hedgeBurstMax && cache.stats().hedgedReads === before
+  }, 'reads are not hedged any more')
+  t.ok(declined < 3 * hedgeBurstMax, `${declined} hedges were declined`)
+})
+
 test('a key is not hedged while the client has a write of it in flight, or after a write with one copy', async (t) => {
   const { cache, held } = await slowFleet(t)
   const write = cache.set('k', 'new')

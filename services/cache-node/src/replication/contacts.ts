@@ -13,6 +13,8 @@ import type { PeerRequest } from './wire/messages.ts'
 
 /** How long a peer must be silent before it is probed, and the shortest time between two probes of one peer. */
 const probeAfterMs = 250
+/** The shortest time between two probes if the peer has responded in between, which shows that it is only busy. */
+const busyProbeGapMs = 1_000
 /** How long a peer counts as unresponsive after the probes have failed. Commands for its keys renew the probes. */
 const unresponsiveMs = 3_000
 
@@ -51,7 +53,8 @@ export class PeerContacts {
   probe(member: string): void {
     const { now, settings, view, self, effects } = this.#context
     if (settings.hedgeAfterMs === 0 || member === self || !view.has(member)) return
-    if (now - (this.#probedAt.get(member) ?? Number.NEGATIVE_INFINITY) < probeAfterMs) return
+    const probedAt = this.#probedAt.get(member) ?? Number.NEGATIVE_INFINITY
+    if (now - probedAt < (this.hasContactSince(member, probedAt) ? busyProbeGapMs : probeAfterMs)) return
     this.#probedAt.set(member, now)
     effects.push({ type: 'probe', member })
   }

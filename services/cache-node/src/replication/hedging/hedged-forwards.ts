@@ -18,6 +18,12 @@ export interface HedgedForwardsOptions {
   readonly counters: Counters
 }
 
+interface HedgeListener {
+  /** Called with whether the replica's answer ends the read. */
+  readonly onResult: (isAnswered: boolean) => void
+  readonly onSlow: (() => void) | undefined
+}
+
 export class HedgedForwards {
   readonly #options: HedgedForwardsOptions
   readonly #context: ReplicationContext
@@ -37,53 +43,60 @@ export class HedgedForwards {
     if (replica === undefined) return false
     this.#options.waiting.admit(pending)
     let hasFallenBack = false
-    this.#send(pending, replica, () => {
+    const onNoAnswer = (): void => {
       if (hasFallenBack) return
       hasFallenBack = true
+      this.#budget.spend()
       fallBack()
-    })
+    }
+    const onResult = (isAnswered: boolean): void => {
+      if (!isAnswered) onNoAnswer()
+      else if (!hasFallenBack) this.#budget.earn()
+    }
+    this.#send(pending, replica, { onResult, onSlow: onNoAnswer })
     return true
   }
 
   /** Hedges a forwarded command whose coordinator has not replied yet, if it is a read and the budget allows it. */
   slow(pending: PendingCommand, coordinator: string): void {
-    const { counters } = this.#options
-    const isFree = this.#context.contacts.isSilent(coordinator)
-    if (!pending.isAdmitted || !(isFree || this.#budget.allows(counters.forwarded))) return
-    const replica = this.#replicaFor(pending)
+    const replica = pending.isAdmitted ? this.#replicaFor(pending) : undefined
     if (replica === undefined) return
-    if (!isFree) this.#budget.spend()
-    this.#send(pending, replica, undefined)
+    const isSilent = this.#context.contacts.isSilent(coordinator)
+    if (!isSilent) this.#budget.spend()
+    const onResult = (isAnswered: boolean): void => {
+      if (isSilent && !isAnswered) this.#budget.spend()
+    }
+    this.#send(pending, replica, { onResult, onSlow: undefined })
   }
 
   /** Returns the node to which a command's hedge can go, or undefined if the command cannot be hedged now. */
   #replicaFor({ command, origin, token, isHedged }: PendingCommand): string | undefined {
     if (isHedged || command.type !== 'get' || origin !== 'plain') return undefined
+    if (!this.#budget.allows(this.#options.counters.forwarded)) return undefined
     const { ring, self, contacts } = this.#context
     const replicas = ring.owners(token).slice(1)
     if (replicas.includes(self) && this.#options.replicaReads.mayAnswer(token)) return self
     return replicas.find((name) => name !== self && !contacts.isSilent(name))
   }
 
-  #send(pending: PendingCommand, replica: string, fallBack: (() => void) | undefined): void {
+  #send(pending: PendingCommand, replica: string, listener: HedgeListener): void {
     const { waiting, replicaReads, counters } = this.#options
     const { self, settings, rpc } = this.#context
     const { command } = pending
     pending.isHedged = true
     counters.hedgedReads++
     const done = (result: CommandResult | undefined): void => {
-      if (!pending.isAdmitted) return
-      if (result === undefined) fallBack?.()
-      else {
-        waiting.dismiss(pending)
-        pending.done.succeed(result)
-      }
+      const isAnswered = pending.isAdmitted && result !== undefined
+      listener.onResult(isAnswered)
+      if (!isAnswered) return
+      waiting.dismiss(pending)
+      pending.done.succeed(result)
     }
     if (replica === self) replicaReads.read(command, done)
     else {
       const request = { type: 'command', command, hedge: true } as const
       const onResult = (result: RpcResult) => done(answerIn(result, replica))
-      rpc.send({ to: replica, request, onResult, timeoutMs: settings.commandTimeoutMs, onSlow: fallBack })
+      rpc.send({ to: replica, request, onResult, timeoutMs: settings.commandTimeoutMs, onSlow: listener.onSlow })
     }
   }
 }
