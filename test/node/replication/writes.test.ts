@@ -455,7 +455,12 @@ test('writes keep their bytes and their order while the replication log grows an
   const a = net.node('a')
   const keys = Array.from({ length: 20 }, (_, nth) => net.keyOf('a', ['a'], nth))
   const last = new Map<string, string>()
-  net.fate = ({ to, isReply }) => (isReply ? 20 : to === 'c' ? 5 : 1)
+  const versions: number[] = []
+  net.fate = ({ to, request, isReply }) => {
+    // Decode the records now, because a large record's buffer returns to the pool after the reply.
+    if (to === 'b' && !isReply) versions.push(...recordsIn(request).map(({ version }) => version))
+    return isReply ? 20 : to === 'c' ? 5 : 1
+  }
   for (let count = 0; count < 400; count++) {
     const key = keys[(count * 7) % keys.length] as string
     const value = String(count).padEnd(count % 50 === 0 ? largeRecordBytes : (count * 37) % 3_000, key)
@@ -470,7 +475,6 @@ test('writes keep their bytes and their order while the replication log grows an
       keys.every((key) => node.storedValue(key) === last.get(key)),
       `${node.name} holds the last value of every key`,
     )
-  const versions = net.sent.flatMap(({ to, request }) => (to === 'b' ? recordsIn(request) : [])).map((r) => r.version)
   t.equal(versions.length, 400)
   t.ok(versions.every((version, at) => at === 0 || version > (versions[at - 1] as number)))
 })
