@@ -32,6 +32,6 @@ export async function releasedBuild(t: Test, release: string = releases.withTags
   await git('archive', `--output=${archive}`, release)
   await run('tar', ['-xf', archive], { cwd })
   await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd })
-  await run('npx', ['tsc', '-b', 'sdk', 'services/cache-node'], { cwd })
+  await run('npm', ['run', 'build'], { cwd })
   return cwd
 }
