@@ -7,8 +7,26 @@ import type { Plan } from './plan.ts'
 export const overflowingPartition = 'the budgets for deletion records overflow during a partition'
 
 export const shortPauses = 'coordinators pause for long enough to be taken over, but not to become suspects'
+/** With hedging on, the fence after a stall also protects a paused node, and would hide a bug in the regular fence. */
+export const longPause = 'a node without hedging pauses until it is declared dead'
 
 export const keptPlans: Readonly<Record<string, Plan>> = {
+  [longPause]: {
+    seed: 49,
+    nodes: 3,
+    seedsKnown: 3,
+    copies: 2,
+    keys: 20,
+    clients: 3,
+    gapMs: 6,
+    latencyMs: [0.5, 3],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 60000,
+    chaosMs: 12000,
+    faults: [{ type: 'freeze', at: 1500, node: 1, ms: 9000 }],
+  },
   [shortPauses]: {
     seed: 49,
     nodes: 3,

@@ -1,5 +1,5 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
-import { overflowingPartition, shortPauses } from './kept-plans.ts'
+import { longPause, overflowingPartition, shortPauses } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import type { Plant } from './plant-hook.ts'
 
@@ -138,7 +138,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a node serves requests immediately after a pause, without fencing',
-    seed: 1,
+    seed: longPause,
     file: '/membership/fence.js',
     find: 'return this.#wokeAt !== undefined || now - this.#tickedAt > this.#afterMs;',
     replace: 'return false;',
