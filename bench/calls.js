@@ -123,7 +123,7 @@ function openConnection(url) {
   const stream = new Stream(opened, {
     url,
     limits: defaultLimits,
-    underWay: {
+    inFlight: {
       get calls() {
         return inFlight
       },

@@ -276,7 +276,7 @@ export class Engine implements CallDependencies {
     const onRing = (ring: string) => this.#watch.noteRing(ring, url)
     const limits = { streams, connectionsMax, connectTimeoutMs, limits: this.limits, client: this.#clientId }
     const access = { credentials: this.#credentials, tls }
-    return openConnection({ url, transport, ...limits, ...access, near: this.near, underWay: this.admission, onRing })
+    return openConnection({ url, transport, ...limits, ...access, near: this.near, inFlight: this.admission, onRing })
   }
 
   #setStatus(status: ClientStatus): void {

@@ -39,7 +39,7 @@ export function fakeStream({ callsInFlight, onWrite = (done) => done() }: FakeSt
   const stream = new Stream(opened, {
     url: 'http://n',
     limits: defaultLimits,
-    underWay: callsInFlight && {
+    inFlight: callsInFlight && {
       get calls() {
         return callsInFlight()
       },

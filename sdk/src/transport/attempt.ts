@@ -86,7 +86,7 @@ export interface TransportOptions {
    * The number of calls that the whole client has in flight. A stream writes a single call to its socket immediately,
    * and batches concurrent calls. Default: each stream counts only its own calls.
    */
-  readonly underWay?: { readonly calls: number } | undefined
+  readonly inFlight?: { readonly calls: number } | undefined
   /** Called with the node's ring checksum after each handshake, and whenever the ring changes. */
   readonly onRing: (ring: string) => void
   /** Called with the node's hello frame after each handshake. */

@@ -216,7 +216,7 @@ export class Stream {
   }
 
   #callsInFlight(): number {
-    return this.#options.underWay?.calls ?? this.load
+    return this.#options.inFlight?.calls ?? this.load
   }
 
   #flush(): void {
