@@ -82,7 +82,7 @@ export class PeerContacts {
     }
   }
 
-  /** Forgets the peers that are no longer in the membership view. */
+  /** Forgets the peers that are not in the membership view. */
   viewChanged(): void {
     for (const times of [this.#lastAt, this.#probedAt, this.#unresponsiveUntil]) {
       for (const name of times.keys()) if (!this.#context.view.has(name)) times.delete(name)

@@ -254,7 +254,7 @@ export interface PendingCommand {
    * rebalancing is still copying the token to this node.
    */
   isFetched: boolean
-  /** Whether the read was also sent to a replica. If it is then no longer admitted, it has been answered. */
+  /** Whether the read was also sent to a replica. A hedged read with `isAdmitted` false has been answered. */
   isHedged: boolean
   /** Whether the command was forwarded to a node that may have executed it without reporting the result. */
   mayBeExecuted: boolean

@@ -7,7 +7,7 @@
  *
  *      event                          until the replica replies or the request times out
  *      the replica misses a write     nothing waits, because the write is acknowledged with fewer copies
- *      the ring changes               writes that no longer go to the replica are not acknowledged, and their tokens
+ *      the ring changes               writes that bypass the former replica are not acknowledged, and their tokens
  *                                     are not handed over
  *      the coordinator has stalled    all commands for the permit's tokens wait (fencing), because the replica may have
  *                                     taken them over; its reply says so
