@@ -83,6 +83,9 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/auth/overload': {
     'requests are shed once the event loop stays behind, not for one pause': ['net/load-shedding#lateMsMax'],
   },
+  'node/net/accept-burst': {
+    'open connections keep half of the time, however many connections arrive': ['net/accept-burst#burstMsMax'],
+  },
   'node/auth/token-list': {
     'a file with too many access tokens is refused': ['auth/token-list#tokensMax'],
   },

@@ -7,6 +7,7 @@ import { createServer, type IncomingMessage, type RequestListener, type Server, 
 import type { Socket, Server as TcpServer } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
+import { acceptBurst } from './accept-burst.ts'
 import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
 import {
   answerProblems,
@@ -145,6 +146,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
       ? createServer(settings, listener)
       : newTlsServer({ ...tls, self, settings, handshakeMs: timeouts.headMs }, listener)
   server.maxConnections = connectionsMax
+  server.on('connection', () => acceptBurst.accepted())
   if (addressLimit !== undefined) limitAddresses(server, addressLimit)
   server.setTimeout(timeouts.silenceMs)
   // Node.js would silently drop headers after the first 2,000, which could lose an If-Match. The 16 KiB header limit

@@ -13,6 +13,7 @@
  */
 import type { Duplex } from 'node:stream'
 import { RingholdError } from '@ringhold/sdk/protocol'
+import { acceptBurst } from '../net/accept-burst.ts'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import { sliceMs } from '../net/time-slice.ts'
 import { freeRead } from '../runtime/tuning/free.ts'
@@ -36,6 +37,8 @@ export interface ConnectionOptions {
    * otherwise deadlock.
    */
   readonly side: 'asks' | 'answers'
+  /** Whether messages are handled even while the node empties its accept backlog. Default: false. */
+  readonly isUrgent?: boolean
   /** Handles the message at the reader's current position. */
   readonly onMessage: () => void
   /** Called when all buffered output has been passed to the socket. */
@@ -208,6 +211,7 @@ export class Connection {
   /** Handles received messages for at most `forMs`. The socket is paused until the backlog has been handled. */
   #work(forMs: number): void {
     if (this.#isWorking || this.#isOver) return
+    if (acceptBurst.isActive && !this.#options.isUrgent && !this.#isDeferred) this.#defer()
     this.#isWorking = true
     const slice = new WorkSlice(forMs)
     try {
@@ -251,10 +255,12 @@ export class Connection {
 
   #defer(): void {
     this.#isDeferred = true
-    setImmediate(() => {
+    const resume = (): void => {
       this.#isDeferred = false
       this.#work(sliceMs)
-    })
+    }
+    if (this.#options.isUrgent) setImmediate(resume)
+    else acceptBurst.whenOver(resume)
   }
 
   #close(): void {

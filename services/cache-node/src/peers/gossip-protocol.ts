@@ -40,6 +40,7 @@ export function gossipProtocol(traffic: Traffic): GossipProtocol {
     name: 'ringhold-gossip/1',
     path: '/v1/peer/gossip',
     isSequential: true,
+    isUrgent: true,
     declined: 'failed',
     newReader: (fault) => new GossipReader(fault, traffic),
     newWriter: () => new GossipWriter(traffic),

@@ -317,6 +317,7 @@ export class PeerLink<Request, Reply> {
       pool,
       sessionKeys,
       side: 'asks',
+      isUrgent: protocol.isUrgent,
       onMessage: () => this.#takeReply(reader),
       sent: () => {
         this.#unsent = []

@@ -136,6 +136,7 @@ export class PeerServer<Request, Reply> {
       pool,
       sessionKeys,
       side: 'answers',
+      isUrgent: protocol.isUrgent,
       onMessage: () => {
         clearTimeout(firstRequestTimer)
         this.#receive({ peer, number: reader.id }, reader.request())

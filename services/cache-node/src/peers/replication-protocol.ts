@@ -59,6 +59,7 @@ export function replicationProtocol({
     name: 'ringhold-peer/1',
     path: '/v1/peer/stream',
     isSequential: false,
+    isUrgent: false,
     declined: 'refused',
     additions: {
       known: allCapabilities,

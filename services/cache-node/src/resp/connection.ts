@@ -8,6 +8,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
+import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import type { Overload } from '../net/load-shedding.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
@@ -182,6 +183,11 @@ export class Connection implements Caller, InputHolder {
 
   #work(): void {
     if (this.#isWorking || this.#isClosed || this.destroyed) return
+    if (acceptBurst.isActive) {
+      this.#setPaused(true)
+      this.#workSoon()
+      return
+    }
     this.#isWorking = true
     try {
       if (!this.#isSliceExhausted) this.#run()
@@ -288,7 +294,7 @@ export class Connection implements Caller, InputHolder {
   #workSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    setImmediate(() => {
+    acceptBurst.whenOver(() => {
       this.#isScheduled = false
       this.#isSliceExhausted = false
       this.#work()

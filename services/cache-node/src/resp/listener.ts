@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net'
 import type { Authorizer } from '../auth/authorizer.ts'
+import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
 import { type AddressLimit, connectionsMax, limitAddresses } from '../net/listener.ts'
 import { Overload, overloadTickMs } from '../net/load-shedding.ts'
@@ -90,6 +91,7 @@ export class RespListener {
     const begin = tls === undefined ? serve : tlsAcceptor(tls, timeouts.handshakeMs, serve)
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
     this.#server = createServer(settings, (socket) => {
+      acceptBurst.accepted()
       if (this.#admit(socket)) begin(socket)
     })
     if (addressLimit !== undefined) limitAddresses(this.#server, addressLimit)

@@ -28,6 +28,7 @@ import {
   writeRing,
   writeSignal,
 } from '@ringhold/sdk/protocol'
+import { acceptBurst } from '../net/accept-burst.ts'
 import { type BufferPools, CommandBuffers, ReplyBuffers } from '../net/buffer-pools.ts'
 import { type LoopCounter, TimeSlice } from '../net/time-slice.ts'
 import { FrameBuffer } from './frame-buffer.ts'
@@ -191,6 +192,11 @@ export class Session {
 
   #work(): void {
     if (this.#isWorking || this.#isClosed || this.#isSliceExhausted) return
+    if (acceptBurst.isActive) {
+      this.#workSoon()
+      this.#setPause()
+      return
+    }
     this.#isWorking = true
     try {
       this.#isSliceExhausted = this.#takeCommands()
@@ -333,7 +339,7 @@ export class Session {
   #workSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    setImmediate(() => {
+    acceptBurst.whenOver(() => {
       this.#isScheduled = false
       this.#isSliceExhausted = false
       this.#work()

@@ -1,0 +1,71 @@
+/**
+ * Lets a busy node empty its accept backlog, which is the kernel's queue of new connections.
+ *
+ * Node.js accepts one connection per event-loop iteration (https://github.com/libuv/libuv/pull/3696). If an iteration
+ * takes 200 ms, that is five connections per second. HTTP clients open more connections when replies are slow, so the
+ * backlog grows until every new connection has timed out before it is accepted. SDK clients, peers and health probes
+ * then cannot connect either.
+ *
+ * When two iterations in a row accept a connection, a burst begins. During a burst, command streams, Redis connections
+ * and replication connections postpone their work, so the iterations are short. The burst ends when the backlog is
+ * empty, or when it has lasted as long as the iteration before it. Open connections therefore keep at least half of
+ * the time, however many new ones arrive.
+ */
+import { sliceMs } from './time-slice.ts'
+
+/** The longest burst. It is well below the timeouts of replicated writes and of the SDK's pings. */
+export const burstMsMax = 200
+
+export class AcceptBurst {
+  /** Whether open connections must postpone their work with `whenOver`. */
+  isActive = false
+  readonly #now: () => number
+  #postponed: (() => void)[] = []
+  /** Whether the current event-loop iteration has accepted a connection. */
+  #hasAccepted = false
+  /** When the previous iteration ended, or undefined if it accepted no connection. */
+  #previousEndedAt: number | undefined
+  #activeUntil = 0
+
+  /** `now` returns the monotonic time in milliseconds. */
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** Records that a listener has accepted a connection. */
+  accepted(): void {
+    if (!this.#hasAccepted && this.#previousEndedAt === undefined) setImmediate(this.#endIteration)
+    this.#hasAccepted = true
+  }
+
+  /** Calls `work` in the next event-loop iteration, or when the current burst has ended. */
+  whenOver(work: () => void): void {
+    if (this.isActive) this.#postponed.push(work)
+    else setImmediate(work)
+  }
+
+  readonly #endIteration = (): void => {
+    const now = this.#now()
+    if (this.isActive) {
+      if (!this.#hasAccepted || now >= this.#activeUntil) this.#end()
+    } else if (this.#hasAccepted && this.#previousEndedAt !== undefined) this.#begin(now, now - this.#previousEndedAt)
+    this.#previousEndedAt = this.#hasAccepted ? now : undefined
+    if (this.#hasAccepted) setImmediate(this.#endIteration)
+    this.#hasAccepted = false
+  }
+
+  #begin(now: number, iterationMs: number): void {
+    // Short iterations already accept connections quickly.
+    if (iterationMs < sliceMs) return
+    this.isActive = true
+    this.#activeUntil = now + Math.min(iterationMs, burstMsMax)
+  }
+
+  #end(): void {
+    this.isActive = false
+    for (const work of this.#postponed.splice(0)) setImmediate(work)
+  }
+}
+
+/** The instance for this thread. All listeners and connections of a thread share one event loop, and so one burst. */
+export const acceptBurst = new AcceptBurst(() => performance.now())
