@@ -56,6 +56,12 @@ function divergenceOfCopies(world: World): string | undefined {
 
 function divergenceOfKey({ running, now }: World, history: History): string | undefined {
   const { key, holders, excusedUpTo } = history
+  const owners = running[0]?.ring.owners(key.token) ?? []
+  // Wait even for a stray that is about to expire, because `findLostWrite` would take it for a resurrected entry.
+  const [stray] =
+    [...holders].find(([{ name }, held]) => !owners.includes(name) && held.type === 'entry' && held.expiresAt > now) ??
+    []
+  if (stray && !isKnownToDiffer(history, now)) return `${stray.name} keeps ${key.name}, which ${owners.join(', ')} own`
   // A node may drop a ring token's tombstones early to save memory. After that, the token's owners need not hold the
   // same tombstones.
   const hasFloor = running.some(({ store }) => store.floors.dropped(key.token) > 0)
@@ -64,7 +70,6 @@ function divergenceOfKey({ running, now }: World, history: History): string | un
   )
   const top = Math.max(0, ...lasting.map(([, { version }]) => version))
   if (top === 0) return undefined
-  const owners = running[0]?.ring.owners(key.token) ?? []
   if (isKnownToDiffer(history, now)) {
     // Consider only entries, because tombstones are never evicted and expire on their own.
     const names = lasting.filter(([, { type }]) => type === 'entry').map(([{ name }]) => name)
