@@ -10,6 +10,9 @@ export const shortPauses = 'coordinators pause for long enough to be taken over,
 /** With hedging on, the fence after a stall also protects a paused node, and would hide a bug in the regular fence. */
 export const longPause = 'a node without hedging pauses until it is declared dead'
 
+/** The name of the plan in which only tag invalidations are dropped, so that no tombstone raises a version floor. */
+export const overflowingTags = 'only the budget for tag invalidations overflows during a partition'
+
 export const keptPlans: Readonly<Record<string, Plan>> = {
   [longPause]: {
     seed: 49,
@@ -1650,6 +1653,27 @@ export const keptPlans: Readonly<Record<string, Plan>> = {
     limits: {
       bytesMax: 524288,
       budgets: { tombstoneBytesMax: 200, tagRecordsMax: 16, expiredVersionBytesMax: 176 },
+      settings: {},
+    },
+    chaosMs: 16000,
+    faults: [{ type: 'split', at: 2000, ms: 12000, side: [3], ways: 'both' }],
+  },
+  [overflowingTags]: {
+    seed: 20000001,
+    nodes: 3,
+    seedsKnown: 3,
+    copies: 2,
+    keys: 40,
+    clients: 3,
+    gapMs: 10,
+    latencyMs: [0.5, 3],
+    ordered: true,
+    duplicates: 0,
+    expiring: 0,
+    tombstoneGraceMs: 180000,
+    limits: {
+      bytesMax: 524288,
+      budgets: { tombstoneBytesMax: 1000000, tagRecordsMax: 16, expiredVersionBytesMax: 1000000 },
       settings: {},
     },
     chaosMs: 16000,

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t, { test } from 'tap'
-import { overflowingPartition } from './kept-plans.ts'
+import { overflowingPartition, overflowingTags } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import { clockBugs, plantedBugs } from './planted-bugs.ts'
 import type { Line } from './worker.ts'
@@ -22,7 +22,8 @@ for (const { name, ...plant } of clockBugs) {
 
 for (const { name, seed = 1, ...plant } of plantedBugs) {
   test(`the simulator catches: ${name}`, { timeout: 900_000 }, async (t) => {
-    const first = seed === overflowingPartition || (typeof seed === 'number' && seed >= tinyFrom) ? tinyFrom + 1 : 1
+    const isTiny = typeof seed === 'number' ? seed >= tinyFrom : [overflowingPartition, overflowingTags].includes(seed)
+    const first = isTiny ? tinyFrom + 1 : 1
     const others = Array.from({ length: seedsMax }, (_, index) => first + index).filter((other) => other !== seed)
     const seeds = [seed, ...others]
     let caught: Line | undefined

@@ -1,5 +1,5 @@
 /** Deliberate bugs that the simulator must catch. Each one replaces a piece of one module's compiled source. */
-import { longPause, overflowingPartition, shortPauses } from './kept-plans.ts'
+import { longPause, overflowingPartition, overflowingTags, shortPauses } from './kept-plans.ts'
 import { tinyFrom } from './plan.ts'
 import type { Plant } from './plant-hook.ts'
 
@@ -264,7 +264,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'dropping an invalidation that a member missed does not raise the version floor',
-    seed: tinyFrom + 38,
+    seed: overflowingTags,
     file: '/store/version-floors.js',
     find: 'if (record.isMissed)',
     replace: 'if (false)',
