@@ -36,6 +36,8 @@ const forwardedLateToleranceMs = 500
 
 /** A write issued by the workload: its key and value size, its deadline, and the version of its latest execution. */
 interface Written {
+  /** The time at which the client began the write. */
+  readonly sentAt: number
   readonly key: number
   readonly ttlMs: number | undefined
   readonly length: number
@@ -137,10 +139,8 @@ export class Oracle {
 
   /** Registers a write and returns its operation number. */
   newOperation(key: SimKey, length: number, ttlMs: number | undefined, until: number): number {
-    return (
-      this.#writes.push({ key: key.index, ttlMs, length, until, version: undefined, isForwarded: false, arrivals: 0 }) -
-      1
-    )
+    const write = { key: key.index, ttlMs, length, sentAt: this.#now(), until }
+    return this.#writes.push({ ...write, version: undefined, isForwarded: false, arrivals: 0 }) - 1
   }
 
   /** Called when a node receives a command from a client. */
@@ -217,7 +217,10 @@ export class Oracle {
     const issued = this.#issue(node, history, change)
     const deadline = change.type === 'entry' ? change.expiresAt : change.keptUntil
     const expiresAt = deadline === undefined ? Number.POSITIVE_INFINITY : now + node.trueMs(deadline - node.localNow)
-    if (change.type === 'entry' && Math.abs(expiresAt - issued.expiresAt) > expiryToleranceMs + node.transferMs) {
+    // A TTL counts from when the coordinator starts the write, which may be long before the first node stores it.
+    const waitedMs = issued.at === now ? now - (this.#writes[issued.operation ?? -1]?.sentAt ?? now) : 0
+    const errorMs = Math.max(expiresAt - issued.expiresAt, issued.expiresAt - waitedMs - expiresAt)
+    if (change.type === 'entry' && errorMs > expiryToleranceMs + node.transferMs) {
       this.breach(`${node.name} lets ${name} expire at ${expiresAt} instead of ${issued.expiresAt}`)
     }
     // The write may have waited for replicas while its coordinator was paused, so its remaining TTL can be shorter than
