@@ -64,6 +64,8 @@ export interface NodeOptions {
   readonly logger: FastifyBaseLogger
   /** Called when the node can no longer be a member of its fleet. The node does not stop itself. */
   readonly onFatal: (error: RingholdError) => void
+  /** Called when the ring has changed, before the node starts to hand over and claim ring tokens. */
+  readonly onRingChange?: () => void
   readonly membershipSettings?: Partial<MembershipSettings>
 }
 
@@ -428,6 +430,7 @@ export class CacheNode {
     const { view } = this
     this.#observer.viewChanged(view)
     const hasRingChanged = this.rings.update(view)
+    if (hasRingChanged) this.#options.onRingChange?.()
     const { ring } = this
     this.replicator.viewChanged({ view, ring, incarnation: this.self?.incarnation ?? 0 })
     if (hasRingChanged) {

@@ -1,0 +1,26 @@
+/**
+ * Keeps V8's optimizing compiler quiet for a moment after a ring change.
+ *
+ * A ring change runs hundreds of functions once for each of the 16,384 ring tokens. That is enough for V8 to optimize
+ * them all, in every node at once, although they will hardly run again. The compiler threads would take half of the
+ * nodes' CPU time just when commands are waiting for the handover. Code that is already optimized keeps its speed, and
+ * functions that are still hot after the pause are optimized then.
+ */
+import { setFlagsFromString } from 'node:v8'
+import { isMainThread } from 'node:worker_threads'
+
+/** The length of the pause. A handover takes about this long on a slow machine, not counting the transfer of entries. */
+export const optimizerPauseMs = 2_000
+
+let resumeTimer: NodeJS.Timeout | undefined
+
+/** Starts a pause. A pause in progress is not extended, so that a series of ring changes cannot keep a node slow. */
+export function pauseOptimizer(): void {
+  // The flag applies to the whole process, so nodes in worker threads leave it alone (see small-heap.ts).
+  if (!isMainThread || resumeTimer !== undefined) return
+  setFlagsFromString('--no-opt')
+  resumeTimer = setTimeout(() => {
+    resumeTimer = undefined
+    setFlagsFromString('--opt')
+  }, optimizerPauseMs).unref()
+}
