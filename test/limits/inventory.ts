@@ -85,6 +85,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   },
   'node/net/accept-burst': {
     'open connections keep half of the time, however many connections arrive': ['net/accept-burst#burstMsMax'],
+    'bursts stop if they cannot empty the backlog, and resume once it has been empty': ['net/accept-burst#burstsMax'],
   },
   'node/auth/token-list': {
     'a file with too many access tokens is refused': ['auth/token-list#tokensMax'],

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { test } from 'tap'
-import { AcceptBurst, acceptBurst, burstMsMax } from '#node/net/accept-burst.js'
+import { AcceptBurst, acceptBurst, burstMsMax, burstsMax } from '#node/net/accept-burst.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { addNode, agree, settle } from '../fleet/in-process-fleet.ts'
@@ -36,6 +36,12 @@ test('open connections keep half of the time, however many connections arrive', 
   t.equal(await scheduleOf('+'.repeat(14), 30), 'ww---w---w---w')
   const longest = '-'.repeat(burstMsMax / 10)
   t.equal(await scheduleOf('+'.repeat(2 * longest.length + 4), 5_000), `ww${longest}w${longest}w`)
+})
+
+test('bursts stop if they cannot empty the backlog, and resume once it has been empty', async (t) => {
+  const overload = '+'.repeat(2 * burstsMax + 6)
+  const schedule = `ww${'-w'.repeat(burstsMax)}wwww`
+  t.equal(await scheduleOf(`${overload}.${overload}`, 10), `${schedule}w${schedule}`)
 })
 
 test('streams, Redis connections and replication wait for the end of a burst, and gossip does not', async (t) => {

@@ -10,11 +10,16 @@
  * and replication connections postpone their work, so the iterations are short. The burst ends when the backlog is
  * empty, or when it has lasted as long as the iteration before it. Open connections therefore keep at least half of
  * the time, however many new ones arrive.
+ *
+ * If several bursts do not empty the backlog, the node is overloaded. Accepting faster would then only take time from
+ * the requests that can still succeed, so the bursts stop until the backlog has been empty.
  */
 import { sliceMs } from './time-slice.ts'
 
 /** The longest burst. It is well below the timeouts of replicated writes and of the SDK's pings. */
 export const burstMsMax = 200
+/** The most bursts in a row that may leave connections in the backlog. */
+export const burstsMax = 8
 
 export class AcceptBurst {
   /** Whether open connections must postpone their work with `whenOver`. */
@@ -26,6 +31,8 @@ export class AcceptBurst {
   /** When the previous iteration ended, or undefined if it accepted no connection. */
   #previousEndedAt: number | undefined
   #activeUntil = 0
+  /** The number of bursts since the backlog was last empty. */
+  #bursts = 0
 
   /** `now` returns the monotonic time in milliseconds. */
   constructor(now: () => number) {
@@ -51,12 +58,14 @@ export class AcceptBurst {
     } else if (this.#hasAccepted && this.#previousEndedAt !== undefined) this.#begin(now, now - this.#previousEndedAt)
     this.#previousEndedAt = this.#hasAccepted ? now : undefined
     if (this.#hasAccepted) setImmediate(this.#endIteration)
+    else this.#bursts = 0
     this.#hasAccepted = false
   }
 
   #begin(now: number, iterationMs: number): void {
     // Short iterations already accept connections quickly.
-    if (iterationMs < sliceMs) return
+    if (iterationMs < sliceMs || this.#bursts === burstsMax) return
+    this.#bursts++
     this.isActive = true
     this.#activeUntil = now + Math.min(iterationMs, burstMsMax)
   }
