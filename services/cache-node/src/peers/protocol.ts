@@ -57,7 +57,7 @@ export interface Protocol<Request, Reply> {
   readonly path: string
   /** True if replies carry no request id, so that a connection can have only one request in flight. */
   readonly isSequential: boolean
-  /** True if messages must not wait for an accept burst (net/accept-burst.ts), because peers take silence for failure. */
+  /** True if messages are handled during an accept burst (net/accept-burst.ts), as the failure detector's must be. */
   readonly isUrgent: boolean
   /**
    * The result of a request if the server at the peer's address declines the HTTP upgrade. Some protocols name the

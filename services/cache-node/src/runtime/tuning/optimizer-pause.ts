@@ -9,7 +9,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 
-/** The length of the pause. A handover takes about this long on a slow machine, not counting the transfer of entries. */
+/** The length of the pause. On a slow machine, the ring tokens change owners in about this time. */
 export const optimizerPauseMs = 2_000
 
 let resumeTimer: NodeJS.Timeout | undefined
