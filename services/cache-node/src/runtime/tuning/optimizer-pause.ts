@@ -1,5 +1,5 @@
 /**
- * Keeps V8's optimizing compiler quiet for a moment after a ring change.
+ * Turns V8's optimizing compiler off for a moment after a ring change.
  *
  * A ring change runs hundreds of functions once for each of the 16,384 ring tokens. That is enough for V8 to optimize
  * them all, in every node at once, although they will hardly run again. The compiler threads would take half of the
@@ -14,7 +14,7 @@ export const optimizerPauseMs = 2_000
 
 let resumeTimer: NodeJS.Timeout | undefined
 
-/** Starts a pause. A pause in progress is not extended, so that a series of ring changes cannot keep a node slow. */
+/** Turns the optimizing compiler off for `optimizerPauseMs`. Does nothing during a pause. */
 export function pauseOptimizer(): void {
   // The flag applies to the whole process, so nodes in worker threads leave it alone (see small-heap.ts).
   if (!isMainThread || resumeTimer !== undefined) return
