@@ -8,7 +8,7 @@ import { posix, sep } from 'node:path'
 
 /** Tests that get their own process, because they are slow, measure time or modify process-wide state. */
 const alone =
-  /^(chaos|fleet|node\/tuning)\/|^cli\/[^/]*$|^sdk\/(failure|fake-timers|ticks|diagnostics|time\/deadlines)\./
+  /^(chaos|end-to-end|node\/runtime\/tuning)\/|^cli\/(commands\/|local-fleet\/)?[^/]*$|\/(failure|fake-timers|ticks|diagnostics|deadlines)\./
 const tests = new URL('../test/', import.meta.url)
 const folder = new URL('dist/groups/', tests)
 

@@ -9,7 +9,7 @@ import { delimiter, join, resolve } from 'node:path'
 import { test } from 'tap'
 import { lineOf } from '#node/auth/token-list.js'
 import { Ringhold } from '#sdk/index.js'
-import { addNode, agree, settle } from '../node/fleet/in-process-fleet.ts'
+import { addNode, agree, settle } from '../integration/in-process-fleet.ts'
 
 const sources = resolve(import.meta.dirname, '../../contract')
 const token = 'the-access-token-of-this-test'

@@ -8,7 +8,7 @@ import { makeCertificates } from '#cli/fleet/certificates.js'
 import { newNode } from '#node/start-node.js'
 import { freePorts } from '#support/free-ports.js'
 import { until } from '#support/until.js'
-import { addNode } from '../node/fleet/in-process-fleet.ts'
+import { addNode } from '../integration/in-process-fleet.ts'
 
 const dockerfile = readFileSync(new URL('../../../Dockerfile', import.meta.url), 'utf8').replaceAll('\\\n', '')
 const [program, ...args] = JSON.parse(/^HEALTHCHECK .*?CMD (\[.*\])$/m.exec(dockerfile)?.[1] as string) as string[]

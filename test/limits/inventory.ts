@@ -38,7 +38,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'store/hybrid-clock#versionMax',
     ],
   },
-  'node/resp/parser': {
+  'node/resp/wire/parser': {
     'malformed and oversized requests are refused before their content arrives': [
       'resp/wire/parser#requestBytesMax',
       'resp/wire/parser#argumentsMax',
@@ -67,7 +67,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'resp/execution/attempts#resendsMax',
     ],
   },
-  'node/resp/commands': {
+  'node/resp/commands/commands': {
     "a cache's default TTL and size limit apply, and FLUSHALL leaves named caches alone": [
       'resp/commands/databases#databasesMax',
     ],
@@ -103,36 +103,36 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/observability/observer': {
     'invalidations are combined into one event per cache and poll': ['observability/observer#invalidatedCachesMax'],
   },
-  'node/fleet/fleet': {
+  'integration/fleet': {
     'a stopping node waits only a limited time for an incomplete request': ['node#drainMsMax'],
   },
-  'node/fleet/http-leases': {
+  'integration/http-leases': {
     'one lease is granted among HTTP and SDK clients that miss a key, and a later write or delete voids it': [
       'http/keys/leases#leaseMsMax',
     ],
   },
-  'node/fleet/keys': {
+  'integration/keys': {
     'an invalid page limit or cursor is rejected': ['scans/scans#keysMax'],
   },
-  'node/fleet/large-values': {
+  'integration/large-values': {
     'a configured cache accepts values of up to 8 MiB, while other caches keep the default limit': [
       'protocol/limits#valueBytesMax',
     ],
   },
-  'node/fleet/limits': {
+  'integration/limits': {
     'a condition with too many versions for one frame is evaluated all the same': [
       'protocol/limits#conditionVersionsMax',
     ],
     'the JSON body of an increment is limited': ['http/keys/changes#bodyBytesMax'],
     'metrics have series for the largest caches only': ['http/admin/metrics-route#cachesMax'],
   },
-  'node/fleet/ttls': {
+  'integration/ttls': {
     'a long TTL is stored and replicated, and shortened to the limit': ['protocol/limits#ttlMsMax'],
     'every way of passing a TTL refuses a timestamp, and accepts the durations around it': [
       'protocol/limits#timestampMarginMs',
     ],
   },
-  'node/fleet/tags': {
+  'integration/tags': {
     'invalid tags are rejected': ['protocol/limits#tagsMax', 'protocol/limits#tagBytesMax'],
   },
   'node/http/bad-input': {
@@ -141,22 +141,22 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'protocol/limits#contentTypeCharsMax',
     ],
   },
-  'node/http/batch-route': {
+  'node/http/keys/batch-route': {
     'a batch limits its commands, its request size and the size of returned values': [
       'protocol/limits#batchCommandsMax',
       'protocol/limits#batchBytesMax',
     ],
   },
-  'node/http/events-route': {
+  'node/http/admin/events-route': {
     'event subscribers are limited, and a disconnect frees a slot': ['http/admin/events-route#followersMax'],
     'a subscriber that does not read is disconnected': ['http/admin/events-route#unreadBytesMax'],
   },
-  'node/http/preconditions': {
+  'node/http/keys/preconditions': {
     'a write with a very long condition gives up when its key keeps changing': [
       'http/keys/preconditions#longConditionAttemptsMax',
     ],
   },
-  'node/http/stats-route': {
+  'node/http/admin/stats-route': {
     'a cache beyond the limit is rejected with a specific error, and existing caches keep working': [
       'protocol/limits#cachesMax',
     ],
@@ -165,11 +165,11 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/commands/execution#countedCachesMax',
     ],
   },
-  'node/http/topology-feed': {
+  'node/http/admin/topology-feed': {
     'long polls beyond the limit, or after close, return immediately': ['http/admin/topology-route#waitersMax'],
     'a long poll for the topology is shortened to the limit': ['http/admin/topology-route#waitSecondsMax'],
   },
-  'node/http/unsent-replies': {
+  'node/http/keys/unsent-replies': {
     'unsent replies stay within the limit, and clients that do not read make way for others': [
       'http/keys/unsent-replies#unsentBytesMax',
     ],
@@ -211,7 +211,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'a seed name with too many addresses uses a random sample of them': ['membership/seeds#addressesMax'],
   },
-  'node/membership/message': {
+  'node/membership/messages/message': {
     'no message exceeds 16 KiB, regardless of the number of members and the characters in their names': [
       'membership/messages/message#messageBytesMax',
     ],

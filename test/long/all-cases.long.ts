@@ -1,5 +1,5 @@
 /** Runs all cases of the tests that `npm test` only samples. See ../sample.ts. */
-import '../node/fleet/load-order.test.ts'
+import '../integration/load-order.test.ts'
 import '../node/replication/order.test.ts'
 import '../node/replication/repair.test.ts'
 import '../node/store/byte-store.model.test.ts'

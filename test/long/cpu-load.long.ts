@@ -1,7 +1,7 @@
 import { test } from 'tap'
 import { Fleet } from '#chaos/fleet.js'
 import { patienceMs } from '#support/until.js'
-import { noneDiesUnderLoad } from '../fleet/cpu-load.ts'
+import { noneDiesUnderLoad } from '../end-to-end/cpu-load.ts'
 
 const loadMs = 60_000
 

@@ -9,7 +9,7 @@ import { test } from 'tap'
 import { BackupWriter } from '#cli/backup/backup-writer.js'
 import { Ringhold } from '#sdk/index.js'
 import { calledWithInput, stateFolder } from '../cli/ringhold.ts'
-import { settle, startFleet } from '../node/fleet/in-process-fleet.ts'
+import { settle, startFleet } from '../integration/in-process-fleet.ts'
 
 interface Content {
   readonly value: Buffer

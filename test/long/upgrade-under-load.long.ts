@@ -11,7 +11,7 @@ import { Findings } from '#chaos/soak/findings.js'
 import { type Activity, Pacer } from '#chaos/soak/pacer.js'
 import { Random } from '#chaos/soak/random.js'
 import { patienceMs, until } from '#support/until.js'
-import { RollingFleet } from '../fleet/rolling-fleet.ts'
+import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
 import { releasedBuild, releases } from './released-build.ts'
 
 /** The first half of the keys keeps changing. The second half is written, and partly removed, before the upgrade. */

@@ -4,8 +4,8 @@ import { pathToFileURL } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
 import { type Test, test } from 'tap'
 import { patienceMs, until } from '#support/until.js'
-import { Application, type Client } from '../fleet/application.ts'
-import { RollingFleet } from '../fleet/rolling-fleet.ts'
+import { Application, type Client } from '../end-to-end/application.ts'
+import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
 import { releasedBuild, releases } from './released-build.ts'
 
 const entries = Array.from({ length: 3_000 }, (_, at) => [`key-${at}`, { at, text: 'x'.repeat(at % 300) }] as const)

@@ -8,7 +8,7 @@ import { Redis } from 'ioredis'
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { plainNode } from '#support/plain-node.js'
-import { startFleet } from '../node/fleet/in-process-fleet.ts'
+import { startFleet } from '../integration/in-process-fleet.ts'
 import { startRedis } from './servers.ts'
 
 test('the script in the migration guide copies string keys with their TTLs', async (t) => {

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { type Test, test } from 'tap'
-import { guidedFleet } from '../cli/guided-fleet.ts'
+import { guidedFleet } from '../cli/local-fleet/guided-fleet.ts'
 import { called, fleetPorts } from '../cli/ringhold.ts'
 
 /** Keeps a port in use until the test ends. */

@@ -1,7 +1,7 @@
 import type { CacheNode } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
-import { addNode, agree, settle, startFleet } from '../node/fleet/in-process-fleet.ts'
+import { addNode, agree, settle, startFleet } from '../integration/in-process-fleet.ts'
 import { measureStalls } from '../stopwatch.ts'
 import { testEachTransport } from './fake-fleet.ts'
 

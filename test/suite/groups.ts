@@ -15,14 +15,14 @@ const folder = join(import.meta.dirname, '../groups')
 const timeout = 1_800_000
 
 /** The groups that measure how quickly real nodes react. */
-export const alone = ['chaos.under-load', 'fleet.changes']
+export const alone = ['chaos.under-load', 'end-to-end.changes']
 
 /** The slow groups that only compute, slowest first. They do not depend on how much CPU time they get. */
 export const virtualTime = ['node.replication', 'sim.copies', 'node.store', 'sim', 'sdk.ring']
 
 /** All other groups. The slowest start first, so that no core is idle at the end. */
 export const realTime = [
-  ...new Set(['node.fleet', 'sdk', ...readdirSync(folder).map((file) => file.replace('.test.js', ''))]),
+  ...new Set(['integration', 'sdk', ...readdirSync(folder).map((file) => file.replace('.test.js', ''))]),
 ].filter((name) => !alone.includes(name) && !virtualTime.includes(name))
 
 /** Runs each group as a subtest in a child process, `jobs` of them at a time. */

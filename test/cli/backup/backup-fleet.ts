@@ -4,7 +4,7 @@ import { gunzipSync } from 'node:zlib'
 import type { Test } from 'tap'
 import type { CacheNode, NodeConfig } from '#node/index.js'
 import { Ringhold } from '#sdk/index.js'
-import { addNode, agree, settle } from '../../node/fleet/in-process-fleet.ts'
+import { addNode, agree, settle } from '../../integration/in-process-fleet.ts'
 import { called } from '../ringhold.ts'
 
 export async function fleetOf(t: Test, size: number, config: Partial<NodeConfig> = {}) {

@@ -9,7 +9,7 @@ import { test } from 'tap'
 import { Check } from 'typebox/schema'
 import { lineOf } from '#node/auth/token-list.js'
 import type { CacheNode } from '#node/node.js'
-import { addNode, agree, settle } from '../fleet/in-process-fleet.ts'
+import { addNode, agree, settle } from '../../integration/in-process-fleet.ts'
 import { send, type WireReply } from './wire.ts'
 
 type Content = Readonly<Record<string, { readonly schema: { readonly $ref?: string } }>>

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
-import { startFleet } from '../fleet/in-process-fleet.ts'
+import { startFleet } from '../../integration/in-process-fleet.ts'
 import { bytesOf, commands, helloBytes } from '../session/frames.ts'
 import { send } from './wire.ts'
 

@@ -5,7 +5,7 @@ import { test } from 'tap'
 import { AcceptBurst, acceptBurst, burstMsMax, burstsMax } from '#node/net/accept-burst.js'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
-import { addNode, agree, settle } from '../fleet/in-process-fleet.ts'
+import { addNode, agree, settle } from '../../integration/in-process-fleet.ts'
 import { RedisClient } from '../resp/redis-client.ts'
 
 /**

@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { newListener } from '#node/net/listener.js'
 import { quoted } from '#node/net/validation-errors.js'
 import type { CacheNode } from '#node/node.js'
-import { startFleet } from '../fleet/in-process-fleet.ts'
+import { startFleet } from '../../integration/in-process-fleet.ts'
 import { send } from '../http/wire.ts'
 
 const cache = '/v1/caches/default'

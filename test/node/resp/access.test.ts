@@ -7,7 +7,7 @@ import { makeCertificates } from '#cli/fleet/certificates.js'
 import { lineOf } from '#node/auth/token-list.js'
 import { commands } from '#node/resp/commands/table.js'
 import { defaultRespTimeouts } from '#node/resp/connection.js'
-import { addNode } from '../fleet/in-process-fleet.ts'
+import { addNode } from '../../integration/in-process-fleet.ts'
 import { listenerOn, RedisClient } from './redis-client.ts'
 
 const scopes = ['none', 'read', 'write', 'admin'] as const

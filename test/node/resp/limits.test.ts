@@ -6,7 +6,7 @@ import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'
 import { type CommandView, RingholdError } from '#sdk/protocol/index.js'
 import { until } from '#support/until.js'
-import { addNode } from '../fleet/in-process-fleet.ts'
+import { addNode } from '../../integration/in-process-fleet.ts'
 import { deafSocket, encoded, listenerOn, RedisClient } from './redis-client.ts'
 
 const node = await addNode(tap, [], 'n1', { respPort: 0 })

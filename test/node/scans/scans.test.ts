@@ -5,7 +5,7 @@ import type { ReplicationEngine } from '#node/replication/engine.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 import { activePagesMax, PageQueue, Scans } from '#node/scans/scans.js'
 import { until } from '#support/until.js'
-import { settle, startFleet } from '../fleet/in-process-fleet.ts'
+import { settle, startFleet } from '../../integration/in-process-fleet.ts'
 import { writeEntry } from '../store/entries.ts'
 
 test('pages beyond the limit wait, and many scans of one cache do not starve another cache', async (t) => {

@@ -2,7 +2,7 @@ import { test } from 'tap'
 import { Ringhold, type RingholdOptions } from '#sdk/index.js'
 import { staleMsMax } from '#sdk/transport/invalidation-stream.js'
 import { patienceMs, until } from '#support/until.js'
-import { addNode, settle, startFleet } from '../../node/fleet/in-process-fleet.ts'
+import { addNode, settle, startFleet } from '../../integration/in-process-fleet.ts'
 
 type Options = Omit<RingholdOptions, 'nodes'>
 

@@ -1,0 +1,45 @@
+/** Tests `ringhold up --data` with real processes. */
+import { once } from 'node:events'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'tap'
+import { called, type FleetUnderTest, startFleet, stateFolder } from '../ringhold.ts'
+
+async function stop({ up }: FleetUnderTest, signal: NodeJS.Signals): Promise<number | null> {
+  up.kill(signal)
+  return (await once(up, 'exit'))[0]
+}
+
+test('up --data keeps entries across a restart, and uses a file only once', async (t) => {
+  const folder = stateFolder(t)
+  const file = join(folder, 'dev.jsonl.gz')
+  // RINGHOLD_NODES names another fleet, which `up` must neither save nor restore into.
+  const start = () => startFleet(t, ['--nodes', '1', '--no-console', '--data', file], { RINGHOLD_NODES: 'not a URL' })
+
+  const first = await start()
+  await first.call(['set', 'greeting', 'Hello', '--cache', 'notes'])
+  // Ctrl-C also ends a program that reads the output, such as `tee`.
+  first.up.stdout?.destroy()
+  t.equal(await stop(first, 'SIGINT'), 0)
+  t.strictSame(readdirSync(folder), ['dev.jsonl.gz'])
+
+  const second = await start()
+  t.match(second.events, [{ event: 'starting' }, { event: 'restored', restored: 1 }, { event: 'ready' }])
+  t.match(await second.json(['get', 'greeting', '--cache', 'notes']), { text: 'Hello' })
+  t.strictSame(readdirSync(folder), ['dev.jsonl.gz.restored'])
+  await stop(second, 'SIGKILL')
+
+  const third = await start()
+  t.match(third.events[1], { event: 'empty', unused: /dev\.jsonl\.gz\.restored$/ })
+  t.match(await third.call(['get', 'greeting', '--cache', 'notes']), { code: 3 })
+})
+
+test('up --data fails before it starts a node if the file is unusable', async (t) => {
+  const folder = stateFolder(t)
+  const file = join(folder, 'notes.txt')
+  writeFileSync(file, 'my notes\n')
+  const up = (path: string) => called(['up', '--data', path], { RINGHOLD_STATE_DIR: join(folder, 'state') })
+  t.match(await up(file), { code: 1, stderr: /^ringhold: RINGHOLD_BAD_BACKUP/ })
+  t.match(await up(join(folder, 'absent/data')), { code: 1, stderr: /^ringhold: RINGHOLD_FILE_FAILED/ })
+  t.strictSame([readdirSync(folder), readFileSync(file, 'utf8')], [['notes.txt'], 'my notes\n'])
+})

@@ -1,0 +1,35 @@
+/** Tests `exportEntry`, `importEntry` and `includeStale`. test/cli/backup tests them as part of a whole backup. */
+import { test } from 'tap'
+import { type ExportedEntry, Ringhold } from '#sdk/index.js'
+import { fakeFleet } from '../sdk/fake-fleet.ts'
+import { addNode, agree } from './in-process-fleet.ts'
+
+const entry = { value: Buffer.from('v'), contentType: 'text/plain' }
+
+test('an imported entry is exempt from default TTLs, and later writes are not', async (t) => {
+  const node = await addNode(t, [], 'n1', { caches: new Map([['default', { ttlMs: 600_000 }]]) })
+  await agree([node])
+  const client = await Ringhold.connect({ nodes: node.clientUrl, timeoutMs: 30_000 })
+  t.teardown(() => client.destroy())
+  await Promise.all([client.cache('default', { ttlMs: 60_000 }).importEntry('a', entry), client.set('b', 'v')])
+  t.strictSame(await client.exportEntry('a'), { ...entry, expiresAt: undefined, tags: undefined })
+  t.type((await client.exportEntry('b'))?.expiresAt, 'number')
+
+  t.equal(await client.importEntry('c', { ...entry, expiresAt: Date.now() }), undefined)
+  for (const wrong of [undefined, { ...entry, value: 'v' }, { ...entry, expiresAt: new Date() }])
+    await t.rejects(client.importEntry('c', wrong as unknown as ExportedEntry), { code: 'RINGHOLD_BAD_OPTION' })
+  t.equal(await client.exportEntry('c'), undefined)
+})
+
+test('includeStale falls back to a plain listing on a node that does not know it', async (t) => {
+  const fleet = await fakeFleet(t, 1)
+  fleet.owner('a').hook = ({ url = '' }, response) => {
+    if (!url.includes('/keys?')) return false
+    if (url.includes('stale=')) response.writeHead(400).end('{"code":"RINGHOLD_BAD_REQUEST"}')
+    else response.end('{"keys":["a"]}')
+    return true
+  }
+  const client = await Ringhold.connect({ nodes: fleet.urls, timeoutMs: 30_000 })
+  t.teardown(() => client.destroy())
+  t.match(await client.keys({ includeStale: true }).next(), { value: 'a' })
+})

@@ -1,0 +1,63 @@
+import { Validator } from '@seriousme/openapi-schema-validator'
+import { pino } from 'pino'
+import { test } from 'tap'
+import { clientListener } from '#node/listeners.js'
+import type { CacheNode } from '#node/node.js'
+import { newNode } from '#node/start-node.js'
+import { startFleet } from '../../../integration/in-process-fleet.ts'
+import { send } from '../wire.ts'
+
+interface Document {
+  readonly openapi: string
+  readonly paths: Readonly<Record<string, Readonly<Record<string, { readonly summary?: string }>>>>
+}
+
+test('the OpenAPI document is valid OpenAPI 3.1 and covers every route', async (t) => {
+  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const { headers, body } = await send(node.clientUrl, { path: '/openapi.json' })
+  t.match(headers['content-type'], 'application/json')
+  const document = JSON.parse(body.toString()) as Document
+  t.match(document.openapi, /^3\.1\./)
+  t.strictSame(await new Validator().validate(JSON.parse(body.toString())), { valid: true })
+
+  const { app } = clientListener(newNode({ logLevel: 'silent' }), pino({ level: 'silent' }))
+  const routes: string[] = []
+  app.addHook('onRoute', ({ method, url }) => {
+    for (const each of [method].flat()) routes.push(`${each} ${url.replace(/:(\w+)/g, '{$1}')}`)
+  })
+  await app.ready()
+  t.teardown(() => app.close())
+  t.ok(routes.length > 20, 'the routes were collected')
+  const described = new Set(
+    Object.entries(document.paths).flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, { summary }]) => {
+        t.ok(summary, `${method} ${path} has a summary`)
+        return `${method.toUpperCase()} ${path}`
+      }),
+    ),
+  )
+  const missing = routes.filter((route) => !described.has(route))
+  t.strictSame(missing, [])
+})
+
+test('the documented methods of each path match its Allow header', async (t) => {
+  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const { paths } = JSON.parse((await send(node.clientUrl, { path: '/openapi.json' })).body.toString()) as Document
+  for (const [path, methods] of Object.entries(paths)) {
+    const { status, headers } = await send(node.clientUrl, { method: 'OPTIONS', path: path.replace(/{\w+}/g, 'x') })
+    const query = await send(node.clientUrl, { method: 'QUERY', path: path.replace(/{\w+}/g, 'x') })
+    t.equal(query.headers.allow, headers.allow, `QUERY ${path}`)
+    const allowed = headers.allow?.toLowerCase().split(', ')
+    t.equal(status, 405, path)
+    t.strictSame(allowed, Object.keys(methods).sort(), path)
+  }
+})
+
+test('the API reference page is small and loads no other resources', async (t) => {
+  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const { headers, body } = await send(node.clientUrl, { path: '/docs' })
+  t.match(headers['content-type'], 'text/html')
+  t.ok(body.length < 65_536)
+  t.notMatch(body.toString(), /<script|src=|https?:\/\//)
+  t.match(body.toString(), 'POST</b> <code>/v1/caches/{cache}/batch')
+})

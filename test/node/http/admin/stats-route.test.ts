@@ -1,0 +1,64 @@
+import { test } from 'tap'
+import type { CacheNode } from '#node/node.js'
+import { CacheReads } from '#node/replication/commands/execution.js'
+import type { ReplicatedStore } from '#node/store/store.js'
+import { cachesMax } from '#sdk/protocol/index.js'
+import { startFleet } from '../../../integration/in-process-fleet.ts'
+import { writeEntry } from '../../store/entries.ts'
+import { restApp } from '../rest-app.ts'
+import { send } from '../wire.ts'
+
+/** Writes one entry to each named cache. The first two values are empty, and the others have `bytes` bytes. */
+function fill(store: ReplicatedStore, names: readonly string[], { now, bytes }: { now: number; bytes: number }): void {
+  const key = Buffer.from('k')
+  for (const [at, cache] of names.entries()) {
+    const entry = {
+      value: Buffer.alloc(at < 2 ? 0 : bytes),
+      contentType: 'text/plain',
+      version: 1,
+      expiresAt: undefined,
+    }
+    writeEntry(store, { token: at % 16_384, cache, key }, entry, now)
+  }
+}
+
+test('the statistics list the largest caches, and any other cache by name', async (t) => {
+  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const names = Array.from({ length: 1_002 }, (_, at) => `c${at}`)
+  fill(node.store, names, { now: node.clock.now(), bytes: 500 })
+  const stats = async (query = '') =>
+    JSON.parse((await send(node.clientUrl, { path: `/v1/stats${query}` })).body.toString())
+  const { caches, cacheCount } = await stats()
+  t.strictSame([Object.keys(caches).length, cacheCount], [1_000, 1_002])
+  t.notOk('c0' in caches || 'c1' in caches)
+  t.match(await stats('?cache=c1'), { caches: { c1: { entries: 1 } }, cacheCount: 1_002 })
+  t.strictSame((await stats('?cache=none')).caches, {})
+  t.match(await send(node.clientUrl, { path: '/v1/stats?name=c1' }), { status: 400 })
+})
+
+test('reads of ever new cache names keep the read counts bounded, and keep those of a busy cache', async (t) => {
+  const reads = new CacheReads()
+  reads.of('busy').hits += 2
+  let largest = 0
+  for (let at = 0; at < 5_000; at++) {
+    reads.of(`c${at}`).misses++
+    largest = Math.max(largest, reads.counts.size)
+  }
+  t.equal(largest, 2_000)
+  t.strictSame(reads.counts.get('busy'), { hits: 2, misses: 0 })
+  t.strictSame(reads.counts.get('c4999'), { hits: 0, misses: 1 })
+})
+
+test('a cache beyond the limit is rejected with a specific error, and existing caches keep working', async (t) => {
+  const { app, store } = restApp(t)
+  fill(
+    store,
+    Array.from({ length: cachesMax }, (_, at) => `c${at}`),
+    { now: 0, bytes: 0 },
+  )
+  const put = (cache: string) => app.inject({ method: 'PUT', url: `/v1/caches/${cache}/keys/other`, payload: 'v' })
+  const refused = await put('one-more')
+  t.equal(refused.statusCode, 400)
+  t.match(JSON.parse(refused.body), { code: 'RINGHOLD_BAD_CACHE', detail: /65535 caches already/ })
+  t.match(await put('c5'), { statusCode: 201 })
+})

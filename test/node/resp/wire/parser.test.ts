@@ -1,0 +1,87 @@
+import fc from 'fast-check'
+import { test } from 'tap'
+import { HttpRequestError, ProtocolError } from '#node/resp/wire/errors.js'
+import { argumentsMax, inlineBytesMax, RequestParser, requestBytesMax } from '#node/resp/wire/parser.js'
+import type { Request } from '#node/resp/wire/request.js'
+import { holds } from '../../../property.ts'
+import { encoded } from '../redis-client.ts'
+
+/** Parses input in chunks of the given sizes. The requests are decoded last, to show that they stay valid. */
+function parsed(input: string, sizes: readonly number[] = [65_536], isAuthenticated = true): (string[] | string)[] {
+  const bytes = Buffer.from(input, 'latin1')
+  const parser = new RequestParser()
+  const requests: Request[] = []
+  const problems: string[] = []
+  try {
+    for (let at = 0, chunks = 0; at < bytes.length; ) {
+      const from = at
+      at += sizes[chunks++ % sizes.length] as number
+      parser.feed(bytes.subarray(from, at))
+      for (let next = parser.next(isAuthenticated); next; next = parser.next(isAuthenticated)) requests.push(next)
+    }
+  } catch (error) {
+    if (!(error instanceof ProtocolError || error instanceof HttpRequestError)) throw error
+    problems.push(error instanceof ProtocolError ? error.message.replace('ERR Protocol error: ', '') : 'HTTP')
+  }
+  const wordsOf = (request: Request) => Array.from({ length: request.count }, (_, at) => request.text(at, 2 ** 24))
+  return [...requests.map(wordsOf), ...problems]
+}
+
+const byte = fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code))
+const sizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 })
+
+test('requests are parsed the same however the input is split', async (t) => {
+  const requests = fc.array(fc.array(fc.string({ unit: byte }), { minLength: 1 }))
+  const isKept = (all: string[][], split: number[]) =>
+    JSON.stringify(parsed(all.map(encoded).join(''), split)) === JSON.stringify(all)
+  holds(t, 'valid requests', fc.property(requests, sizes, isKept), 200, { seed: 50 })
+  const piece = fc.oneof(
+    byte,
+    fc.constantFrom('*', '$', '\r\n', '\n', '1', '0', '-', '"', "'", '\\', ' ', '*1\r\n$1\r\n'),
+  )
+  const isStable = (input: string, split: number[]) =>
+    JSON.stringify(parsed(input, split)) === JSON.stringify(parsed(input))
+  holds(t, 'any bytes', fc.property(fc.string({ unit: piece, maxLength: 60, size: 'max' }), sizes, isStable), 1_000, {
+    seed: 50,
+  })
+})
+
+test('inline commands follow the quoting rules of Redis', async (t) => {
+  t.strictSame(parsed(`set  a"b c" "\\x41\\n\\"" 'it\\'s' ""\r\n\nping\n`), [
+    ['set', 'ab c', 'A\n"', "it's", ''],
+    [],
+    ['ping'],
+  ])
+  for (const line of ['get "a', "get 'a", 'get "a"b'])
+    t.strictSame(parsed(`${line}\n`), ['unbalanced quotes in request'])
+})
+
+test('malformed and oversized requests are refused before their content arrives', async (t) => {
+  const half = `$${requestBytesMax / 2}\r\n`
+  const rows: [input: string, problem: RegExp][] = [
+    ['*x', /^invalid multibulk length/],
+    ['*01', /^invalid multibulk length/],
+    ['*11111111111', /^invalid multibulk length/],
+    [`*${argumentsMax + 1}\r\n`, /^invalid multibulk length/],
+    ['*1\r\n:', /^expected '\$', got ':'/],
+    ['*1\r\n$-1\r\n', /^invalid bulk length/],
+    ['*1\r\n$8388609\r\n', /^invalid bulk length/],
+    ['*1\r\n$1\r\nabc', /^invalid CRLF/],
+    [`*2\r\n${half}${'x'.repeat(requestBytesMax / 2)}\r\n${half}`, /^the request exceeds/],
+    ['x'.repeat(inlineBytesMax), /^too big inline request/],
+    ['\x16\x03\x01', /does not use TLS/],
+  ]
+  for (const [input, problem] of rows) t.match(parsed(input).join(), problem)
+  t.strictSame(parsed('*11\r\n', [99], false), ['unauthenticated multibulk length'])
+  t.strictSame(parsed('*1\r\n$16385\r\n', [99], false), ['unauthenticated bulk length'])
+})
+
+test('the parser allocates memory for the bytes that have arrived, not for a declared length', async (t) => {
+  const before = process.memoryUsage().arrayBuffers
+  const parsers = Array.from({ length: 100 }, () => new RequestParser())
+  for (const parser of parsers) {
+    parser.feed(Buffer.from('*1000000\r\n$8000000\r\nx'))
+    parser.next(true)
+  }
+  t.ok(process.memoryUsage().arrayBuffers - before < 1_000_000)
+})
