@@ -18,9 +18,12 @@ const pure = [
   'sdk/src/fleet/router.ts',
   'services/cache-node/src/config/caches.ts',
   'services/cache-node/src/observability',
+  'services/cache-node/src/leases',
   'services/cache-node/src/membership',
   'services/cache-node/src/replication',
+  'services/cache-node/src/scans/scan.ts',
   'services/cache-node/src/store',
+  'services/cache-node/src/watches',
 ]
 const purePackages = /^@ringhold\/sdk\/(ring|protocol|membership)$/
 

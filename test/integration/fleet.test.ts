@@ -74,7 +74,7 @@ test('when a node joins, all keys stay readable and end up only on their owners'
   await agree(four)
   await settle(four)
   t.equal(await entriesOf(four), keys.length)
-  t.ok((four[3] as CacheNode).copies.entries.coordinated > 0)
+  t.ok((four[3] as CacheNode).replication.entries.coordinated > 0)
   await fill(four[3] as CacheNode)
   t.equal(await entriesOf(four), keys.length, 'a refill counts no key twice')
 })

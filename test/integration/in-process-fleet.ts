@@ -37,9 +37,9 @@ export async function agree(nodes: readonly CacheNode[]): Promise<void> {
  * the ring.
  */
 export async function settle(nodes: readonly CacheNode[]): Promise<void> {
-  const isSettled = ({ tokens, entries, ...rest }: CacheNode['copies']): boolean =>
+  const isSettled = ({ tokens, entries, ...rest }: CacheNode['replication']): boolean =>
     tokens.claiming + tokens.provisional + entries.strays + rest.strayTokens + rest.syncingTokens === 0 &&
     rest.underReplicatedTokens === 0
   // Reading `copies` visits every ring token, so frequent polling would slow down the nodes.
-  await until(() => nodes.every((node) => isSettled(node.copies)), 'rebalancing has finished', { everyMs: 25 })
+  await until(() => nodes.every((node) => isSettled(node.replication)), 'rebalancing has finished', { everyMs: 25 })
 }

@@ -1,7 +1,7 @@
 /** Runs all cases of the tests that `npm test` only samples. See ../sample.ts. */
 import '../integration/load-order.test.ts'
-import '../node/replication/order.test.ts'
-import '../node/replication/repair.test.ts'
+import '../node/replication/commands/order.test.ts'
+import '../node/replication/anti-entropy/repair.test.ts'
 import '../node/store/byte-store.model.test.ts'
 import '../node/store/keys-of-token.test.ts'
 import '../node/store/roles.test.ts'

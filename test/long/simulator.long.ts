@@ -1,8 +1,8 @@
 import t, { test } from 'tap'
-import { keptPlans } from '../sim/copies/kept-plans.ts'
-import { knownLimits } from '../sim/copies/known-limits.ts'
-import { run } from '../sim/copies/run.ts'
 import { holdIn, seedsFrom } from '../sim/plans.ts'
+import { keptPlans } from '../sim/replication/kept-plans.ts'
+import { knownLimits } from '../sim/replication/known-limits.ts'
+import { run } from '../sim/replication/run.ts'
 
 const timeout = 1_800_000
 t.setTimeout(timeout)

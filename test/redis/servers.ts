@@ -61,7 +61,7 @@ export async function startNodes(t: Test, count: number, env: Record<string, str
 export async function replicated(nodes: readonly RespNode[]): Promise<void> {
   const isReplicated = async ({ url }: RespNode): Promise<boolean> => {
     const topology = (await (await request(`${url}/v1/topology`)).body.json()) as { members: { status: string }[] }
-    const { copies } = (await (await request(`${url}/v1/stats`)).body.json()) as { copies: CacheNode['copies'] }
+    const { copies } = (await (await request(`${url}/v1/stats`)).body.json()) as { copies: CacheNode['replication'] }
     const pending = copies.underReplicatedTokens + copies.syncingTokens + copies.tokens.claiming
     return topology.members.filter(({ status }) => status === 'alive').length === nodes.length && pending === 0
   }

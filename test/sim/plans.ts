@@ -1,9 +1,9 @@
 /**
- * Runs plans of the replication simulator as tests. See copies/run.ts for the phases of a run, and copies/oracle.ts and
- * copies/convergence.ts for the invariants.
+ * Runs plans of the replication simulator as tests. See replication/run.ts for the phases of a run, and replication/oracle.ts and
+ * replication/convergence.ts for the invariants.
  */
 import type { Test } from 'tap'
-import { runWorkers } from './copies/worker-pool.ts'
+import { runWorkers } from './replication/worker-pool.ts'
 
 export interface Plans {
   /** The plans to run, each given as a random seed or as the name of a saved plan. */

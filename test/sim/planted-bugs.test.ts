@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { test } from 'tap'
-import { clockBugs, plantedBugs } from './copies/planted-bugs.ts'
+import { clockBugs, plantedBugs } from './replication/planted-bugs.ts'
 
 test('the code that each planted bug replaces occurs exactly once in its file', async (t) => {
   const folder = new URL('.', import.meta.resolve('#node/index.js'))

@@ -18,7 +18,14 @@ const timeout = 1_800_000
 export const alone = ['chaos.under-load', 'end-to-end.changes']
 
 /** The slow groups that only compute, slowest first. They do not depend on how much CPU time they get. */
-export const virtualTime = ['node.replication', 'sim.copies', 'node.store', 'sim', 'sdk.ring']
+export const virtualTime = [
+  'node.replication.commands',
+  'node.replication',
+  'sim.replication',
+  'node.store',
+  'sim',
+  'sdk.ring',
+]
 
 /** All other groups. The slowest start first, so that no core is idle at the end. */
 export const realTime = [

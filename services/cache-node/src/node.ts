@@ -42,9 +42,8 @@ import { type GossipCounters, Gossiper } from './peers/gossiper.ts'
 import { Keyring } from './peers/keyring.ts'
 import { PeerServer } from './peers/peer-server.ts'
 import { Replicator } from './peers/replicator.ts'
-import { type Counters, newCounters } from './replication/commands/execution.ts'
 import { Executor } from './replication/commands/executor.ts'
-import type { Watches } from './replication/commands/watches.ts'
+import { type Counters, newCounters } from './replication/commands/local-execution.ts'
 import { ReplicationEngine } from './replication/engine.ts'
 import type { Readiness } from './replication/ownership/decide.ts'
 import { dedupWritesFor, defaultReplicationSettings } from './replication/settings.ts'
@@ -58,6 +57,7 @@ import { Scans } from './scans/scans.ts'
 import { topologyOf } from './status.ts'
 import { ByteStore } from './store/byte-store.ts'
 import { HybridClock } from './store/hybrid-clock.ts'
+import type { Watches } from './watches/watches.ts'
 
 export interface NodeOptions {
   readonly config: NodeConfig
@@ -99,7 +99,7 @@ export class CacheNode {
   readonly samples = new CommandSamples(Math.random, performance.now())
   readonly #options: NodeOptions
   readonly rings: RingOfView
-  readonly #copies: ReplicationEngine
+  readonly #engine: ReplicationEngine
   readonly #clients: ClientListener
   readonly #peers: Listener
   /** The listener for Redis clients, if RINGHOLD_RESP_PORT is set. */
@@ -155,7 +155,7 @@ export class CacheNode {
           'peer authentication failed: check that all nodes have the same RINGHOLD_SECRET',
         ),
     })
-    this.#copies = new ReplicationEngine({
+    this.#engine = new ReplicationEngine({
       self: config.name,
       fleet,
       store: this.store,
@@ -163,7 +163,7 @@ export class CacheNode {
       limits: highestLimits,
       counters: this.counters,
       random: Math.random,
-      answers: (now) => this.answers(now),
+      readiness: (now) => this.answers(now),
       memory: this.#pool,
       settings: { dedupWritesMax: dedupWritesFor(config.memoryBytesMax), hedgeAfterMs: config.hedgeAfterMs },
     })
@@ -172,7 +172,7 @@ export class CacheNode {
       self: config.name,
       fleet: config.fleet,
       limits: highestLimits,
-      copies: this.#copies,
+      engine: this.#engine,
       pool: this.#pool,
       keyring: this.#keyring,
       logger,
@@ -185,7 +185,7 @@ export class CacheNode {
       onInvalidated: (cache, isOfTag) => this.#observer.invalidated(cache, isOfTag),
     })
     this.executor = new Executor({
-      engine: this.#copies,
+      engine: this.#engine,
       store: this.store,
       caches: config.caches,
       samples: this.samples,
@@ -194,7 +194,7 @@ export class CacheNode {
       onEffects: (effects) => (effects === 'awaited' ? this.replicator.performSoon() : this.replicator.performLater()),
     })
     this.scans = new Scans({
-      copies: this.#copies,
+      engine: this.#engine,
       execute: this.executor.execute.bind(this.executor),
       moment: () => ({ now: this.clock.now(), wallMs: Date.now() }),
       onEffects: () => this.replicator.performSoon(),
@@ -257,8 +257,8 @@ export class CacheNode {
   }
 
   /** Replication status and statistics. */
-  get copies(): ReplicationStatus {
-    return this.#copies.status
+  get replication(): ReplicationStatus {
+    return this.#engine.status
   }
 
   get durations(): Durations {
@@ -272,13 +272,14 @@ export class CacheNode {
   }
 
   get watches(): Watches {
-    return this.#copies.watches
+    return this.#engine.watches
   }
 
   /** Whether the node has taken ownership of the ring tokens that it was assigned when it joined. */
   get hasClaimed(): boolean {
     const { ring } = this
-    this.#hasClaimed ||= ring.members.some(({ name }) => name === this.config.name) && this.copies.tokens.claiming === 0
+    this.#hasClaimed ||=
+      ring.members.some(({ name }) => name === this.config.name) && this.replication.tokens.claiming === 0
     return this.#hasClaimed
   }
 
@@ -404,11 +405,11 @@ export class CacheNode {
   async #handOver(): Promise<void> {
     const { leaveTimeoutMs } = this.config
     const startedAt = performance.now()
-    const isOver = () => isHandedOver(this.config.name, this.view, this.copies)
+    const isOver = () => isHandedOver(this.config.name, this.view, this.replication)
     while (!isOver() && performance.now() - startedAt < leaveTimeoutMs) {
       await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
     }
-    const { tokens, entries } = this.copies
+    const { tokens, entries } = this.replication
     const ms = Math.round(performance.now() - startedAt)
     this.#options.logger.info({ ms, tokens, strays: entries.strays }, 'handover ended')
   }
@@ -436,7 +437,7 @@ export class CacheNode {
     if (hasRingChanged) {
       this.#clients.streams.notifyRingChange(ring.checksum)
       const members = ring.members.map((member) => member.name)
-      const tokens = this.#copies.assignedTokens
+      const tokens = this.#engine.assignedTokens
       this.#options.logger.info({ ring: ring.checksum, members, tokens }, 'ring changed')
       this.events.add({ type: 'ring', ring: ring.checksum, members: members.length, tokens })
     }
@@ -447,7 +448,7 @@ export class CacheNode {
   }
 
   #observe(): void {
-    const { pulledEntries, syncingTokens } = this.copies
+    const { pulledEntries, syncingTokens } = this.replication
     const { evictions } = this.store
     const now = performance.now()
     this.#observer.poll({ pulledEntries, isPulling: syncingTokens > 0, evictions }, now)

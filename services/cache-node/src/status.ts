@@ -33,7 +33,7 @@ export function topologyOf({ config, ring, view }: CacheNode): Topology {
 export function statsOf(node: CacheNode, cache?: string, after?: string): NodeStats {
   const now = node.clock.now()
   // Take one snapshot, because some of the getters iterate over all ring tokens on every access.
-  const copies = { ...node.copies }
+  const copies = { ...node.replication }
   const { tokens, entries: held } = copies
   const { caches, bytesMax, entries: _entries, bytes, evictions, expirations, ...details } = node.store.stats(now)
   const { bytesByKind, hits: _hits, ...store } = details

@@ -11,8 +11,8 @@ import { keyRoutes } from '#node/http/keys/routes.js'
 import { KeyWrites } from '#node/http/keys/write.js'
 import { BufferPools } from '#node/net/buffer-pools.js'
 import { newListener } from '#node/net/listener.js'
-import { newCounters } from '#node/replication/commands/execution.js'
 import { Executor } from '#node/replication/commands/executor.js'
+import { newCounters } from '#node/replication/commands/local-execution.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
 import type { Readiness } from '#node/replication/ownership/decide.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
@@ -64,7 +64,7 @@ export function restApp(t: Test, members: readonly string[] = ['n1']): RestApp {
     limits: defaultLimits,
     counters: newCounters(),
     random: () => 0.5,
-    answers: () => rest.answers,
+    readiness: () => rest.answers,
   })
   copies.viewChanged({ view: new Map(), ring, incarnation: 1 }, moment())
   const executor = new Executor({

@@ -25,7 +25,7 @@ function replicatorOf(t: Test) {
     self: 'a',
     fleet: 'f',
     limits: defaultLimits,
-    copies: copies as unknown as ReplicationEngine,
+    engine: copies as unknown as ReplicationEngine,
     pool: new PeerBufferPool(0),
     keyring: keyringOf([]),
     logger: pino({ level: 'silent' }),

@@ -13,18 +13,18 @@ function fleet(names: readonly string[]): SmallNet {
 test('replication is idle once the nodes have claimed their tokens and compared digests', async (t) => {
   const net = new SmallNet(['a', 'b'], { parts: dataParts })
   net.setView(net.all)
-  t.notOk(net.node('a').copies.isIdle, 'the node is still claiming tokens')
+  t.notOk(net.node('a').engine.isIdle, 'the node is still claiming tokens')
   net.run(5_000)
-  for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
+  for (const { engine } of net.nodes.values()) t.ok(engine.isIdle)
 })
 
 test('replication is not idle until all owners have a write', async (t) => {
   const net = fleet(['a', 'b'])
-  const { copies } = net.node('a')
+  const { engine } = net.node('a')
   net.node('a').set(net.keyOf('a', ['a', 'b']), 'x')
-  t.notOk(copies.isIdle)
+  t.notOk(engine.isIdle)
   net.run(3)
-  t.ok(copies.isIdle)
+  t.ok(engine.isIdle)
 })
 
 test('replication stays idle during a read', async (t) => {
@@ -33,7 +33,7 @@ test('replication stays idle during a read', async (t) => {
   net.node('a').set(key, 'x')
   net.run(3)
   net.node('a').get(key)
-  t.ok(net.node('a').copies.isIdle)
+  t.ok(net.node('a').engine.isIdle)
 })
 
 test('replication is not idle while the node holds a hint for an unreachable owner', async (t) => {
@@ -41,18 +41,18 @@ test('replication is not idle while the node holds a hint for an unreachable own
   net.fate = ({ to }) => (to === 'b' ? 'lost' : 1)
   net.node('a').set(net.keyOf('a', ['a', 'b']), 'x')
   net.run(settings.replicaTimeoutMs + 3 * settings.tickIntervalMs)
-  t.equal(net.node('a').copies.status.hints, 1)
-  t.notOk(net.node('a').copies.isIdle)
+  t.equal(net.node('a').engine.status.hints, 1)
+  t.notOk(net.node('a').engine.isIdle)
   net.fate = () => 1
   net.run(1_000)
-  t.ok(net.node('a').copies.isIdle)
+  t.ok(net.node('a').engine.isIdle)
 })
 
 test('replication is not idle after a ring change until rebalancing ends', async (t) => {
   const net = fleet(['a', 'b'])
   net.add('c')
   net.setView(net.all)
-  for (const { copies } of net.nodes.values()) t.notOk(copies.isIdle)
+  for (const { engine } of net.nodes.values()) t.notOk(engine.isIdle)
   net.run(5_000)
-  for (const { copies } of net.nodes.values()) t.ok(copies.isIdle)
+  for (const { engine } of net.nodes.values()) t.ok(engine.isIdle)
 })

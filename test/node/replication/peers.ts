@@ -13,8 +13,8 @@ import type { PeerReply, PeerRequest, TokenDigest } from '#node/replication/wire
 import { ByteStore } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { Change, KeyLocation } from '#node/store/store.js'
-import { withBorrowedBuffers } from '../../sim/copies/messages.ts'
-import { ringOf } from '../../sim/copies/rings.ts'
+import { withBorrowedBuffers } from '../../sim/replication/messages.ts'
+import { ringOf } from '../../sim/replication/rings.ts'
 
 export const seed = 7
 const tickMs = 20

@@ -5,9 +5,9 @@
 import type { Member, Status, View } from '@ringhold/sdk/membership'
 import { type ByteCommand, highestLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
 import { RingOfView } from '#node/membership/ring-of-view.js'
-import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/executed.js'
-import { newCounters } from '#node/replication/commands/execution.js'
-import type { RecordMemory } from '#node/replication/commands/replicas.js'
+import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
+import { newCounters } from '#node/replication/commands/local-execution.js'
+import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
 import type { ReplicationEffect } from '#node/replication/context.js'
 import type { PartsFactory } from '#node/replication/data-parts.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
@@ -17,7 +17,7 @@ import type { PeerEnvelope, PeerRequest, RpcResult } from '#node/replication/wir
 import { ByteStore, bytesMaxMin } from '#node/store/byte-store.js'
 import { HybridClock } from '#node/store/hybrid-clock.js'
 import type { DeletionBudgets } from '#node/store/version-floors.js'
-import { ringOf } from '../../sim/copies/rings.ts'
+import { ringOf } from '../../sim/replication/rings.ts'
 import { stubParts } from './stub-parts.ts'
 
 /**
@@ -102,7 +102,7 @@ export class SmallNet {
 
   /** Returns the nth key whose owner list starts with the given nodes, according to the ring of node `at`. */
   keyOf(at: string, owners: readonly string[], nth = 0): string {
-    const { ring } = this.node(at).copies
+    const { ring } = this.node(at).engine
     for (let number = 0; number < 100_000; number++) {
       const key = `key-${number}`
       const has = ring.owners(ring.token(key))
@@ -115,7 +115,7 @@ export class SmallNet {
 export class SmallNode {
   readonly name: string
   readonly store: ByteStore
-  readonly copies: ReplicationEngine
+  readonly engine: ReplicationEngine
   readonly counters = newCounters()
   answers: Readiness = 'yes'
   incarnation = 1
@@ -148,10 +148,10 @@ export class SmallNode {
       limits: highestLimits,
       counters: this.counters,
       random: () => 0.5,
-      answers: () => this.answers,
+      readiness: () => this.answers,
       ...(memory && { memory }),
     }
-    this.copies = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)
+    this.engine = new ReplicationEngine(settings === undefined ? options : { ...options, settings }, parts)
   }
 
   get moment() {
@@ -162,11 +162,11 @@ export class SmallNode {
     const view: View = new Map(Object.entries(statuses).map(([name, status]) => [name, this.#memberOf(name, status)]))
     this.#rings.update(view)
     const { ring } = this.#rings
-    this.perform(this.copies.viewChanged({ view, ring, incarnation: this.incarnation }, this.moment))
+    this.perform(this.engine.viewChanged({ view, ring, incarnation: this.incarnation }, this.moment))
   }
 
   tick(): void {
-    if (!this.isDown && !this.isPaused) this.perform(this.copies.tick(this.moment))
+    if (!this.isDown && !this.isPaused) this.perform(this.engine.tick(this.moment))
   }
 
   /** Starts a command and returns an object whose `answer` field is set when the command completes. */
@@ -178,13 +178,13 @@ export class SmallNode {
     }
     const done = { succeed: (executed: CommandResult) => set(executed), fail: (error: RingholdError) => set(error) }
     try {
-      const executed = this.copies.execute(command, origin, this.moment, done)
+      const executed = this.engine.execute(command, origin, this.moment, done)
       if (executed !== undefined && executed !== HIT_IN_SINK) set(executed)
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       set(error)
     }
-    this.perform(this.copies.takeEffects())
+    this.perform(this.engine.takeEffects())
     return box
   }
 
@@ -203,7 +203,7 @@ export class SmallNode {
 
   /** Returns the value of a key in this node's local store, without routing. */
   storedValue(key: string): string | undefined {
-    const place = { token: this.copies.ring.token(key), cache: 'default', key: Buffer.from(key) }
+    const place = { token: this.engine.ring.token(key), cache: 'default', key: Buffer.from(key) }
     const entry = this.store.read(place, this.#net.now)
     return entry && Buffer.from(entry.value).toString()
   }
@@ -214,14 +214,14 @@ export class SmallNode {
       else if (effect.type === 'ask') this.#ask(effect)
       else if (effect.type === 'probe') this.probed.push(effect.member)
       else if (effect.type === 'drain')
-        this.#net.later(0, () => this.perform(this.copies.drained(!this.hasBacklog, this.moment)))
+        this.#net.later(0, () => this.perform(this.engine.drained(!this.hasBacklog, this.moment)))
     }
   }
 
   #ask({ id, to, envelope, request }: ReplicationEffect & { type: 'ask' }): void {
     const net = this.#net
     const settle = (outcome: RpcResult & { envelope?: PeerEnvelope }) => {
-      if (!this.isDown) this.perform(this.copies.requestCompleted(id, outcome, this.moment))
+      if (!this.isDown) this.perform(this.engine.requestCompleted(id, outcome, this.moment))
     }
     const sent = { from: this.name, to, request, isReply: false }
     net.sent.push(sent)
@@ -251,7 +251,7 @@ export class SmallNode {
       this.#replies.delete(requestId)
       answered({ envelope: reply.envelope, reply: reply.reply })
     })
-    this.perform(this.copies.receive(requestId, envelope, request, this.moment))
+    this.perform(this.engine.receive(requestId, envelope, request, this.moment))
   }
 
   #memberOf(name: string, status: Status): Member {

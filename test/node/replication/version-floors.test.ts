@@ -38,8 +38,8 @@ function overflow(net: SmallNet): void {
     net.run(5)
   }
   for (const tag of [...invalidated, ...named('unused')]) {
-    node.copies.invalidate({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, node.moment, () => {})
-    node.perform(node.copies.takeEffects())
+    node.engine.invalidate({ cache: 'default', tags: [tagHash(encodeTag(tag))] }, node.moment, () => {})
+    node.perform(node.engine.takeEffects())
     net.run(8)
   }
 }
@@ -116,7 +116,7 @@ test('a join and a crash lose no entries, and repair goes idle even though the t
     [],
   )
   for (const name of ['a', 'c', 'd'])
-    t.match(net.node(name).copies.status, { underReplicatedTokens: 0, strayTokens: 0 })
+    t.match(net.node(name).engine.status, { underReplicatedTokens: 0, strayTokens: 0 })
 })
 
 test('a replicated write that arrives after its tombstone was dropped is rejected', async (t) => {

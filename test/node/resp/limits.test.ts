@@ -1,6 +1,6 @@
 import tap, { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
-import { DeferredResult } from '#node/replication/commands/executed.js'
+import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
 import type { Backend } from '#node/resp/execution/backend.js'

@@ -56,7 +56,7 @@ test('many concurrent clears by prefix never have more deletes in flight than th
   const scan: ReplicationEngine['scan'] = ({ keysMax }, _moment, done) =>
     done({ keys: new Array(keysMax).fill(Buffer.from('key')), next: undefined })
   const scans = new Scans({
-    copies: { scan } as ReplicationEngine,
+    engine: { scan } as ReplicationEngine,
     moment: () => ({ now: 0, wallMs: 0 }),
     onEffects: () => {},
     execute: async () => {

@@ -1,7 +1,7 @@
 /** No-op parts of a session handler, for tests that need neither prefetching nor invalidations. */
 
-import { Watches } from '#node/replication/commands/watches.js'
 import type { SessionHandler } from '#node/session/handler.js'
+import { Watches } from '#node/watches/watches.js'
 import { KeysAhead } from '#sdk/protocol/index.js'
 
 export const handlerDefaults = {

@@ -9,7 +9,7 @@
  * Every borrowed buffer must be returned, even when a connection breaks.
  */
 import type { FrameRoom, WriterMemory } from '@ringhold/sdk/protocol'
-import type { RecordMemory } from '../replication/commands/replicas.ts'
+import type { RecordMemory } from '../replication/commands/replica-logs.ts'
 import { free } from '../runtime/tuning/free.ts'
 import { BufferPool, type PoolUser } from './buffer-pool.ts'
 

@@ -25,7 +25,7 @@ export interface ConnectionOptions {
   readonly socket: Duplex
   readonly reader: Pick<
     MessageReader<unknown, unknown>,
-    'feed' | 'next' | 'close' | 'copiesRead' | 'chunk' | 'unread' | 'keepChunk'
+    'feed' | 'next' | 'close' | 'recordsRead' | 'chunk' | 'unread' | 'keepChunk'
   >
   /** The write buffer. It outlives the connection, so that its owner can send any unsent data on the next one. */
   readonly writer: Pick<MessageWriter<never, never>, 'length' | 'bytes' | 'isLent' | 'handOver' | 'take' | 'clear'>
@@ -245,7 +245,7 @@ export class Connection {
         if (reader.next()) return true
         // Free the chunk explicitly. During bulk transfers of entries, these buffers would otherwise trigger many
         // garbage collections per second.
-        freeRead(this.#chunk, reader.copiesRead)
+        freeRead(this.#chunk, reader.recordsRead)
       }
       this.#chunk = this.#chunks.shift()
       if (this.#chunk === undefined) return false

@@ -49,7 +49,7 @@ export function gossipProtocol(traffic: Traffic): GossipProtocol {
 }
 
 class GossipReader extends FrameReader implements MessageReader<PeerMessage, PeerMessage> {
-  readonly copiesRead = 0
+  readonly recordsRead = 0
   readonly #traffic: Traffic
 
   constructor(fault: ErrorCode, traffic: Traffic) {

@@ -13,7 +13,7 @@ import type { ErrorCode, FrameReader, FrameWriter, RingholdError } from '@ringho
 /** Parses messages from the chunks that a connection receives. Throws a RingholdError for malformed input. */
 export interface MessageReader<Request, Reply> extends FrameReader {
   /** How many replicated records have been read from the current chunk. */
-  readonly copiesRead: number
+  readonly recordsRead: number
   /**
    * `request()` and `reply()` decode the current frame. Data that must outlive the next frame is copied out of the
    * chunk.

@@ -33,7 +33,7 @@ export interface ReplicatorOptions {
   readonly self: string
   readonly fleet: string
   readonly limits: Limits
-  readonly copies: ReplicationEngine
+  readonly engine: ReplicationEngine
   readonly pool: PeerBufferPool
   readonly keyring: Keyring
   readonly logger: FastifyBaseLogger
@@ -77,7 +77,7 @@ export class Replicator {
 
   constructor(options: ReplicatorOptions) {
     this.#options = options
-    const { self, fleet, limits, copies, pool, keyring, logger } = options
+    const { self, fleet, limits, engine, pool, keyring, logger } = options
     this.#protocol = replicationProtocol({
       self,
       limits,
@@ -90,7 +90,7 @@ export class Replicator {
       keyring,
       refusal: ({ headers }) => misaddressed(headers, { fleet, name: self }),
       receive: (requestId, { envelope, request }) =>
-        this.#perform(copies.receive(requestId, envelope, request, this.#moment())),
+        this.#perform(engine.receive(requestId, envelope, request, this.#moment())),
       onProblem: ({ code, message }) => logger.warn({ code }, `could not process a request from a peer: ${message}`),
     })
   }
@@ -104,7 +104,7 @@ export class Replicator {
     })
     this.#stopLinkTicks = timer.every(linkTickMs, () => {
       for (const link of this.#links.values()) link.tick()
-      this.#options.copies.setHasPeersWithoutFloors(this.#hasPeersWithoutFloors())
+      this.#options.engine.setHasPeersWithoutFloors(this.#hasPeersWithoutFloors())
     })
   }
 
@@ -116,7 +116,7 @@ export class Replicator {
     this.#isScheduled = true
     setImmediate(() => {
       this.#isScheduled = false
-      this.#perform(this.#options.copies.takeEffects())
+      this.#perform(this.#options.engine.takeEffects())
     })
   }
 
@@ -127,32 +127,32 @@ export class Replicator {
   performLater(): void {
     this.#batchTimer ??= setTimeout(() => {
       this.#batchTimer = undefined
-      this.#perform(this.#options.copies.takeEffects())
+      this.#perform(this.#options.engine.takeEffects())
     }, batchDelayMs)
   }
 
   viewChanged(change: ViewChange): void {
     for (const [name, link] of this.#links)
       if (change.view.get(name)?.urls.peer !== link.url) this.#closeLink(name, link)
-    this.#perform(this.#options.copies.viewChanged(change, this.#moment()))
+    this.#perform(this.#options.engine.viewChanged(change, this.#moment()))
   }
 
   woke(): void {
-    this.#perform(this.#options.copies.woke(this.#moment()))
+    this.#perform(this.#options.engine.woke(this.#moment()))
   }
 
   /** Passes on a client's report that a member does not respond. */
   reportSilent(member: string): void {
-    this.#perform(this.#options.copies.reportSilent(member, this.#moment()))
+    this.#perform(this.#options.engine.reportSilent(member, this.#moment()))
   }
 
   /** Reports that a member has not replied to any of the probes that were sent at the time `since`. */
   unresponsive(member: string, since: number): void {
-    this.#perform(this.#options.copies.unresponsive(member, since, this.#moment()))
+    this.#perform(this.#options.engine.unresponsive(member, since, this.#moment()))
   }
 
   dropEverything(): void {
-    this.#perform(this.#options.copies.dropEverything(this.#moment()))
+    this.#perform(this.#options.engine.dropEverything(this.#moment()))
   }
 
   /** Stops the timers and closes all replication connections. */
@@ -180,15 +180,15 @@ export class Replicator {
 
   /** Schedules the next tick, and cancels any tick that was scheduled earlier. */
   #tickLater(): void {
-    const { copies, settings } = this.#options
+    const { engine, settings } = this.#options
     if (this.#isClosed) return
     clearTimeout(this.#nextTick)
-    this.#isIdle = copies.isIdle
+    this.#isIdle = engine.isIdle
     if (!this.#isIdle) this.#nextTick = setTimeout(() => this.#tick(), settings.tickIntervalMs)
   }
 
   #tick(): void {
-    this.#perform(this.#options.copies.tick(this.#moment()))
+    this.#perform(this.#options.engine.tick(this.#moment()))
     this.#tickLater()
   }
 
@@ -203,7 +203,7 @@ export class Replicator {
       this.#effects.length = 0
       this.#isPerforming = false
     }
-    if (this.#isIdle && !this.#options.copies.isIdle) this.#tickLater()
+    if (this.#isIdle && !this.#options.engine.isIdle) this.#tickLater()
   }
 
   #performOne(effect: ReplicationEffect): void {
@@ -236,7 +236,7 @@ export class Replicator {
   }
 
   #drained(): void {
-    if (!this.#isClosed) this.#perform(this.#options.copies.drained(!this.server.hasBacklog, this.#moment()))
+    if (!this.#isClosed) this.#perform(this.#options.engine.drained(!this.server.hasBacklog, this.#moment()))
   }
 
   #send(effect: Extract<ReplicationEffect, { type: 'ask' }>): void {
@@ -276,6 +276,6 @@ export class Replicator {
       result.type === 'reply'
         ? { type: result.type, envelope: result.message.envelope, reply: result.message.reply }
         : result
-    this.#perform(this.#options.copies.requestCompleted(id, outcome, this.#moment()))
+    this.#perform(this.#options.engine.requestCompleted(id, outcome, this.#moment()))
   }
 }

@@ -1,14 +1,15 @@
 /** Creates and connects the components that move entries between nodes: rebalancing and anti-entropy repair. */
+
+import { Differences } from './anti-entropy/differences.ts'
 import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
 import { Repair } from './anti-entropy/repair.ts'
-import { Strays } from './anti-entropy/strays.ts'
 import type { ReplicationContext } from './context.ts'
 import type { Ownership } from './ownership/ownership.ts'
-import { CopyApplier, type RecordFilter } from './rebalance/copy-applier.ts'
-import { Differences } from './rebalance/differences.ts'
 import { EvictionNotices } from './rebalance/evictions.ts'
 import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
 import { Pulls } from './rebalance/pulls.ts'
+import { RecordApplier, type RecordFilter } from './rebalance/record-applier.ts'
+import { Strays } from './rebalance/strays.ts'
 import { TokenSync } from './rebalance/sync.ts'
 
 /**
@@ -37,7 +38,7 @@ export type PartsFactory = (dependencies: { context: ReplicationContext; ownersh
 
 /** Creates the rebalancing and anti-entropy components of one node. */
 export const dataParts: PartsFactory = ({ context, ownership }) => {
-  const applier = new CopyApplier(context)
+  const applier = new RecordApplier(context)
   const differences = new Differences(context)
   const evictions = new EvictionNotices(context, ownership)
   const fetched = new FetchedKeys({ ...context.settings, storeBytes: context.store.stats(context.now).bytesMax })

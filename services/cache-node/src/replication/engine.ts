@@ -14,20 +14,20 @@
 import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
+import { Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
-import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/executed.ts'
-import type { Counters } from './commands/execution.ts'
-import { CommandCheck, LocalExecution } from './commands/execution.ts'
+import type { Watches } from '../watches/watches.ts'
+import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './commands/command-result.ts'
 import { HintedHandoff } from './commands/hinted-handoff.ts'
+import type { Counters } from './commands/local-execution.ts'
+import { CommandCheck, LocalExecution } from './commands/local-execution.ts'
+import { heapMemory, type RecordMemory, ReplicaLogs } from './commands/replica-logs.ts'
 import { ReplicaWrites } from './commands/replica-writes.ts'
-import { heapMemory, type RecordMemory, Replicas } from './commands/replicas.ts'
 import { Retries } from './commands/retries.ts'
 import { Routing } from './commands/routing.ts'
-import { Scan, type ScanPage, type ScanRequest } from './commands/scan.ts'
 import type { PendingCommand } from './commands/waiting.ts'
 import { newPendingCommand, WaitingCommands } from './commands/waiting.ts'
-import type { Watches } from './commands/watches.ts'
 import { Writes } from './commands/writes.ts'
 import type { ReplicationEffect } from './context.ts'
 import { ReplicationContext } from './context.ts'
@@ -65,7 +65,7 @@ export interface ReplicationEngineOptions {
   readonly settings?: Partial<ReplicationSettings>
   /** Returns a random number in [0, 1). */
   readonly random: () => number
-  readonly answers: (now: number) => Readiness
+  readonly readiness: (now: number) => Readiness
   /** Allocates buffers for large writes that are waiting for replicas. Default: garbage-collected memory. */
   readonly memory?: RecordMemory
 }
@@ -83,14 +83,14 @@ const bufferedRecordsMax = 64
 
 export class ReplicationEngine {
   readonly #context: ReplicationContext
-  readonly #answers: (now: number) => Readiness
+  readonly #readiness: (now: number) => Readiness
   readonly #check: CommandCheck
   readonly #ownership: Ownership
   readonly #data: DataParts
   readonly #claims: Claims
   readonly #invalidator: Invalidator
   readonly #hints: HintedHandoff
-  readonly #replicas: Replicas
+  readonly #replicas: ReplicaLogs
   readonly #replicaWrites: ReplicaWrites
   readonly #waiting: WaitingCommands
   readonly #execution: LocalExecution
@@ -115,7 +115,7 @@ export class ReplicationEngine {
 
   /** `parts` creates the rebalancing and anti-entropy components. Only tests override it. */
   constructor(options: ReplicationEngineOptions, parts: PartsFactory = dataParts) {
-    const { self, fleet, store, clock, counters, random, answers, limits, memory = heapMemory } = options
+    const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
     const settings = { ...defaultReplicationSettings, ...options.settings }
     const context = new ReplicationContext({ self, seed: fleet.seed, store, clock, settings, random })
     const ownership = new Ownership(context)
@@ -123,7 +123,7 @@ export class ReplicationEngine {
     const { sync, repair, evictions } = data
     const waiting = new WaitingCommands(context)
     const invalidator = new Invalidator(context)
-    const claims = new Claims({ context, ownership, sync, invalidator, readiness: answers })
+    const claims = new Claims({ context, ownership, sync, invalidator, readiness: readiness })
     const hints = new HintedHandoff({ context, repair, onMissed: (replica) => this.#permits.missed(replica) })
     const permits = new Permits({
       context,
@@ -131,9 +131,9 @@ export class ReplicationEngine {
       hasHints: (replica) => hints.has(replica),
       onFenceLifted: (takenOver) => this.#fenceLifted(takenOver),
     })
-    const replicas = new Replicas({ context, hints, memory })
+    const replicas = new ReplicaLogs({ context, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const writes = new Writes({ context, ownership, replicas, evictions, permits, counters, answers, resume })
+    const writes = new Writes({ context, ownership, replicas, evictions, permits, counters, readiness, resume })
     const execution = new LocalExecution({
       context,
       writes,
@@ -141,12 +141,12 @@ export class ReplicationEngine {
       waiting,
       counters,
     })
-    const replicaReads = new ReplicaReads({ context, ownership, execution, evictions, counters, answers })
+    const replicaReads = new ReplicaReads({ context, ownership, execution, evictions, counters, readiness })
     this.#context = context
     this.#writes = writes
     this.#permits = permits
     this.#replicaReads = replicaReads
-    this.#answers = answers
+    this.#readiness = readiness
     this.#check = new CommandCheck(limits)
     this.#ownership = ownership
     this.#data = data
@@ -171,7 +171,7 @@ export class ReplicationEngine {
       replicaReads,
       hedges: new HedgedForwards({ context, waiting, replicaReads, counters }),
       counters,
-      answers,
+      readiness,
     })
   }
 
@@ -237,7 +237,7 @@ export class ReplicationEngine {
    */
   invalidate(request: InvalidationRequest, moment: Moment, done: (error?: RingholdError) => void): void {
     this.#begin(moment)
-    if (this.#answers(moment.now) === 'yes') this.#invalidator.cut(request, done)
+    if (this.#readiness(moment.now) === 'yes') this.#invalidator.cut(request, done)
     else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#context.self, retryAfterMs: 1_000 }))
   }
 
@@ -435,7 +435,7 @@ export class ReplicationEngine {
    */
   #isReady(token: number): boolean {
     const isCoordinator = this.#ownership.holds(token) && !this.#permits.isFenced(token)
-    return isCoordinator && this.#data.sync.isSynced(token) && this.#answers(this.#context.now) === 'yes'
+    return isCoordinator && this.#data.sync.isSynced(token) && this.#readiness(this.#context.now) === 'yes'
   }
 
   #begin({ now, wallMs }: Moment): void {

@@ -2,7 +2,7 @@ import type { View } from '@ringhold/sdk/membership'
 import { isOnRing } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { HintedHandoff } from './commands/hinted-handoff.ts'
-import type { Replicas } from './commands/replicas.ts'
+import type { ReplicaLogs } from './commands/replica-logs.ts'
 import type { WaitingCommands } from './commands/waiting.ts'
 import type { ReplicationContext } from './context.ts'
 import type { DataParts } from './data-parts.ts'
@@ -40,7 +40,7 @@ interface StatusSources {
   readonly data: DataParts
   readonly hints: HintedHandoff
   readonly waiting: WaitingCommands
-  readonly replicas: Replicas
+  readonly replicas: ReplicaLogs
 }
 
 /** Collects the statistics. Fields that require a pass over all tokens are computed on access. */

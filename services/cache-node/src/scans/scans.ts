@@ -14,15 +14,15 @@ import {
   RingholdError,
 } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
-import type { ScanPage, ScanRequest } from '../replication/commands/scan.ts'
 import type { Moment, ReplicationEngine } from '../replication/engine.ts'
 import type { InvalidationRequest } from '../replication/invalidation/invalidations.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
 import type { ScanPosition } from '../replication/wire/messages.ts'
 import { tagHash } from '../store/tag-log.ts'
+import type { ScanPage, ScanRequest } from './scan.ts'
 
 export interface ScansOptions {
-  readonly copies: ReplicationEngine
+  readonly engine: ReplicationEngine
   readonly execute: (command: ByteCommand, origin: Origin) => unknown
   readonly moment: () => Moment
   /** Called when the replication engine has queued effects, such as messages to send. */
@@ -126,11 +126,11 @@ export class Scans {
   }
 
   #invalidate(what: InvalidationRequest, caller: Requester): Promise<void> {
-    const { copies, moment, onEffects } = this.#options
+    const { engine, moment, onEffects } = this.#options
     checkCacheName(what.cache)
     checkConnected(caller)
     return new Promise((resolve, reject) => {
-      copies.invalidate({ ...what, caller }, moment(), (error) => (error === undefined ? resolve() : reject(error)))
+      engine.invalidate({ ...what, caller }, moment(), (error) => (error === undefined ? resolve() : reject(error)))
       onEffects()
     })
   }
@@ -152,14 +152,14 @@ export class Scans {
   }
 
   async #page(request: ScanRequest, { caller, visit }: PageOptions): Promise<ScanPage> {
-    const { copies, moment, onEffects } = this.#options
+    const { engine, moment, onEffects } = this.#options
     let startedAt: number | undefined
     for (;;) {
       const page = await this.#queue.run(request.cache, async () => {
         checkConnected(caller)
         startedAt ??= moment().now
         const found = await new Promise<ScanPage | RingholdError>((resolve) => {
-          copies.scan(request, moment(), resolve)
+          engine.scan(request, moment(), resolve)
           onEffects()
         })
         if (found instanceof RingholdError) throw found

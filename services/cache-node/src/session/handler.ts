@@ -1,10 +1,10 @@
 import type { ByteCommand, Limits } from '@ringhold/sdk/protocol'
 import type { BufferPools } from '../net/buffer-pools.ts'
-import type { DeferredResult } from '../replication/commands/executed.ts'
+import type { DeferredResult } from '../replication/commands/command-result.ts'
 import type { CommandPrefetcher, CommandResult } from '../replication/commands/executor.ts'
-import type { Watches } from '../replication/commands/watches.ts'
 import type { HitSink } from '../replication/hit-sink.ts'
 import type { Origin } from '../replication/ownership/decide.ts'
+import type { Watches } from '../watches/watches.ts'
 
 /** The interface through which a session uses its node. */
 export interface SessionHandler {

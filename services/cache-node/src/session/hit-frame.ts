@@ -8,8 +8,8 @@ import {
   writeHitHead,
 } from '@ringhold/sdk/protocol'
 import { tooLarge } from '../replication/commands/derive.ts'
-import type { Watch } from '../replication/commands/watches.ts'
 import { type HitSink, ttlMsLeft } from '../replication/hit-sink.ts'
+import type { Watch } from '../watches/watches.ts'
 
 const nowhere = new Uint8Array(0)
 /** A reply with a value larger than this many bytes needs a buffer from the shared pool, and waits if none is free. */

@@ -21,9 +21,9 @@ import {
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
+import { type CommandCallback, type CommandResult, DeferredResult } from '../replication/commands/command-result.ts'
 import { tooLarge } from '../replication/commands/derive.ts'
-import { type CommandCallback, type CommandResult, DeferredResult } from '../replication/commands/executed.ts'
-import type { Watch } from '../replication/commands/watches.ts'
+import type { Watch } from '../watches/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'
 

@@ -1,6 +1,6 @@
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
-import { CacheReads } from '#node/replication/commands/execution.js'
+import { CacheReads } from '#node/replication/commands/local-execution.js'
 import type { ReplicatedStore } from '#node/store/store.js'
 import { cachesMax } from '#sdk/protocol/index.js'
 import { startFleet } from '../../../integration/in-process-fleet.ts'

@@ -13,7 +13,7 @@ import {
 } from '@ringhold/sdk/protocol'
 import { quoted } from '../../net/validation-errors.ts'
 import type { CommandResult } from '../../replication/commands/executor.ts'
-import { conditionHolds } from '../../replication/commands/write.ts'
+import { conditionHolds } from '../../replication/commands/in-flight-write.ts'
 
 /**
  * The maximum number of compare-and-set attempts for a write whose condition lists too many entity tags for one frame.

@@ -9,10 +9,9 @@ import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import { expiryMarginMs } from '../rebalance/copy-applier.ts'
-import type { Differences } from '../rebalance/differences.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
+import { expiryMarginMs } from '../rebalance/record-applier.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import { keyReferenceBytes, recordBytes, recordOf } from '../record.ts'
 import { pulledPageFactor } from '../settings.ts'
@@ -26,6 +25,7 @@ import type {
   ReplicatedRecord,
   TokenDigest,
 } from '../wire/messages.ts'
+import type { Differences } from './differences.ts'
 import type { Repair } from './repair.ts'
 
 /**

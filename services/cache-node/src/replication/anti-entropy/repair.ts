@@ -20,7 +20,6 @@ import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
 import { isWorthPulling } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
-import type { Differences } from '../rebalance/differences.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
@@ -28,6 +27,7 @@ import { TokenSet } from '../token-set.ts'
 import type { RpcResult, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
 import { Confirmations } from './confirmations.ts'
+import type { Differences } from './differences.ts'
 
 /**
  * The number of ring token digests in one anti-entropy request. It starts at the minimum and doubles while replies are

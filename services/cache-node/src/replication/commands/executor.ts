@@ -12,9 +12,9 @@ import type { Store } from '../../store/store.ts'
 import type { Moment, ReplicationEngine } from '../engine.ts'
 import type { HitSink } from '../hit-sink.ts'
 import type { Origin } from '../ownership/decide.ts'
-import { type CommandResult, DeferredResult, HIT_IN_SINK } from './executed.ts'
+import { type CommandResult, DeferredResult, HIT_IN_SINK } from './command-result.ts'
 
-export type { CommandResult } from './executed.ts'
+export type { CommandResult } from './command-result.ts'
 
 /** The parts of the node that the executor depends on. */
 export interface ExecutorOptions {

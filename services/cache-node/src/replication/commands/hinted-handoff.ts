@@ -15,7 +15,7 @@ import { recordOf } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
 import { encodeRecords } from '../wire/records.ts'
-import type { Write } from './write.ts'
+import type { Write } from './in-flight-write.ts'
 
 /** The estimated memory of a hint, not counting its key. */
 const overheadBytes = 64

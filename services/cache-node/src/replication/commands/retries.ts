@@ -9,17 +9,17 @@
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
+import type { CommandCallback } from './command-result.ts'
 import { withoutHitCopies } from './derive.ts'
-import type { CommandCallback } from './executed.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
-import type { Replicas } from './replicas.ts'
-import { Write } from './write.ts'
+import { Write } from './in-flight-write.ts'
+import type { ReplicaLogs } from './replica-logs.ts'
 
 export class Retries {
   readonly #context: ReplicationContext
-  readonly #replicas: Replicas
+  readonly #replicas: ReplicaLogs
 
-  constructor({ context, replicas }: { context: ReplicationContext; replicas: Replicas }) {
+  constructor({ context, replicas }: { context: ReplicationContext; replicas: ReplicaLogs }) {
     this.#context = context
     this.#replicas = replicas
   }

@@ -22,9 +22,9 @@ import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
 import type { RpcResult } from '../wire/messages.ts'
+import type { CommandResult } from './command-result.ts'
 import { isDerived } from './derive.ts'
-import type { CommandResult } from './executed.ts'
-import type { Counters, LocalExecution } from './execution.ts'
+import type { Counters, LocalExecution } from './local-execution.ts'
 import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
@@ -55,7 +55,7 @@ export interface RoutingOptions {
   readonly replicaReads: Pick<ReplicaReads, 'hasPermit'>
   readonly hedges: HedgedForwards
   readonly counters: Counters
-  readonly answers: (now: number) => Readiness
+  readonly readiness: (now: number) => Readiness
 }
 
 export class Routing {
@@ -97,11 +97,11 @@ export class Routing {
   }
 
   #route(pending: PendingCommand): CommandResult | undefined {
-    const { ownership, answers, execution } = this.#options
+    const { ownership, readiness, execution } = this.#options
     const { self, ring, now } = this.#context
     const { token, origin } = pending
     const owners = ring.owners(token)
-    const decision = decide({ self, readiness: answers(now), origin, state: ownership.state(token), owners })
+    const decision = decide({ self, readiness: readiness(now), origin, state: ownership.state(token), owners })
     if (decision.type === 'refuse') throw this.#refusal(decision)
     // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
     if (decision.type !== 'pass-on') pending.rank = 0

@@ -9,7 +9,7 @@ import type { Origin } from '../ownership/decide.ts'
 import { isSameKey } from '../record.ts'
 import type { TokenSet } from '../token-set.ts'
 import type { KeyReference } from '../wire/messages.ts'
-import type { CommandCallback } from './executed.ts'
+import type { CommandCallback } from './command-result.ts'
 
 const retryAfterMs = 1_000
 /**

@@ -21,12 +21,12 @@ import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
 import { isSameKey } from '../record.ts'
+import type { CommandCallback, CommandResult } from './command-result.ts'
 import { type DerivedWrite, derive, isDeduplicated, isDerived, savedReplyOf } from './derive.ts'
-import type { CommandCallback, CommandResult } from './executed.ts'
-import type { Counters } from './execution.ts'
-import type { Replicas } from './replicas.ts'
+import { type Applied, conditionHolds, PipelinedIncrements, Write } from './in-flight-write.ts'
+import type { Counters } from './local-execution.ts'
+import type { ReplicaLogs } from './replica-logs.ts'
 import type { PendingCommand } from './waiting.ts'
-import { type Applied, conditionHolds, PipelinedIncrements, Write } from './write.ts'
 
 const slots = 65_536
 /**
@@ -41,11 +41,11 @@ const absent: Outcome = { type: 'absent' }
 export interface WritesOptions {
   readonly context: ReplicationContext
   readonly ownership: Ownership
-  readonly replicas: Replicas
+  readonly replicas: ReplicaLogs
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
   readonly permits: Pick<Permits, 'isBlocked' | 'afterReply'>
   readonly counters: Counters
-  readonly answers: (now: number) => Readiness
+  readonly readiness: (now: number) => Readiness
   /** Called when a command that was queued behind a write to its key can continue. */
   readonly resume: (pending: PendingCommand) => void
 }
@@ -306,10 +306,10 @@ export class Writes {
   #reply(write: Write): void {
     const { done, error, epoch } = write
     if (done === undefined) return
-    const { ownership, answers, permits } = this.#options
+    const { ownership, readiness, permits } = this.#options
     const { self, now } = this.#context
     if (permits.isBlocked(write.place.token)) permits.afterReply(() => this.#reply(write))
-    else if (epoch !== ownership.epoch || answers(now) === 'fenced') {
+    else if (epoch !== ownership.epoch || readiness(now) === 'fenced') {
       const detail = `${self} was paused or partitioned while the write was in flight, so its outcome is unknown`
       done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: self }))
     } else if (error !== undefined) done.fail(error)

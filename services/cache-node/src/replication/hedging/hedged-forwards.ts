@@ -4,8 +4,8 @@
  * silent, the replica is asked first.
  */
 import { HedgeBudget } from '@ringhold/sdk/protocol'
-import type { CommandResult } from '../commands/executed.ts'
-import type { Counters } from '../commands/execution.ts'
+import type { CommandResult } from '../commands/command-result.ts'
+import type { Counters } from '../commands/local-execution.ts'
 import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { RpcResult } from '../wire/messages.ts'

@@ -7,8 +7,8 @@
  */
 import type { CommandView } from '@ringhold/sdk/protocol'
 import type { ReadTarget } from '../../store/store.ts'
-import type { CommandResult } from '../commands/executed.ts'
-import type { Counters, LocalExecution } from '../commands/execution.ts'
+import type { CommandResult } from '../commands/command-result.ts'
+import type { Counters, LocalExecution } from '../commands/local-execution.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
@@ -46,7 +46,7 @@ export interface ReplicaReadsOptions {
   readonly execution: Pick<LocalExecution, 'readCopy'>
   readonly evictions: Pick<EvictionNotices, 'hasEvictedAsReplica'>
   readonly counters: Counters
-  readonly answers: (now: number) => Readiness
+  readonly readiness: (now: number) => Readiness
 }
 
 export class ReplicaReads {
@@ -114,8 +114,8 @@ export class ReplicaReads {
    * been away, and may still lack invalidations.
    */
   mayAnswer(token: number): boolean {
-    const { ownership, answers } = this.#options
-    return this.hasPermit(token) && !ownership.isClaiming && answers(this.#context.now) === 'yes'
+    const { ownership, readiness } = this.#options
+    return this.hasPermit(token) && !ownership.isClaiming && readiness(this.#context.now) === 'yes'
   }
 
   /** Starts a hedged read. `done` is called during a later call to the engine. */

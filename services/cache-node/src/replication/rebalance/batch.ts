@@ -26,8 +26,8 @@ import type {
   RpcResult,
   TokenFloor,
 } from '../wire/messages.ts'
-import type { CopyApplier } from './copy-applier.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
+import type { RecordApplier } from './record-applier.ts'
 
 /** The first backoff after a failed request. It doubles up to the request timeout. */
 const backoffMsMin = 50
@@ -47,7 +47,7 @@ const listShare = 1 / 4
 export interface BatchHost {
   readonly context: ReplicationContext
   readonly ownership: Pick<Ownership, 'holds'>
-  readonly applier: CopyApplier
+  readonly applier: RecordApplier
   /** The rate limiter that all pull batches share, so that it limits the total bytes per second pulled from peers. */
   readonly throttle: Throttle
   /**

@@ -5,14 +5,14 @@
 
 import { hash32, hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 import type { KeyLocation } from '../../store/store.ts'
+import type { Differences } from '../anti-entropy/differences.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceText } from '../record.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
-import { expiryMarginMs } from './copy-applier.ts'
-import type { Differences } from './differences.ts'
 import type { EvictionNotices } from './evictions.ts'
 import type { Pull, TokenPull } from './pull-queue.ts'
+import { expiryMarginMs } from './record-applier.ts'
 
 export interface PullFilterOptions {
   readonly context: ReplicationContext

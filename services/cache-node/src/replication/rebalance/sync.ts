@@ -18,10 +18,10 @@ import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceBytes } from '../record.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyReference, RpcResult, TokenDigest } from '../wire/messages.ts'
-import type { CopyApplier, RecordFilter } from './copy-applier.ts'
 import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
 import type { PullListener, Pulls } from './pulls.ts'
+import type { RecordApplier, RecordFilter } from './record-applier.ts'
 
 /** A placeholder digest for a peer that has not reported its digest of a ring token. It equals no real digest. */
 const unknown = { entries: 0, low: -1, high: -1 }
@@ -61,7 +61,7 @@ export interface SyncOptions {
   readonly context: ReplicationContext
   readonly ownership: Ownership
   readonly pulls: Pulls
-  readonly applier: CopyApplier
+  readonly applier: RecordApplier
   readonly fetched: FetchedKeys
   /** Returns whether a record that was fetched for a command may be applied. */
   readonly acceptsFetched: RecordFilter
@@ -71,7 +71,7 @@ export class TokenSync implements PullListener {
   readonly #context: ReplicationContext
   readonly #ownership: Ownership
   readonly #pulls: Pulls
-  readonly #applier: CopyApplier
+  readonly #applier: RecordApplier
   readonly #fetched: FetchedKeys
   readonly #fetches: Fetches
   readonly #syncing = new Map<number, SyncState>()
@@ -452,11 +452,11 @@ interface FetchQueue {
  */
 export class Fetches {
   readonly #context: ReplicationContext
-  readonly #applier: CopyApplier
+  readonly #applier: RecordApplier
   readonly #accepts: RecordFilter
   readonly #queues = new Map<string, FetchQueue>()
 
-  constructor(context: ReplicationContext, applier: CopyApplier, accepts: RecordFilter) {
+  constructor(context: ReplicationContext, applier: RecordApplier, accepts: RecordFilter) {
     this.#context = context
     this.#applier = applier
     this.#accepts = accepts

@@ -63,7 +63,7 @@ export class PeerReader extends FrameReader {
    * The number of items read from the current chunk of the stream. An item is a replicated record, or a replica's
    * acknowledgement of one record.
    */
-  copiesRead = 0
+  recordsRead = 0
 
   constructor({ limits, fault, room }: PeerReaderOptions) {
     super({ frameBytesMax: messageBytesMax, fault, ...(room && { room }) })
@@ -75,7 +75,7 @@ export class PeerReader extends FrameReader {
   /** Adds a chunk. The previous chunk must be fully consumed, which means that `next()` has returned false. */
   override feed(chunk: Uint8Array): void {
     super.feed(chunk)
-    this.copiesRead = 0
+    this.recordsRead = 0
   }
 
   /** Decodes the current frame as a request. */
@@ -229,7 +229,7 @@ export class PeerReader extends FrameReader {
       if (result === undefined) throw this.bad(`unknown apply result ${numbers[at]}`)
       applied[at] = result
     }
-    this.copiesRead += applied.length
+    this.recordsRead += applied.length
     return { type: 'applied', results: applied }
   }
 
@@ -293,14 +293,14 @@ export class PeerReader extends FrameReader {
 
   #apply(): PeerRequest {
     const records = this.rest()
-    this.copiesRead += estimateCount(records)
+    this.recordsRead += estimateCount(records)
     return { type: 'apply', records }
   }
 
   #records(): ReplicatedRecord[] {
-    const copies = this.#recordReader.readAll(this.rest(), this.type)
-    this.copiesRead += copies.length
-    return copies
+    const records = this.#recordReader.readAll(this.rest(), this.type)
+    this.recordsRead += records.length
+    return records
   }
 
   #keyVersions(): KeyVersion[] {

@@ -7,7 +7,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { type CommandView, type Hit, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
-import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/executed.ts'
+import { type CommandCallback, type CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Backend, Caller } from './backend.ts'
 

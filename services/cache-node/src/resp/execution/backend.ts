@@ -1,6 +1,6 @@
 import type { CommandView } from '@ringhold/sdk/protocol'
 import type { Caches } from '../../config/caches.ts'
-import type { CommandResult, DeferredResult } from '../../replication/commands/executed.ts'
+import type { CommandResult, DeferredResult } from '../../replication/commands/command-result.ts'
 import type { HitSink } from '../../replication/hit-sink.ts'
 import type { Scans } from '../../scans/scans.ts'
 

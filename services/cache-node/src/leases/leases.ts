@@ -1,0 +1,450 @@
+/**
+ * Tracks the clients that are loading a missing key, in the memory of the key's coordinator. Two things are kept:
+ *
+ *  - A load record keeps an outdated value out of the cache. A write, delete or clear of the key removes its records,
+ *    and a loaded value is stored only if its record still exists. A key can have many records.
+ *  - A lease prevents a cache stampede. At most one load of a key holds it, and other clients wait for that load.
+ *
+ *      request ─┬─► granted ─────────► the key is written: the lease ends and the waiters are notified
+ *               └─► already held ─┬─► the key is written: as above
+ *                                 ├─► the holder releases it: the waiters load without a lease
+ *                                 ├─► it expires: the first waiter gets it
+ *                                 └─► the wait times out: the client may request it again
+ *
+ * A record lasts as long as its lease, or for `loadMs` if the client asked for longer. Neither moves with a token, so a
+ * change of coordinator costs one extra load. Keys are identified by a 32-bit hash; on a collision, one key waits for
+ * the other or is loaded again.
+ */
+import { hash32, hash32Bytes } from '@ringhold/sdk/ring'
+import { tagHashes } from '../store/tag-log.ts'
+
+/** The key that a lease is for, with its cache and ring token. */
+export interface LeasedKey {
+  readonly token: number
+  readonly cache: string
+  readonly key: Uint8Array
+}
+
+/**
+ * The result of a lease request. 'given': the lease was granted. 'held': another client still holds it. 'changed': the
+ * key was written or invalidated. 'free': the holder released it without a value, so all waiters should load
+ * concurrently rather than in turn.
+ */
+export type LeaseResult = 'given' | 'held' | 'changed' | 'free'
+
+export interface LoadRequest {
+  /** The id of the load and of its lease, chosen by the client. Requesting the same id again renews the lease. */
+  readonly lease: number
+  /**
+   * How long the client may take to load and store the value, in milliseconds, even without the lease. By default, the
+   * client may store the value only while it holds the lease.
+   */
+  readonly loadMs?: number | undefined
+  readonly now: number
+  /** The id of the requesting client. Clients without an id, such as plain HTTP clients, count as a single client. */
+  readonly client?: number
+}
+
+export interface LeaseRequest extends LoadRequest {
+  /** The duration of the lease in milliseconds. */
+  readonly ttlMs: number
+  /** How long to wait, in milliseconds, if another client holds the lease. */
+  readonly waitMs: number
+}
+
+interface Waiter extends LeaseRequest {
+  readonly place: KeptKey
+  readonly onResult: (result: LeaseResult) => void
+  readonly dueAt: number
+}
+
+/** A key that stays valid after its receive buffer is reused. Each character of `key` is one byte. */
+interface KeptKey {
+  readonly token: number
+  readonly cache: string
+  readonly key: string
+}
+
+interface LoadRecord {
+  readonly id: number
+  readonly place: KeptKey
+  readonly loads: KeyLoads
+  readonly client: ClientLoads
+  /** The sequence number of the latest tag invalidation when the load began. Only later ones affect the load. */
+  readonly since: number
+  until: number
+}
+
+/** The loads of one key. */
+interface KeyLoads {
+  readonly hash: number
+  /** The load records, by their id. */
+  readonly records: Map<number, LoadRecord>
+  lease: Lease | undefined
+}
+
+interface Lease {
+  readonly holder: LoadRecord
+  readonly waiters: Waiter[]
+  readonly until: number
+}
+
+/** The loads of one client in one cache. */
+interface ClientLoads {
+  readonly name: string
+  /** The load records, least recently renewed first. */
+  readonly records: Set<LoadRecord>
+}
+
+export interface LeasesLimits {
+  /**
+   * The maximum number of tracked loads of missing keys, with or without a lease. Above this limit, the client with the
+   * most loads loses its least recently renewed one.
+   */
+  readonly leasesMax: number
+  /** The maximum total size of the keys that clients are loading. It is enforced in the same way as `leasesMax`. */
+  readonly loadKeyBytesMax: number
+  /**
+   * The maximum number of requests that may wait for leases. Further requests are told immediately that another client
+   * holds the lease ('held'), and must retry.
+   */
+  readonly waitersMax: number
+  /**
+   * The maximum number of tag invalidations to remember. They are used to reject a value whose tag was invalidated
+   * while a client was loading it.
+   */
+  readonly invalidatedTagsMax: number
+}
+
+/** The maximum duration of a lease. A holder that needs longer renews it. */
+const ttlMsMax = 60_000
+/** The longest that a request waits for a lease. It must be shorter than the timeout of a forwarded command. */
+const waitMsMax = 500
+
+const defaultLimits: LeasesLimits = {
+  leasesMax: 65_536,
+  loadKeyBytesMax: 4_194_304,
+  waitersMax: 65_536,
+  invalidatedTagsMax: 65_536,
+}
+
+export class Leases {
+  /** The keys that are being loaded, by the hash of their cache and key. */
+  readonly #keys = new Map<number, KeyLoads>()
+  readonly #records = new Set<LoadRecord>()
+  readonly #clients = new Map<string, ClientLoads>()
+  /**
+   * The client with the most loads in progress, updated whenever a load is recorded. When the table is full, one of
+   * this client's records is evicted. A client that floods the table therefore soon evicts only its own records.
+   */
+  #largest: ClientLoads | undefined
+  readonly #invalidated: InvalidatedTags
+  readonly #limits: LeasesLimits
+  #leases = 0
+  #keyBytes = 0
+  #waiting = 0
+  /** The earliest time at which a lease or a load record can expire, or a waiter can time out. */
+  #dueAt = Number.POSITIVE_INFINITY
+
+  constructor(limits: Partial<LeasesLimits> = {}) {
+    this.#limits = { ...defaultLimits, ...limits }
+    this.#invalidated = new InvalidatedTags(this.#limits.invalidatedTagsMax)
+  }
+
+  /** The number of leases that are held. */
+  get size(): number {
+    return this.#leases
+  }
+
+  /**
+   * Requests or renews a lease. Returns the result if it is known immediately; otherwise returns undefined and calls
+   * `onResult` once. The load is recorded if the result is 'given', or if it is 'free' and the request has `loadMs`.
+   */
+  request(place: LeasedKey, request: LeaseRequest, onResult: (result: LeaseResult) => void): LeaseResult | undefined {
+    const hash = hashOf(place)
+    const present = this.#keys.get(hash)?.lease
+    if (present === undefined || present.until <= request.now || present.holder.id === request.lease) {
+      this.#grant(this.#record(hash, keptKeyOf(place), request), request)
+      this.#evict()
+      return 'given'
+    }
+    if (request.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'held'
+    const dueAt = request.now + Math.min(request.waitMs, waitMsMax)
+    const kept = keptKeyOf(place)
+    const isSameKey = kept.key === present.holder.place.key && kept.cache === present.holder.place.cache
+    this.#waiting++
+    // Waiters share the holder's copy of the key, so that their memory does not depend on its length.
+    present.waiters.push({ ...request, place: isSameKey ? present.holder.place : kept, onResult, dueAt })
+    this.#dueAt = Math.min(this.#dueAt, dueAt)
+    return undefined
+  }
+
+  /** Records that a client is loading a missing key without holding the key's lease. */
+  register(place: LeasedKey, request: LoadRequest): void {
+    this.#record(hashOf(place), keptKeyOf(place), request)
+    this.#evict()
+  }
+
+  /**
+   * Returns whether a load may still store its value: its record has not expired, its key has not changed, and none of
+   * `tags` has been invalidated since it began.
+   */
+  isHeld(place: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
+    const record = this.#keys.get(hashOf(place))?.records.get(lease)
+    if (record === undefined || record.until <= now) return false
+    const isInvalidated = tags !== undefined && this.#invalidated.hasAny(place.cache, tagHashes(tags), record.since)
+    if (isInvalidated) this.#drop(record, 'changed')
+    return !isInvalidated
+  }
+
+  /**
+   * Ends a client's load of a missing key without storing a value. If that client held the lease, all waiting clients
+   * may now load the key.
+   */
+  release(place: LeasedKey, lease: number, now: number): void {
+    const loads = this.#keys.get(hashOf(place))
+    const record = loads?.records.get(lease)
+    if (loads === undefined || record === undefined) return
+    for (const waiter of loads.lease?.holder === record ? loads.lease.waiters : []) {
+      if (waiter.loadMs !== undefined) this.#record(loads.hash, waiter.place, { ...waiter, now })
+    }
+    this.#drop(record, 'free')
+    this.#evict()
+  }
+
+  /** Ends the loads of a key that was written or deleted. Returns immediately if no key is being loaded. */
+  changed(place: LeasedKey): void {
+    if (this.#keys.size === 0) return
+    const loads = this.#keys.get(hashOf(place))
+    if (loads !== undefined) for (const record of [...loads.records.values()]) this.#drop(record, 'changed')
+  }
+
+  /**
+   * Ends all loads in a cleared cache, or records an invalidated tag. Tags are checked later, because a value's tags
+   * are unknown until it has been loaded.
+   */
+  invalidated(cache: string, tag?: number): void {
+    if (tag !== undefined) this.#invalidated.add(cache, tag)
+    else for (const record of this.#records) if (record.place.cache === cache) this.#drop(record, 'changed')
+  }
+
+  /** Returns the keys of a cache that are being loaded and start with a prefix, by their ring token. */
+  loadingKeys(cache: string, prefix: Uint8Array): Map<number, Uint8Array[]> {
+    const start = textOf(prefix)
+    const found = new Map<number, Uint8Array[]>()
+    const seen = new Set<string>()
+    for (const { place } of this.#records) {
+      if (place.cache !== cache || !place.key.startsWith(start) || seen.has(place.key)) continue
+      seen.add(place.key)
+      const keys = found.get(place.token) ?? []
+      keys.push(Uint8Array.from(place.key, (char) => char.charCodeAt(0)))
+      found.set(place.token, keys)
+    }
+    return found
+  }
+
+  /** Ends the loads in tokens that this node no longer coordinates. */
+  retainTokens(isOurs: (token: number) => boolean): void {
+    for (const record of this.#records) if (!isOurs(record.place.token)) this.#drop(record, 'held')
+  }
+
+  /** Expires leases and load records, and times out waiters. */
+  tick(now: number): void {
+    if (now < this.#dueAt) return
+    this.#dueAt = Number.POSITIVE_INFINITY
+    for (const record of this.#records) {
+      const { lease } = record.loads
+      if (lease?.holder === record) {
+        if (lease.until <= now) this.#grantToNext(lease, now)
+        else this.#timeOutWaiters(lease, now)
+      }
+      if (record.until <= now) this.#drop(record, 'held')
+      else this.#dueAt = Math.min(this.#dueAt, record.until)
+    }
+    this.#evict()
+  }
+
+  /**
+   * Returns the record that tracks a client's load of a missing key, and creates the record if the load's id is new.
+   * The record lasts for at least `loadMs` from now.
+   */
+  #record(hash: number, place: KeptKey, { lease: id, loadMs = 0, now, client: clientId = 0 }: LoadRequest): LoadRecord {
+    const loads = this.#keys.get(hash) ?? { hash, records: new Map<number, LoadRecord>(), lease: undefined }
+    let record = loads.records.get(id)
+    if (record === undefined) {
+      const name = `${place.cache}/${clientId}`
+      const client = this.#clients.get(name) ?? { name, records: new Set<LoadRecord>() }
+      record = { id, place, loads, client, since: this.#invalidated.latest, until: now }
+      this.#keys.set(hash, loads)
+      this.#clients.set(name, client)
+      this.#records.add(record)
+      loads.records.set(id, record)
+      this.#keyBytes += place.key.length
+      this.#invalidated.retain(place.cache)
+    }
+    const { client } = record
+    client.records.delete(record)
+    client.records.add(record)
+    if (this.#largest === undefined || client.records.size > this.#largest.records.size) this.#largest = client
+    record.until = Math.max(record.until, now + loadMs)
+    if (loadMs > 0) this.#dueAt = Math.min(this.#dueAt, record.until)
+    return record
+  }
+
+  #grant(holder: LoadRecord, { now, ttlMs }: Pick<LeaseRequest, 'now' | 'ttlMs'>): void {
+    const { loads } = holder
+    const until = now + Math.min(ttlMs, ttlMsMax)
+    if (loads.lease === undefined) this.#leases++
+    loads.lease = { holder, waiters: loads.lease?.waiters ?? [], until }
+    holder.until = Math.max(holder.until, until)
+    this.#dueAt = Math.min(this.#dueAt, until)
+  }
+
+  /** Passes an expired lease to its first waiter, if there is one. The previous holder keeps its load record. */
+  #grantToNext({ holder: { loads }, waiters }: Lease, now: number): void {
+    const next = waiters.shift()
+    if (next === undefined) {
+      loads.lease = undefined
+      this.#leases--
+      return
+    }
+    this.#waiting--
+    this.#grant(this.#record(loads.hash, next.place, { ...next, now }), { ...next, now })
+    this.#timeOutWaiters(loads.lease as Lease, now)
+    next.onResult('given')
+  }
+
+  /** Evicts the records of loads in progress until the table is within its limits. */
+  #evict(): void {
+    while (this.#records.size > this.#limits.leasesMax || this.#keyBytes > this.#limits.loadKeyBytesMax) {
+      const [oldest] = this.#largest?.records.size ? this.#largest.records : this.#records
+      this.#drop(oldest as LoadRecord, 'held')
+    }
+  }
+
+  /**
+   * Stops tracking a client's load of a missing key. If that client holds the key's lease, the lease ends and the
+   * waiting clients get `result`.
+   */
+  #drop(record: LoadRecord, result: LeaseResult): void {
+    if (!this.#records.delete(record)) return
+    const { id, place, loads, client } = record
+    loads.records.delete(id)
+    if (loads.records.size === 0) this.#keys.delete(loads.hash)
+    client.records.delete(record)
+    if (client.records.size === 0) this.#clients.delete(client.name)
+    this.#keyBytes -= place.key.length
+    this.#invalidated.release(place.cache)
+    if (loads.lease?.holder !== record) return
+    const { waiters } = loads.lease
+    loads.lease = undefined
+    this.#leases--
+    this.#waiting -= waiters.length
+    for (const { onResult } of waiters) onResult(result)
+  }
+
+  #timeOutWaiters(lease: Lease, now: number): void {
+    const { waiters, until } = lease
+    for (let at = waiters.length - 1; at >= 0; at--) {
+      const { dueAt, onResult } = waiters[at] as Waiter
+      if (dueAt <= now) {
+        waiters.splice(at, 1)
+        this.#waiting--
+        onResult('held')
+      } else this.#dueAt = Math.min(this.#dueAt, dueAt)
+    }
+    this.#dueAt = Math.min(this.#dueAt, until)
+  }
+}
+
+function keptKeyOf({ token, cache, key }: LeasedKey): KeptKey {
+  return { token, cache, key: textOf(key) }
+}
+
+/** Returns a string with one character per byte, which takes less memory than a typed array. */
+function textOf(bytes: Uint8Array): string {
+  return String.fromCharCode.apply(undefined, bytes as unknown as number[])
+}
+
+function hashOf({ cache, key }: LeasedKey): number {
+  return hash32Bytes(key, hash32(cache, 0))
+}
+
+/** The tags that were invalidated in one cache while keys in it were being loaded. */
+interface CacheRecord {
+  /** The number of load records in the cache. Its invalidated tags are dropped when the last load ends. */
+  loads: number
+  /** Maps the hash of each invalidated tag to the sequence number of the tag's latest invalidation, oldest first. */
+  readonly tags: Map<number, number>
+  /**
+   * The highest sequence number among the tag invalidations that were dropped to save memory. Any tag without a record
+   * is assumed to have been invalidated at this point.
+   */
+  floor: number
+}
+
+/**
+ * Records which tags were invalidated while clients were loading missing keys. A loaded value must not be stored if one
+ * of its tags was invalidated during the load.
+ *
+ * Invalidations get sequence numbers, and each load remembers the latest number at the time when it began.
+ * Recording an invalidation therefore costs the same however many loads there are. When the table is full, the cache
+ * with the most tags drops its older half. Loads that began before a dropped invalidation then treat every tag of that
+ * cache as invalidated.
+ */
+export class InvalidatedTags {
+  readonly #caches = new Map<string, CacheRecord>()
+  readonly #sizeMax: number
+  #size = 0
+  #latest = 0
+
+  constructor(sizeMax: number) {
+    this.#sizeMax = sizeMax
+  }
+
+  /** The sequence number of the latest tag invalidation. */
+  get latest(): number {
+    return this.#latest
+  }
+
+  /** Counts a new load in this cache. Tag invalidations are recorded only for caches that have loads in progress. */
+  retain(cache: string): void {
+    const record = this.#caches.get(cache)
+    if (record === undefined) this.#caches.set(cache, { loads: 1, tags: new Map(), floor: 0 })
+    else record.loads++
+  }
+
+  /** Records that a load has ended. After the cache's last load, discards the tag invalidations recorded for it. */
+  release(cache: string): void {
+    const record = this.#caches.get(cache) as CacheRecord
+    if (--record.loads > 0) return
+    this.#size -= record.tags.size
+    this.#caches.delete(cache)
+  }
+
+  add(cache: string, tag: number): void {
+    const record = this.#caches.get(cache)
+    if (record === undefined) return
+    if (!record.tags.delete(tag)) this.#size++
+    record.tags.set(tag, ++this.#latest)
+    if (this.#size > this.#sizeMax) this.#shrink(record)
+  }
+
+  /** Returns whether one of the tags may have been invalidated after the invalidation with the number `since`. */
+  hasAny(cache: string, tags: readonly number[], since: number): boolean {
+    const record = this.#caches.get(cache)
+    return record !== undefined && tags.some((tag) => (record.tags.get(tag) ?? record.floor) > since)
+  }
+
+  #shrink(growing: CacheRecord): void {
+    let largest = growing
+    for (const record of this.#caches.values()) if (record.tags.size > largest.tags.size) largest = record
+    const kept = Math.floor(largest.tags.size / 2)
+    for (const [tag, number] of largest.tags) {
+      if (largest.tags.size === kept) return
+      largest.tags.delete(tag)
+      largest.floor = number
+      this.#size--
+    }
+  }
+}

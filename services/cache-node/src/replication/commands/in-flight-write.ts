@@ -1,0 +1,127 @@
+/** The state of one in-flight write, and the helpers that the write path (writes.ts) uses to check and pipeline it. */
+import type { CommandView, Condition, HandedOver, Outcome, RingholdError, Version } from '@ringhold/sdk/protocol'
+import { type Change, type Entry, KeyView } from '../../store/store.ts'
+import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import { isSameKey } from '../record.ts'
+import type { CommandCallback } from './command-result.ts'
+import type { DerivedWrite } from './derive.ts'
+
+/** Called once per replica, when it replies to a write or times out. `isHeld` says whether it stored the write. */
+export type ReplicaCallback = (write: Write, isHeld: boolean) => void
+
+/** The result of applying a write to the local store. */
+export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
+
+/**
+ * An in-flight write: the change that it makes, and the progress of its replication. Its key and value first point into
+ * the command's buffer, which the caller may reuse, and then into the replication log (see replicas.ts).
+ */
+export class Write implements IdempotencyKey {
+  readonly place: KeyView
+  readonly change: Change
+  /** Called once per replica, when it replies or times out. */
+  readonly onReplicaResult: ReplicaCallback
+  /**
+   * The value of the node's ownership epoch when the write started. The epoch is a counter that increases when the node
+   * may have lost its ring tokens, as after a pause. The write is not acknowledged if the epoch has changed since.
+   */
+  epoch = 0
+  /**
+   * The idempotency key by which a retry of this write is recognized. `sequence` is 0 if the write has none.
+   * `dedupNumber` is the write's entry in the deduplication table.
+   */
+  readonly client: number
+  sequence = 0
+  savedReply: Outcome | undefined = undefined
+  dedupNumber = 0
+  /** Set if the write comes from a read-modify-write command. */
+  derived: DerivedWrite | undefined = undefined
+  /** The 16-bit hash of the key, by which writes.ts orders writes to the same key. */
+  slot = 0
+  /** Whether the write is counted as in flight. A write without replicas completes before it is counted. */
+  isTracked = false
+  /** The number of replicas that have not replied yet. */
+  pendingReplicas = 0
+  /** The number of nodes that hold the write, counting this one. */
+  copies = 1
+  /** The callback that acknowledges the write to the client, if the client is waiting for the replicas. */
+  done: CommandCallback | undefined = undefined
+  /** The result of applying the write to the local store, or undefined until then. */
+  applied: Applied | undefined = undefined
+  error: RingholdError | undefined = undefined
+  /** The encoded record in a borrowed buffer, if it is too large for the replication log. */
+  largeRecord: HandedOver | undefined = undefined
+
+  constructor({ token, cache, bytes, from, to, client }: CommandView, change: Change, onResult: ReplicaCallback) {
+    this.place = new KeyView(cache, bytes, from, to)
+    this.place.token = token
+    this.client = client
+    this.change = change
+    this.onReplicaResult = onResult
+  }
+
+  /** The write's idempotency key, or undefined if it has none. */
+  get identity(): IdempotencyKey | undefined {
+    return this.sequence === 0 ? undefined : this
+  }
+}
+
+interface IncrementRun {
+  last: Write
+  size: number
+}
+
+/**
+ * Tracks in-flight increments, so that the next increment of a counter can build on the previous one without waiting
+ * for it to be applied. This is safe because records are replicated in version order, and a later value includes all
+ * earlier increments.
+ */
+export class PipelinedIncrements {
+  /** The in-flight increments, by the 16-bit hash of their key. */
+  readonly #runs = new Map<number, IncrementRun>()
+
+  started(write: Write): void {
+    const run = this.#runs.get(write.slot)
+    if (run === undefined) this.#runs.set(write.slot, { last: write, size: 1 })
+    else {
+      run.last = write
+      run.size++
+    }
+  }
+
+  ended({ slot }: Write): void {
+    const run = this.#runs.get(slot)
+    if (run !== undefined && --run.size === 0) this.#runs.delete(slot)
+  }
+
+  /**
+   * Returns the entry that a counter will have after its in-flight increments. `inFlight` is the number of in-flight
+   * writes with the key hash `slot`. Returns undefined if any of those writes is not an increment, or if the latest
+   * write is for another key.
+   */
+  last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
+    const run = this.#runs.get(slot)
+    if (run?.size !== inFlight) return undefined
+    const { place, change } = run.last
+    return isSameKey(place, command) && change.type === 'entry' ? change : undefined
+  }
+}
+
+/**
+ * Returns whether a write's condition holds for a key at this version. An undefined version means that the key is
+ * absent.
+ */
+export function conditionHolds(condition: Condition, version: Version | undefined): boolean {
+  switch (condition.type) {
+    case 'absent':
+      return version === undefined
+    case 'present':
+      return version !== undefined
+    case 'version':
+      return version !== undefined && condition.versions.includes(version)
+    case 'not-version':
+      return version === undefined || !condition.versions.includes(version)
+    case 'lease':
+      return false
+  }
+}

@@ -1,0 +1,292 @@
+/**
+ * Validates, executes and counts commands on the node that coordinates their token. Reads are served straight from the
+ * store, and writes go through replication (writes.ts).
+ */
+import {
+  type CommandView,
+  checkCacheName,
+  checkContentType,
+  checkKeyBytes,
+  checkTtlMs,
+  isUtf8,
+  type Limits,
+  type Outcome,
+  RingholdError,
+  tagsIn,
+  ttlMsMax,
+} from '@ringhold/sdk/protocol'
+import type { LeaseResult } from '../../leases/leases.ts'
+import type { AbsenceReason } from '../../store/store.ts'
+import type { ReplicationContext } from '../context.ts'
+import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
+import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
+import { isDeduplicated } from './derive.ts'
+import type { Retries } from './retries.ts'
+import type { PendingCommand, WaitingCommands } from './waiting.ts'
+import type { Writes } from './writes.ts'
+
+export interface LocalExecutionOptions {
+  readonly context: ReplicationContext
+  readonly writes: Writes
+  readonly retries: Retries
+  readonly waiting: WaitingCommands
+  readonly counters: Counters
+}
+
+const misses: Record<AbsenceReason, Outcome> = {
+  evicted: { type: 'miss', reason: 'evicted' },
+  expired: { type: 'miss', reason: 'expired' },
+  deleted: { type: 'miss', reason: 'deleted' },
+  never: { type: 'miss' },
+}
+const leaseOutcomes: Record<LeaseResult, Outcome> = {
+  given: { type: 'accepted' },
+  held: { type: 'held' },
+  changed: { type: 'condition-failed' },
+  free: { type: 'miss' },
+}
+const noBytes = new Uint8Array(0)
+
+export class LocalExecution {
+  readonly #context: ReplicationContext
+  readonly #writes: Writes
+  readonly #retries: Retries
+  readonly #waiting: WaitingCommands
+  readonly #counters: Counters
+  readonly #copyingSink = new CopyingSink()
+
+  constructor({ context, writes, retries, waiting, counters }: LocalExecutionOptions) {
+    this.#context = context
+    this.#writes = writes
+    this.#retries = retries
+    this.#waiting = waiting
+    this.#counters = counters
+  }
+
+  /**
+   * Executes a command whose token this node coordinates. Returns its result, or undefined if `done` will receive it
+   * later. Returns 'must-wait', without doing anything, if an in-flight write to the same key has to finish first.
+   */
+  tryExecute(
+    command: CommandView,
+    done: CommandCallback,
+    sink?: HitSink,
+  ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
+    if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
+    const hasKey = isDeduplicated(command)
+    const number = hasKey ? this.#context.dedup.find(command) : 0
+    if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
+    const known = number === 0 ? undefined : this.#retries.firstOutcome(number, command)
+    if (known !== undefined) {
+      const outcome = this.#retries.confirm(command, known, done)
+      return outcome && { outcome, by: this.#context.self }
+    }
+    if (hasKey && number === 0) this.#retries.checkIsNew(command)
+    if (command.type === 'lease') return this.#lease(command, done)
+    return this.#writes.begin(command, done)
+  }
+
+  /**
+   * Executes a pending command, or queues it behind in-flight writes to its key. Returns undefined if the command's
+   * callback will receive the result later.
+   */
+  run(pending: PendingCommand): CommandResult | undefined {
+    const result = this.tryExecute(pending.command, pending.done)
+    if (result === 'must-wait') {
+      this.#waiting.admit(pending)
+      this.#writes.queue(pending)
+      return undefined
+    }
+    this.#waiting.dismiss(pending)
+    return result as CommandResult | undefined
+  }
+
+  /** Reads a key from the local store, whether or not this node coordinates its token. */
+  readCopy(command: CommandView): CommandResult {
+    return this.#read(command) as CommandResult
+  }
+
+  #lease(command: CommandView, done: CommandCallback): CommandResult | undefined {
+    const { leases, now, self: by } = this.#context
+    const { lease, ttlMs, waitMs, loadMs, client } = command
+    const failed = this.#writes.checkCondition(command)
+    if (failed !== undefined) return { outcome: failed, by }
+    if (ttlMs === undefined) {
+      if (loadMs === undefined) leases.release(command, lease, now)
+      else leases.register(command, { lease, loadMs, now, client })
+      return { outcome: leaseOutcomes.given, by }
+    }
+    const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
+    const result = leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
+    return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
+  }
+
+  #read(command: CommandView, sink: HitSink = this.#copyingSink): CommandResult | typeof HIT_IN_SINK {
+    const { store, now, self } = this.#context
+    sink.now = now
+    sink.isWhole = command.isWhole
+    const found = store.readInto(command.token, command, now, sink)
+    if (found !== 'hit') {
+      this.#counters.misses++
+      this.#counters.cacheReads.of(command.cache).misses++
+      return { outcome: misses[found], by: self }
+    }
+    if (!sink.isPutOff) {
+      this.#counters.hits++
+      this.#counters.cacheReads.of(command.cache).hits++
+    }
+    return sink === this.#copyingSink ? { outcome: this.#copyingSink.take(), by: self } : HIT_IN_SINK
+  }
+}
+
+/**
+ * The default destination for the value of a cache hit, used when the caller provides no output buffer. It copies each
+ * value into a newly allocated buffer.
+ */
+class CopyingSink implements HitSink {
+  readonly isPutOff = false
+  readonly at = 0
+  target: Uint8Array = noBytes
+  length = 0
+  contentType = ''
+  version = 0
+  expiresAt: number | undefined = undefined
+  now = 0
+  isWhole = false
+  tags: Uint8Array | undefined = undefined
+  #foundTags: Uint8Array | undefined = undefined
+
+  onFound(): void {
+    this.target = new Uint8Array(this.length)
+    this.#foundTags = this.tags
+  }
+
+  take(): Outcome {
+    const { target: value, contentType, version, expiresAt, now } = this
+    const tags = this.#foundTags
+    this.target = noBytes
+    const hit = { type: 'hit', value, contentType, version, ttlMs: ttlMsLeft(expiresAt, now) } as const
+    return tags === undefined ? hit : { ...hit, tags }
+  }
+}
+
+/** Validates commands against the node's limits. */
+export class CommandCheck {
+  readonly #limits: Limits
+  /**
+   * The cache name and content type that were validated last, so that most commands need a string comparison instead of
+   * a pattern match. They start as undefined, because a client could send an empty string.
+   */
+  #checkedCache: string | undefined
+  #checkedType: string | undefined
+
+  constructor(limits: Limits) {
+    this.#limits = limits
+  }
+
+  /**
+   * Throws a RingholdError if the command's cache name, key, TTL, tags, value size or content type is invalid. Shortens
+   * a TTL that exceeds `ttlMsMax`.
+   */
+  check(command: CommandView): void {
+    const { cache, bytes, from, to } = command
+    const { keyBytesMax, valueBytesMax } = this.#limits
+    if (cache !== this.#checkedCache) {
+      checkCacheName(cache)
+      this.#checkedCache = cache
+    }
+    // Validate the key inside the receive buffer. A separate view of the key is allocated only to build the error.
+    if (from === to || to - from > keyBytesMax || !isUtf8(bytes, from, to)) checkKeyBytes(command.key, this.#limits)
+    if (command.type === 'get') return
+    const { value, contentType, ttlMs, tags } = command
+    if (ttlMs !== undefined) {
+      checkTtlMs(ttlMs)
+      if (ttlMs > ttlMsMax) command.ttlMs = ttlMsMax
+    }
+    if (command.type !== 'set' && command.type !== 'lease') return
+    // Parsing the tags throws if they are malformed.
+    if (tags !== undefined) tagsIn(tags)
+    if (command.type === 'lease') return
+    if (value.length > valueBytesMax) {
+      throw new RingholdError('RINGHOLD_VALUE_TOO_LARGE', {
+        detail: `the value has ${value.length} bytes, but the limit is ${valueBytesMax}`,
+      })
+    }
+    if (contentType === this.#checkedType) return
+    checkContentType(contentType, this.#limits)
+    this.#checkedType = contentType
+  }
+}
+
+/** Monotonic command counters, which the replication engine increments and /v1/stats reports. */
+export interface Counters {
+  hits: number
+  misses: number
+  /** The number of values written. */
+  sets: number
+  /** The number of entries deleted. */
+  deletes: number
+  /** The number of commands forwarded to another node. */
+  forwarded: number
+  /** The number of commands refused with RINGHOLD_WRONG_OWNER (HTTP 421). */
+  wrongOwner: number
+  /** The number of forwarded reads that this node also sent to a replica, or looked up in its own copy. */
+  hedgedReads: number
+  /** The number of hedged reads, from clients or nodes, that this node answered as a replica. */
+  replicaReads: number
+  readonly cacheReads: CacheReads
+}
+
+export function newCounters(): Counters {
+  return {
+    hits: 0,
+    misses: 0,
+    sets: 0,
+    deletes: 0,
+    forwarded: 0,
+    wrongOwner: 0,
+    hedgedReads: 0,
+    replicaReads: 0,
+    cacheReads: new CacheReads(),
+  }
+}
+
+/** The most caches whose reads are counted separately. A limit is needed because a miss can name any cache. */
+const countedCachesMax = 2_000
+
+interface ReadCounts {
+  hits: number
+  misses: number
+}
+
+/** Counts hits and misses per cache. A full table forgets the half of the caches with the fewest reads. */
+export class CacheReads {
+  #counts = new Map<string, ReadCounts>()
+  /** The cache that was read last, which saves a map lookup for consecutive reads of one cache. */
+  #lastName: string | undefined
+  #last: ReadCounts = { hits: 0, misses: 0 }
+
+  get counts(): ReadonlyMap<string, Readonly<ReadCounts>> {
+    return this.#counts
+  }
+
+  /** Returns the counters of a cache, for the caller to increment. */
+  of(cache: string): ReadCounts {
+    if (cache !== this.#lastName) {
+      this.#last = this.#counts.get(cache) ?? this.#add(cache)
+      this.#lastName = cache
+    }
+    return this.#last
+  }
+
+  #add(cache: string): ReadCounts {
+    if (this.#counts.size >= countedCachesMax) {
+      const busiestFirst = [...this.#counts].sort(([, a], [, b]) => b.hits + b.misses - a.hits - a.misses)
+      this.#counts = new Map(busiestFirst.slice(0, countedCachesMax / 2))
+    }
+    const counts = { hits: 0, misses: 0 }
+    // Copy the name, because V8 may represent it as a slice that keeps the whole request line in memory.
+    this.#counts.set([...cache].join(''), counts)
+    return counts
+  }
+}

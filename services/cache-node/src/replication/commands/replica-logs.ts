@@ -1,0 +1,254 @@
+/**
+ * The coordinator's side of replication. Each replica has an ordered log, to which writes are appended in their wire
+ * format. A flush sends the new part of each log as one request, and the replica applies it in one loop
+ * (replica-writes.ts).
+ *
+ *      command ─► encode ─► log ─► flush ─► replica ─► reply ─► apply locally, from the bytes in the log
+ *
+ * The log is the only copy of a write's key and value while the write is in flight. Its bytes are never overwritten,
+ * and are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled
+ * buffer.
+ *
+ * An unresponsive replica causes one timeout rather than one per write. After that it is skipped, except for one
+ * attempt every `replicaTimeoutMs`, until it replies to any request. The writes that it misses are kept for hinted
+ * handoff.
+ */
+import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
+import { tokenCount } from '@ringhold/sdk/ring'
+import { keysAheadMax } from '../../store/prefetcher.ts'
+import type { ReplicationContext } from '../context.ts'
+import { ttlMsOf } from '../record.ts'
+import { TokenSet } from '../token-set.ts'
+import type { RpcResult } from '../wire/messages.ts'
+import { encodedBytes, writeRecord } from '../wire/records.ts'
+import type { HintedHandoff } from './hinted-handoff.ts'
+import type { Write } from './in-flight-write.ts'
+
+/** The maximum number of records in one replication request. */
+const batchMax = 1_024
+/** The size from which a record gets a pooled buffer, because garbage collection would free it too late. */
+export const largeRecordBytes = 32_768
+const none: readonly Replica[] = []
+
+/** An allocator for large records that are waiting for replicas. */
+export type RecordMemory = Pick<WriterMemory, 'take' | 'give'>
+
+/** The default RecordMemory, which leaves buffers to the garbage collector. */
+export const heapMemory: RecordMemory = { take: (bytes) => new Uint8Array(bytes), give: () => {} }
+
+/** One peer that receives replicated writes. */
+export class Replica {
+  readonly name: string
+  /** The encoded records that have not been sent yet. `writes` lists their writes in the same order. */
+  readonly log = new FrameWriter(0)
+  writes: Write[] = []
+  /** When to try this unresponsive replica again, or undefined if it is responding. */
+  retryAt: number | undefined = undefined
+
+  constructor(name: string) {
+    this.name = name
+  }
+}
+
+export interface ReplicasOptions {
+  readonly context: ReplicationContext
+  readonly hints: HintedHandoff
+  readonly memory: RecordMemory
+}
+
+export class ReplicaLogs {
+  readonly #context: ReplicationContext
+  readonly #hints: HintedHandoff
+  readonly #memory: RecordMemory
+  readonly #largeWriter: FrameWriter
+  readonly #replicas = new Map<string, Replica>()
+  /**
+   * For each token, the index of its replica list in `#lists`, or 0 if not yet computed for this ring. Tokens with the
+   * same owners share a list, because 16,384 separate lists would cost every write two CPU cache misses.
+   */
+  readonly #listOf = new Uint16Array(tokenCount)
+  /**
+   * The tokens that have no replicas. Every write checks this bitmap, which is small enough to stay in the CPU cache.
+   */
+  readonly #unreplicated = new TokenSet()
+  /** The distinct replica lists. Index 0 is a placeholder that means "not computed yet". */
+  readonly #lists: (readonly Replica[])[] = [[]]
+  readonly #numbers = new Map<string, number>()
+  #pending: Replica[] = []
+  /** The number of records waiting to be flushed to replicas. */
+  buffered = 0
+  /** The total bytes of keys and values sent to replicas. */
+  bytesSent = 0
+
+  constructor({ context, hints, memory }: ReplicasOptions) {
+    this.#context = context
+    this.#hints = hints
+    this.#memory = memory
+    const take = (bytes: number) => memory.take(bytes)
+    this.#largeWriter = new FrameWriter(0, { take, takeOrWait: take, give: (buffer) => memory.give(buffer) })
+  }
+
+  ringChanged(): void {
+    this.#listOf.fill(0)
+    this.#unreplicated.clear()
+    this.#lists.length = 1
+    this.#numbers.clear()
+    for (const name of this.#replicas.keys()) if (!this.#context.view.has(name)) this.#replicas.delete(name)
+  }
+
+  /** Returns the token's available owners, excluding this node. */
+  of(token: number): readonly Replica[] {
+    if (this.#unreplicated.has(token)) return none
+    if (this.#listOf[token] === 0) this.#listOf[token] = this.#numberOf(token)
+    const replicas = this.#lists[this.#listOf[token] as number] as readonly Replica[]
+    if (replicas.length === 0) this.#unreplicated.add(token)
+    return replicas
+  }
+
+  /**
+   * Appends a write to the log of each replica, and counts the replica in the write's `pendingReplicas`. A replica that
+   * is being skipped as unresponsive gets a hint instead. A write that has already expired is not sent.
+   */
+  send(write: Write, replicas: readonly Replica[]): void {
+    const { place, change, identity } = write
+    const ttlMs = ttlMsOf(change, this.#context.now)
+    if (ttlMs !== undefined && ttlMs <= 0) return
+    const bytes = encodedBytes(place, change, identity)
+    for (const replica of replicas) {
+      if (this.#isSkipped(replica)) {
+        this.#hints.add(replica.name, write)
+        continue
+      }
+      write.pendingReplicas++
+      this.bytesSent += place.to - place.from + (change.type === 'entry' ? change.value.length : 0)
+      if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
+      else this.#sendLarge(replica, write, bytes, ttlMs)
+    }
+  }
+
+  /** Sends the buffered records, as one request per replica. */
+  flush(): void {
+    if (this.buffered === 0) return
+    const pending = this.#pending
+    this.#pending = []
+    this.buffered = 0
+    for (const replica of pending) this.#flush(replica)
+  }
+
+  /** Marks a member as responsive again, and sends it the writes that it missed (hinted handoff). */
+  noteReply(member: string): void {
+    const replica = this.#replicas.get(member)
+    if (replica !== undefined) replica.retryAt = undefined
+    this.#hints.replay(member)
+  }
+
+  #numberOf(token: number): number {
+    const { ring, self } = this.#context
+    const names = ring.owners(token).filter((name) => name !== self && !this.#context.isAway(name))
+    const key = JSON.stringify(names)
+    const known = this.#numbers.get(key)
+    if (known !== undefined) return known
+    const number = this.#lists.push(names.map((name) => this.#replicaNamed(name))) - 1
+    this.#numbers.set(key, number)
+    return number
+  }
+
+  #replicaNamed(name: string): Replica {
+    let replica = this.#replicas.get(name)
+    if (replica === undefined) {
+      replica = new Replica(name)
+      this.#replicas.set(name, replica)
+    }
+    return replica
+  }
+
+  #isSkipped(replica: Replica): boolean {
+    const { now, settings, contacts } = this.#context
+    if (contacts.isUnresponsive(replica.name)) return true
+    if (replica.retryAt === undefined) return false
+    if (now < replica.retryAt) return true
+    replica.retryAt = now + settings.replicaTimeoutMs
+    return false
+  }
+
+  #append(replica: Replica, write: Write, bytes: number, ttlMs: number | undefined): void {
+    const { log, writes } = replica
+    const keyAt = encode(log, write, bytes, ttlMs)
+    write.place.moveTo(log.buffer, keyAt)
+    if (writes.length === 0) this.#pending.push(replica)
+    this.buffered++
+    if (writes.push(write) >= batchMax || log.length >= this.#context.settings.pageBytesMax) this.#flush(replica)
+  }
+
+  #sendLarge(replica: Replica, write: Write, bytes: number, ttlMs: number | undefined): void {
+    if (write.largeRecord === undefined) {
+      encode(this.#largeWriter, write, bytes, ttlMs)
+      write.largeRecord = this.#largeWriter.handOver()
+      // The key may be needed after the buffer has returned to the pool.
+      write.place.detach()
+    }
+    // Send the earlier writes first, to keep the order.
+    this.#flush(replica)
+    this.#request(replica, write.largeRecord.bytes, [write])
+  }
+
+  #flush(replica: Replica): void {
+    const { log, writes } = replica
+    if (writes.length === 0) return
+    replica.writes = []
+    this.#request(replica, log.take(), writes)
+  }
+
+  #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
+    const onResult = (outcome: RpcResult) => this.#batchCompleted(replica, writes, outcome)
+    this.#context.sendRequest(
+      replica.name,
+      { type: 'apply', records },
+      onResult,
+      this.#context.settings.replicaTimeoutMs,
+    )
+  }
+
+  #batchCompleted(replica: Replica, writes: readonly Write[], outcome: RpcResult): void {
+    const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
+    if (outcome.type !== 'reply') replica.retryAt = this.#context.now + this.#context.settings.replicaTimeoutMs
+    for (let at = 0; at < writes.length; at++) {
+      if (at % keysAheadMax === 0) this.#prefetch(writes, at)
+      const write = writes[at] as Write
+      const isHeld = results?.[at] === 'held'
+      if (results === undefined) this.#hints.add(replica.name, write)
+      else if (!isHeld) this.#hints.leaveToRepair(replica.name, write.place)
+      if (isHeld) write.copies++
+      write.pendingReplicas--
+      write.onReplicaResult(write, isHeld)
+      if (write.largeRecord !== undefined && write.pendingReplicas === 0) this.#memory.give(write.largeRecord.buffer)
+    }
+  }
+
+  /** Loads the store's memory for the next few writes into the CPU cache, before they are applied locally. */
+  #prefetch(writes: readonly Write[], from: number): void {
+    const { store } = this.#context
+    const to = Math.min(writes.length, from + keysAheadMax)
+    if (to - from < 2) return
+    for (let at = from; at < to; at++) {
+      const { place } = writes[at] as Write
+      store.queuePrefetch(place.token, place, true)
+    }
+    store.prefetch()
+  }
+}
+
+/**
+ * Appends a write's record, and returns the offset of its key. The value of a plain set then points into the record. A
+ * read-modify-write command owns its value already.
+ */
+function encode(writer: FrameWriter, write: Write, bytes: number, ttlMs: number | undefined): number {
+  const { place, change, identity, derived } = write
+  writer.reserve(bytes)
+  const keyAt = writeRecord(writer, place, change, ttlMs, identity)
+  if (change.type === 'entry' && derived === undefined) {
+    const entry: { value: Uint8Array } = change
+    entry.value = writer.buffer.subarray(writer.length - entry.value.length, writer.length)
+  }
+  return keyAt
+}

@@ -1,0 +1,87 @@
+/** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
+import type { KeyLocation } from '../../store/store.ts'
+import type { ReplicationContext } from '../context.ts'
+import { changeOf, recordBytes } from '../record.ts'
+import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
+
+/**
+ * Anti-entropy repair skips entries that expire within this time. They would be of little use, and could reappear on a
+ * node whose clock has already expired them.
+ */
+export const expiryMarginMs = 1_000
+
+/** Returns whether a received record may be applied if it is newer than the local one. */
+export type RecordFilter = (location: KeyLocation, record: ReplicatedRecord) => boolean
+
+export class RecordApplier {
+  readonly #context: ReplicationContext
+  readonly #rate = new Rate()
+  /** The number of records received, including those that the store already had. */
+  entries = 0
+  /** Called with the token of each received record that was newer than the local one. */
+  onNewerRecord: (token: number) => void = () => {}
+
+  constructor(context: ReplicationContext) {
+    this.#context = context
+  }
+
+  /** The bytes received during the last second. */
+  get bytesPerSecond(): number {
+    return this.#rate.perSecond(this.#context.now)
+  }
+
+  locationOf({ cache, key }: KeyReference): KeyLocation {
+    return { token: this.#context.ring.tokenOfBytes(key), cache, key }
+  }
+
+  /**
+   * Applies the records, except those that expired in transit or that `accepts` rejects. Returns their approximate size
+   * on the wire in bytes.
+   */
+  apply(records: readonly ReplicatedRecord[], accepts: RecordFilter): number {
+    const { store, now } = this.#context
+    let bytes = 0
+    let highest = 0
+    for (const record of records) {
+      bytes += recordBytes(record)
+      if (record.version > highest) highest = record.version
+      if (record.ttlMs !== undefined && record.ttlMs <= 0) continue
+      const location = this.locationOf(record)
+      if (!accepts(location, record)) continue
+      if (store.apply(location, changeOf(record, now), now) !== 'applied') continue
+      this.#context.watches.changed(location)
+      this.onNewerRecord(location.token)
+    }
+    this.#context.observeVersion(highest)
+    this.#rate.add(bytes, now)
+    this.entries += records.length
+    return bytes
+  }
+}
+
+const windowMs = 1_000
+
+/** Measures an amount per second for status reports. */
+class Rate {
+  #from = 0
+  #sum = 0
+  #last = 0
+
+  add(amount: number, now: number): void {
+    this.#advanceWindow(now)
+    this.#sum += amount
+  }
+
+  /** Returns the total of the last complete one-second window. */
+  perSecond(now: number): number {
+    this.#advanceWindow(now)
+    return this.#last
+  }
+
+  #advanceWindow(now: number): void {
+    if (now - this.#from < windowMs) return
+    this.#last = now - this.#from < 2 * windowMs ? this.#sum : 0
+    this.#from = now
+    this.#sum = 0
+  }
+}

@@ -1,0 +1,430 @@
+/**
+ * Drops strays: leftover entries of ring tokens that this node no longer owns or coordinates. An entry is dropped only
+ * after every current owner has it.
+ *
+ * Two nodes with different rings must not both drop an entry, each relying on the other's copy. Two rules prevent that.
+ * First, node A drops an entry only if node B considers itself an owner and then lists the entry. Second, a node stops
+ * dropping entries when its own ring changes.
+ *
+ * If B became an owner after starting its own cleanup, the ring change has stopped that cleanup. If B became an owner
+ * earlier, B lists only the entries that it still has.
+ */
+import { tokenCount } from '@ringhold/sdk/ring'
+import type { ReplicationContext } from '../context.ts'
+import type { Ownership } from '../ownership/ownership.ts'
+import { keyReferenceText } from '../record.ts'
+import { TokenSet } from '../token-set.ts'
+import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/messages.ts'
+import type { RecordApplier } from './record-applier.ts'
+
+/**
+ * The initial delay before this node tries to drop the leftover entries of ring tokens that it no longer owns. The
+ * delay doubles after each attempt that drops nothing, up to the anti-entropy interval. It is long because the new
+ * owners are still pulling these entries and cleanup is not urgent.
+ */
+const backoffMsMin = 2_000
+/**
+ * The shorter cleanup delays for a node that has left the ring and exits as soon as the new owners have all of its
+ * entries.
+ */
+const leavingBackoffMsMin = 300
+const leavingBackoffMsMax = 600
+/**
+ * The maximum numbers of ring tokens and of local entries in one batch of leftover data that is checked against its new
+ * owners.
+ */
+const tokensMax = 1_024
+const entriesMax = 4_096
+
+/**
+ * A batch of ring tokens that this node no longer owns but still has data for. All tokens of a batch have the same
+ * owners.
+ */
+interface StrayBatch {
+  readonly tokens: number[]
+  readonly owners: readonly string[]
+  entries: number
+}
+
+export interface StraysOptions {
+  readonly context: ReplicationContext
+  readonly ownership: Ownership
+  readonly applier: RecordApplier
+}
+
+export class Strays {
+  readonly #context: ReplicationContext
+  readonly #ownership: Ownership
+  readonly #applier: RecordApplier
+  /**
+   * The value of the ring change counter when the current cleanup of leftover entries started. Another ring change
+   * restarts the cleanup.
+   */
+  #ringChanges: number
+  #currentRound: StrayRound | undefined
+  #backoffMs = 0
+  #dueAt = 0
+  /** The batches of no longer owned ring tokens that remain to be checked in the current cleanup pass. */
+  #batches: StrayBatch[] = []
+  #droppedInPass = 0
+
+  constructor({ context, ownership, applier }: StraysOptions) {
+    this.#context = context
+    this.#ownership = ownership
+    this.#applier = applier
+    this.#ringChanges = context.ringChanges
+  }
+
+  get tokens(): number {
+    let tokens = 0
+    for (let token = 0; token < tokenCount; token++) if (this.#isStray(token)) tokens++
+    return tokens
+  }
+
+  get entries(): number {
+    let entries = 0
+    for (let token = 0; token < tokenCount; token++) entries += this.#entriesOf(token)
+    return entries
+  }
+
+  tick(): void {
+    if (this.#context.ringChanges !== this.#ringChanges) this.#restart()
+    if (this.#currentRound !== undefined || this.#context.now < this.#dueAt) return
+    this.#batches = this.#plan()
+    this.#nextRound()
+  }
+
+  #restart(): void {
+    this.#ringChanges = this.#context.ringChanges
+    this.#currentRound = undefined
+    this.#backoffMs = this.#backoffRange.min
+    this.#dueAt = this.#context.now + this.#backoffMs
+    this.#batches = []
+    this.#droppedInPass = 0
+  }
+
+  /** Checks the remaining batches of no longer owned ring tokens one after another, and then ends the cleanup pass. */
+  #nextRound(): void {
+    const batch = this.#batches.pop()
+    if (batch === undefined) return void this.#endPass()
+    const { owners } = batch
+    // Since the cleanup pass started, this node may have dropped the entries of some of these tokens, or become their
+    // owner again.
+    const tokens = batch.tokens.filter((token) => this.#isStray(token))
+    if (tokens.length === 0) return void this.#nextRound()
+    const ended = (dropped: number): void => {
+      if (this.#currentRound !== round) return
+      this.#currentRound = undefined
+      this.#droppedInPass += dropped
+      this.#nextRound()
+    }
+    const round = new StrayRound({ context: this.#context, applier: this.#applier, owners, tokens, ended })
+    this.#currentRound = round
+    round.begin()
+  }
+
+  #entriesOf(token: number): number {
+    return this.#isForeign(token) ? this.#context.store.digest(token).entries : 0
+  }
+
+  /**
+   * Returns whether this node still has data for a ring token that it no longer owns: entries, or a version floor that
+   * stands in for dropped tombstones. The token's owners have yet to take that data over.
+   */
+  #isStray(token: number): boolean {
+    const { store } = this.#context
+    return (store.digest(token).entries > 0 || store.floors.dropped(token) > 0) && this.#isForeign(token)
+  }
+
+  #isForeign(token: number): boolean {
+    return !this.#ownership.isOwner(token) && this.#ownership.state(token) === 'none'
+  }
+
+  /**
+   * Groups the ring tokens that this node no longer owns but still has data for into batches with the same owners.
+   * Skips tokens that have an unavailable owner.
+   */
+  #plan(): StrayBatch[] {
+    const { ring } = this.#context
+    const batches: StrayBatch[] = []
+    const open = new Map<string, StrayBatch>()
+    for (let token = 0; token < tokenCount; token++) {
+      if (!this.#isStray(token)) continue
+      const { entries } = this.#context.floors.digest(token)
+      const owners = ring.owners(token)
+      if (owners.length === 0 || owners.some((name) => this.#context.isAway(name))) continue
+      let batch = open.get(owners.join())
+      if (batch === undefined || batch.tokens.length >= tokensMax || batch.entries >= entriesMax) {
+        batch = { tokens: [], owners, entries: 0 }
+        batches.push(batch)
+        open.set(owners.join(), batch)
+      }
+      batch.tokens.push(token)
+      batch.entries += entries
+    }
+    return batches
+  }
+
+  #endPass(): void {
+    const { min, max } = this.#backoffRange
+    this.#backoffMs = this.#droppedInPass > 0 ? min : Math.min(max, this.#backoffMs * 2)
+    this.#dueAt = this.#context.now + this.#backoffMs
+    this.#droppedInPass = 0
+  }
+
+  get #backoffRange(): { readonly min: number; readonly max: number } {
+    const { ring, self, settings } = this.#context
+    const isOnRing = ring.members.some(({ name }) => name === self)
+    if (!isOnRing) return { min: leavingBackoffMsMin, max: leavingBackoffMsMax }
+    return { min: backoffMsMin, max: settings.compareIntervalMs }
+  }
+}
+
+/** The maximum number of leftover local entries that are checked against their new owners' key lists in one batch. */
+const candidatesMax = 16_384
+/**
+ * The maximum number of keys per cleanup batch that this node requests from a replica, to find out whether the replica
+ * has evicted them.
+ */
+const evictedPerRound = 256
+/** The size of a page of keys relative to a page of full records. */
+const listShare = 1 / 4
+
+interface Candidate {
+  readonly keyVersion: KeyVersion
+  /**
+   * How many of the ring token's owners are known to hold this leftover entry. Owners are checked in order, starting
+   * with the coordinator.
+   */
+  covers: number
+}
+
+export interface StrayRoundOptions {
+  readonly context: ReplicationContext
+  readonly applier: RecordApplier
+  readonly tokens: readonly number[]
+  readonly owners: readonly string[]
+  /**
+   * Called when the cleanup of this batch of ring tokens ends, with the number of leftover entries that were dropped.
+   */
+  readonly ended: (dropped: number) => void
+}
+
+/**
+ * Cleans up one batch of ring tokens that this node no longer owns. All tokens of a batch have the same owners. A local
+ * entry is dropped once every owner holds it.
+ *
+ *      compare digests with each owner ──► all equal: drop the whole token
+ *                  └─► otherwise list each owner's keys ──► drop keys that all hold at this version or newer
+ *
+ * When the digests differ a second time, the coordinator pulls its missing entries and tells this node to evict stale
+ * entries. Digests are therefore sent to every owner, even if one owner fails to reply and nothing can be dropped.
+ *
+ * A token can have a version floor: a single version that replaces the token's dropped tombstones. The owners of such a
+ * token need not hold this node's tombstones. Instead, the cleanup checks that no owner lists an entry that was deleted
+ * here. The owners adopt the floor once this node's last entry is gone.
+ */
+export class StrayRound {
+  readonly #options: StrayRoundOptions
+  readonly #context: ReplicationContext
+  readonly #digests: TokenDigest[]
+  readonly #differing = new TokenSet()
+  /**
+   * The ring tokens for which a current owner still holds an entry that has been deleted on this node. This node keeps
+   * all data of these tokens, so that the delete is not lost.
+   */
+  readonly #outdated = new TokenSet()
+  readonly #candidates = new Map<string, Candidate>()
+  /**
+   * The value of the ring change counter when the cleanup of this batch started. Replies that arrive after another ring
+   * change are discarded.
+   */
+  readonly #ringChanges: number
+  /** Whether one of the tokens' owners failed to reply to the request to compare digests. */
+  #isReplyMissing = false
+
+  constructor(options: StrayRoundOptions) {
+    this.#options = options
+    this.#context = options.context
+    this.#ringChanges = options.context.ringChanges
+    // Invalidated entries are never listed, so they would keep their tokens here until the next background sweep. That
+    // can be a minute away, and a leaving node would wait for it.
+    this.#context.store.freeInvalidated(options.tokens)
+    this.#digests = options.tokens.map((token) => this.#context.floors.digest(token, true))
+  }
+
+  begin(): void {
+    this.#compare(0)
+  }
+
+  #compare(rank: number): void {
+    const owner = this.#options.owners[rank]
+    if (owner === undefined) {
+      if (this.#isReplyMissing) this.#options.ended(0)
+      else this.#dropEqual()
+      return
+    }
+    this.#context.sendRequest(owner, { type: 'compare', digests: this.#digests }, (result) => {
+      if (this.#context.ringChanges !== this.#ringChanges) {
+        this.#options.ended(0)
+        return
+      }
+      const reply = result.type === 'reply' && result.reply.type === 'compared' ? result.reply : undefined
+      if (reply === undefined) this.#isReplyMissing = true
+      // A token still counts as differing if the owner has given up repairing its digest mismatch. The cause may be an
+      // entry that the owner could not store.
+      for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
+        this.#differing.add(theirs.token)
+        this.#context.floors.follow(theirs)
+      }
+      this.#compare(rank + 1)
+    })
+  }
+
+  /**
+   * Drops the local entries of the ring tokens whose digests match on all owners and have not changed locally since
+   * they were compared.
+   */
+  #dropEqual(): void {
+    const { store, floors } = this.#context
+    const equal: number[] = []
+    let dropped = 0
+    for (const digest of this.#digests) {
+      if (this.#differing.has(digest.token) || !floors.matches(digest)) continue
+      equal.push(digest.token)
+      dropped += digest.entries
+    }
+    if (equal.length > 0) store.drop(equal)
+    if (this.#differing.size === 0) this.#options.ended(dropped)
+    else {
+      this.#collectCandidates()
+      this.#list(0, undefined, dropped)
+    }
+  }
+
+  /**
+   * Collects the local keys of the ring tokens whose digests differ on some owner, to check them against the owners'
+   * key lists.
+   */
+  #collectCandidates(): void {
+    const { store, floors, now, settings } = this.#context
+    const omitsTombstones = (token: number): boolean => floors.isInUse(token)
+    const bytesMax = settings.pageBytesMax * listShare
+    let cursor: number | undefined
+    do {
+      const tokens = (token: number): boolean => this.#differing.has(token)
+      const page = store.list({ tokens, cursor, changesMax: candidatesMax, bytesMax, omitsTombstones }, now)
+      for (const { location, version } of page.keyVersions) {
+        const keyVersion = { cache: location.cache, key: location.key, version }
+        this.#candidates.set(keyReferenceText(keyVersion), { keyVersion, covers: 0 })
+      }
+      cursor = page.cursor
+    } while (cursor !== undefined && this.#candidates.size < candidatesMax)
+  }
+
+  #list(rank: number, cursor: number | undefined, dropped: number): void {
+    const owner = this.#options.owners[rank]
+    if (owner === undefined) {
+      this.#dropCovered(dropped)
+      return
+    }
+    const bytesMax = this.#context.settings.pageBytesMax * listShare
+    this.#context.sendRequest(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (result) => {
+      const reply = this.#replyOf(result, 'keyVersions')
+      if (reply === undefined) return
+      for (const keyVersion of reply.keyVersions) {
+        const candidate = this.#candidates.get(keyReferenceText(keyVersion))
+        if (candidate?.covers === rank && keyVersion.version >= candidate.keyVersion.version) candidate.covers++
+        if (candidate === undefined && !keyVersion.isTombstone) this.#checkDeleted(keyVersion)
+      }
+      if (reply.cursor === undefined) this.#fetchUnlisted(rank, () => this.#list(rank + 1, undefined, dropped))
+      else this.#list(rank, reply.cursor, dropped)
+    })
+  }
+
+  #dropCovered(droppedBefore: number): void {
+    const { applier, owners } = this.#options
+    const { store, floors, now } = this.#context
+    let dropped = droppedBefore
+    for (const { keyVersion, covers } of this.#candidates.values()) {
+      const location = applier.locationOf(keyVersion)
+      if (covers < owners.length || this.#outdated.has(location.token)) continue
+      if (!store.discard(location, keyVersion.version, now)) continue
+      store.floors.markIncomplete(location.token)
+      dropped++
+    }
+    const emptied = [...this.#differing].filter(
+      (token) => floors.isInUse(token) && !this.#outdated.has(token) && store.entriesDigest(token).entries === 0,
+    )
+    for (const token of emptied) store.floors.markIncomplete(token)
+    const digests = emptied.map((token) => floors.digest(token, true))
+    this.#handOverFloors(digests, 0, dropped)
+  }
+
+  /**
+   * Asks a replica for the leftover entries that the coordinator listed but the replica did not. The replica may have
+   * evicted such an entry for lack of memory, and will then not store it again. In that case the replica replies with a
+   * tombstone for the older versions. The cleanup then treats the replica as holding the entry.
+   */
+  #fetchUnlisted(rank: number, next: () => void): void {
+    const unlisted = [...this.#candidates.values()].filter(({ covers }) => covers === rank).slice(0, evictedPerRound)
+    if (rank === 0 || unlisted.length === 0) {
+      next()
+      return
+    }
+    const references = unlisted.map(({ keyVersion }) => keyVersion)
+    this.#context.sendRequest(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
+      const reply = this.#replyOf(result, 'copies')
+      if (reply === undefined) return
+      for (const record of reply.copies) {
+        const candidate = this.#candidates.get(keyReferenceText(record))
+        if (candidate?.covers === rank && record.version >= candidate.keyVersion.version - 1) candidate.covers++
+      }
+      next()
+    })
+  }
+
+  /**
+   * Checks whether this node has deleted an entry that an owner still lists. The evidence is a tombstone or the version
+   * floor, a threshold that replaces dropped tombstones. If the entry was deleted, this node keeps the ring token's
+   * data until the coordinator has pulled the delete.
+   */
+  #checkDeleted(keyVersion: KeyVersion): void {
+    const { store, floors, now } = this.#context
+    if (!store.floors.isActive) return
+    const location = this.#options.applier.locationOf(keyVersion)
+    if (!floors.isInUse(location.token)) return
+    const isOlder = keyVersion.version < (store.version(location, now) ?? 0)
+    if (isOlder || floors.isBelowFloor(location, keyVersion.version)) this.#outdated.add(location.token)
+  }
+
+  /**
+   * Finishes the cleanup of ring tokens that have no live entries left on this node. Sends every owner each token's
+   * version floor, the single version that replaces dropped tombstones. Then drops the tokens' remaining local data.
+   */
+  #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
+    const { store, floors } = this.#context
+    const owner = this.#options.owners[rank]
+    if (owner !== undefined && digests.length > 0) {
+      this.#context.sendRequest(owner, { type: 'compare', digests }, (result) => {
+        if (this.#replyOf(result, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
+      })
+      return
+    }
+    const unchanged = digests.filter((digest) => floors.matches(digest)).map(({ token }) => token)
+    if (unchanged.length > 0) store.drop(unchanged)
+    this.#options.ended(dropped + unchanged.length)
+  }
+
+  /**
+   * Returns the peer's reply if it has the given type and the ring is unchanged. Otherwise ends the cleanup of this
+   * batch and returns undefined.
+   */
+  #replyOf<T extends PeerReply['type']>(result: RpcResult, type: T): Extract<PeerReply, { type: T }> | undefined {
+    const hasType = result.type === 'reply' && result.reply.type === type
+    if (hasType && this.#context.ringChanges === this.#ringChanges)
+      return result.reply as Extract<PeerReply, { type: T }>
+    this.#options.ended(0)
+    return undefined
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Models the memory ownership of peer messages without serializing them. A sent message is copied, so later changes by
+ * the sender do not affect it. The buffers of a received message are overwritten as soon as its handler returns, which
+ * exposes code that keeps them without copying.
+ */
+import { CommandView } from '@ringhold/sdk/protocol'
+import type { RecordMemory } from '#node/replication/commands/replica-logs.js'
+import { TokenSet } from '#node/replication/token-set.js'
+import type { PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
+
+const poisonByte = 0x21
+
+/** An allocator that overwrites each buffer on release, to expose use-after-free bugs. */
+export const poisoningMemory: RecordMemory = {
+  take: (bytes) => new Uint8Array(bytes),
+  give: (buffer) => {
+    buffer.fill(poisonByte)
+  },
+}
+
+/**
+ * Calls `take` with a message whose records are valid only during the call. Their keys and values are overwritten
+ * afterwards.
+ */
+export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
+  message: Message,
+  take: (message: Message) => void,
+): void {
+  if (message.type === 'apply') {
+    const records = message.records.slice()
+    take({ ...message, records })
+    records.fill(poisonByte)
+    return
+  }
+  const hasCopies = message.type === 'copies'
+  const copies = hasCopies ? message.copies.map(copyOfRecord) : []
+  take(hasCopies ? { ...message, copies } : message)
+  for (const copy of copies) {
+    copy.key.fill(poisonByte)
+    if (copy.type === 'entry') copy.value.fill(poisonByte)
+  }
+}
+
+/** Returns a copy of the request as the receiving node would decode it. */
+export function copyOfRequest(request: PeerRequest): PeerRequest {
+  switch (request.type) {
+    case 'claim':
+    case 'reclaim':
+    case 'list':
+    case 'pull':
+      return { ...request, tokens: copyOf(request.tokens) }
+    case 'apply':
+      return { ...request, records: request.records.slice() }
+    case 'command':
+      return request.command instanceof CommandView ? { ...request, command: read(request.command) } : request
+    case 'compare':
+      return { ...request, digests: request.digests.slice() }
+    case 'compare-buckets':
+      return { ...request, sums: request.sums.slice() }
+    case 'fetch':
+      return { ...request, references: request.references.slice() }
+    case 'evict':
+      return { ...request, keyVersions: request.keyVersions.slice() }
+    default:
+      return request
+  }
+}
+
+export function copyOfReply(reply: PeerReply): PeerReply {
+  switch (reply.type) {
+    case 'released':
+      return { ...reply, held: copyOf(reply.held), digests: reply.digests.slice() }
+    case 'compared':
+      return { ...reply, differing: reply.differing.slice(), known: reply.known.slice() }
+    case 'compared-buckets':
+      return { ...reply, differing: reply.differing.slice() }
+    case 'keyVersions':
+      return { ...reply, keyVersions: reply.keyVersions.slice() }
+    case 'copies':
+      return { ...reply, copies: reply.copies.map(copyOfRecord) }
+    default:
+      return reply
+  }
+}
+
+/**
+ * Returns a copy of a command as a peer would decode it. The absolute deadline is dropped, because it refers to the
+ * sender's clock.
+ */
+function read(command: CommandView): CommandView {
+  const copy = command.kept()
+  copy.dueAt = Number.POSITIVE_INFINITY
+  copy.leftMs = command.leftMs
+  return copy
+}
+
+function copyOfRecord(copy: ReplicatedRecord): ReplicatedRecord {
+  const key = new Uint8Array(copy.key)
+  return copy.type === 'entry' ? { ...copy, key, value: new Uint8Array(copy.value) } : { ...copy, key }
+}
+
+function copyOf(tokens: TokenSet): TokenSet {
+  return new TokenSet(tokens.bits.slice())
+}

@@ -1,0 +1,553 @@
+/**
+ * One simulated node process. It wires the production state machines together as services/cache-node/src/node.ts does,
+ * but runs them on the simulated network and clocks.
+ *
+ *       gossip, commands, peer requests, timers ─► membership, replication ─► effects ─► network
+ *                                                           │ store and clock events ─► oracle
+ */
+
+import { isGone, type Member } from '@ringhold/sdk/membership'
+import { type ByteCommand, CommandView, defaultLimits, type Outcome, RingholdError } from '@ringhold/sdk/protocol'
+import { type Ring, seedOfFleet } from '@ringhold/sdk/ring'
+import type { MembershipEffect, PeerMessage } from '#node/membership/membership.js'
+import { Membership } from '#node/membership/membership.js'
+import { RingOfView } from '#node/membership/ring-of-view.js'
+import { defaultSettings } from '#node/membership/settings.js'
+import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
+import { newCounters } from '#node/replication/commands/local-execution.js'
+import type { ReplicationEffect as CopiesEffect } from '#node/replication/context.js'
+import { ReplicationEngine } from '#node/replication/engine.js'
+import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
+import type { Origin } from '#node/replication/ownership/decide.js'
+import { defaultReplicationSettings } from '#node/replication/settings.js'
+import { isHandedOver } from '#node/replication/status.js'
+import type { PeerEnvelope, PeerReply, PeerRequest, ReplicatedRecord } from '#node/replication/wire/messages.js'
+import type { ScanPage, ScanRequest } from '#node/scans/scan.js'
+import { HybridClock, nodeIdsMax } from '#node/store/hybrid-clock.js'
+import { recordsIn } from '../../node/replication/wire/apply.ts'
+import { cacheName, fleetName, keysOf } from './keys.ts'
+import type { LocalClock } from './local-clock.ts'
+import { copyOfReply, copyOfRequest, poisoningMemory, withBorrowedBuffers } from './messages.ts'
+import type { Condition, Server } from './network.ts'
+import type { Oracle } from './oracle.ts'
+import { ringOf } from './rings.ts'
+import { membershipSettings, replicationSettings } from './sim-settings.ts'
+import { streamOf } from './streams.ts'
+import { nameOf, WatchedStore } from './watched-store.ts'
+import type { World } from './world.ts'
+
+/** A node's reply to a client's command. */
+export type Answer =
+  | {
+      readonly type: 'outcome'
+      readonly outcome: Outcome
+      readonly by: string
+      readonly ring: string
+      readonly isHedged: boolean
+    }
+  | { readonly type: 'error'; readonly error: RingholdError; readonly ring: string }
+
+/** A command as a client sends it, with the idempotency key and deadline that stay the same across retries. */
+export interface SentCommand {
+  readonly command: ByteCommand
+  readonly client: number
+  readonly sequence: number
+  readonly until: number
+  /** The connection state of a plain HTTP client. Absent for SDK clients. */
+  readonly caller?: { readonly destroyed: boolean }
+}
+
+const gossipTickMs = 100
+const { tickIntervalMs: busyTickMs, idleTickIntervalMs: idleTickMs } = defaultReplicationSettings
+const sweepMs = 100
+/** How long a leaving node waits for its peers to take over its tokens. The value is the same as in production. */
+const leaveTimeoutMs = 10_000
+
+export class SimNode implements Server {
+  readonly name: string
+  readonly url: string
+  readonly instance: string
+  readonly membership: Membership
+  readonly store: WatchedStore
+  readonly engine: ReplicationEngine
+  readonly versions: HybridClock
+  readonly broken = new Set<() => void>()
+  condition: Condition = 'up'
+  isDroppingAll = false
+  isLeaving = false
+  /** How many times this process has been paused. */
+  pauses = 0
+  ringChangedAt = Number.NEGATIVE_INFINITY
+  readonly #world: World
+  readonly #clock: LocalClock
+  readonly #nodeId: number
+  readonly #rings: RingOfView
+  readonly #waiting: (() => void)[] = []
+  readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
+  readonly #answers = new Map<number, { command: ByteCommand | undefined; reply: (answered: Replied) => void }>()
+  readonly #effects: CopiesEffect[] = []
+  #isPerforming = false
+  #isZombie = false
+  #frozenAt = 0
+  /**
+   * The time at which the node last resumed from a long pause. After a long pause, the node stops serving until a peer
+   * answers a request sent after this time. Short pauses do not stop the node from serving and do not update this
+   * field.
+   */
+  #wokeAt = 0
+  #requests = 0
+  /** The sequence number of the most recently scheduled replication tick. Ticks scheduled earlier are ignored. */
+  #ticks = 0
+  #isIdle = false
+
+  constructor(world: World, { name, clock, run }: { name: string; clock: LocalClock; run: number }) {
+    const { plan } = world
+    this.#world = world
+    this.#clock = clock
+    this.name = name
+    this.url = urlOf(name)
+    const random = streamOf(plan.seed, `${name}/${run}`)
+    this.instance = `${name}-${run}`
+    this.#rings = new RingOfView({ seed: seedOfFleet(fleetName), copies: plan.copies }, ringOf)
+    const fleet = { name: fleetName, copies: plan.copies }
+    this.membership = new Membership({
+      self: { name, urls: { client: clientUrlOf(name), peer: this.url }, zone: '', weight: 1, instance: this.instance },
+      fleet,
+      seeds: world.seeds.filter((url) => url !== this.url),
+      joinTimeoutMs: 60_000,
+      settings: membershipSettings(plan),
+      random,
+    })
+    const { oracle } = world
+    const versions = new MonotonicityCheckingClock(name, oracle)
+    this.versions = versions
+    this.#nodeId = versions.after(0) % nodeIdsMax
+    const index = new Map(keysOf(plan.keys).map((key) => [key.name, key]))
+    this.store = new WatchedStore(
+      {
+        changed: (key, change, cause) => {
+          if (index.has(key)) oracle.changed(this, key, change, cause)
+        },
+        held: () => world.heldBy(this, index),
+        isForgetful: plan.limits !== undefined,
+        isSmall: plan.faults.some(({ type }) => type === 'squeeze'),
+      },
+      {
+        secret: [1, 2],
+        now: this.localNow,
+        budgets: { ...plan.limits?.budgets, graceMs: plan.tombstoneGraceMs },
+        ...(plan.limits && { bytesMax: plan.limits.bytesMax, segmentBytes: 4_096 }),
+      },
+    )
+    this.engine = new ReplicationEngine({
+      self: name,
+      fleet: { seed: seedOfFleet(fleetName), copies: plan.copies },
+      store: this.store,
+      clock: versions,
+      limits: defaultLimits,
+      counters: newCounters(),
+      settings: replicationSettings(plan),
+      random,
+      readiness: (now) => this.membership.answers(now),
+      memory: poisoningMemory,
+    })
+  }
+
+  get localNow(): number {
+    return this.#clock.now(this.#world.now)
+  }
+
+  get wallMs(): number {
+    return this.#clock.wallMs(this.#world.now)
+  }
+
+  get ring(): Ring {
+    return this.#rings.ring
+  }
+
+  /**
+   * True if the node was paused long enough for peers to take over its tokens, and no peer has replied since. Always
+   * false for a node that knows no peers.
+   */
+  get isZombie(): boolean {
+    return this.#isZombie && this.#hasPeers
+  }
+
+  get isRunning(): boolean {
+    return this.condition === 'up' || this.condition === 'frozen'
+  }
+
+  /**
+   * True if the node still takes part in the fleet. A node that has announced its departure runs a little longer, but
+   * peers no longer request its data.
+   */
+  get isParticipating(): boolean {
+    return this.isRunning && this.membership.self.status !== 'left'
+  }
+
+  get transferMs(): number {
+    return this.#world.transferMs
+  }
+
+  trueMs(localMs: number): number {
+    return this.#clock.trueMs(localMs)
+  }
+
+  /**
+   * Returns true if this node issued the version. The node ID in a version is unique here, because simulated node names
+   * differ in their last character.
+   */
+  hasIssued(version: number): boolean {
+    return version % nodeIdsMax === this.#nodeId
+  }
+
+  member(name: string): Member | undefined {
+    return this.membership.view.get(name)
+  }
+
+  // The node's lifecycle.
+
+  start(): void {
+    this.#input(() => this.#gossip(this.membership.start(this.localNow)))
+    this.#every(gossipTickMs, () => {
+      const effects = this.membership.tick(this.localNow)
+      this.#isZombie = this.isZombie
+      this.#gossip(effects)
+    })
+    this.#tickLater()
+    this.#every(sweepMs, () => {
+      this.store.sweep(this.localNow, 2_000)
+      while (this.store.cleanUp());
+      if (this.store.isFragmented) this.store.compact()
+    })
+  }
+
+  /**
+   * Stops the node's process. With 'down', the host stays up and refuses connections; with 'silent', the host stops
+   * responding too.
+   */
+  end(condition: 'down' | 'silent'): void {
+    this.condition = condition
+    this.#world.ended(this)
+    const broken = [...this.broken]
+    this.broken.clear()
+    if (condition === 'down') for (const broke of broken) broke()
+  }
+
+  freeze(): void {
+    if (this.condition !== 'up') return
+    this.condition = 'frozen'
+    this.pauses++
+    this.#frozenAt = this.localNow
+  }
+
+  thaw(): void {
+    if (this.condition !== 'frozen') return
+    this.condition = 'up'
+    if (this.localNow - this.#frozenAt > defaultSettings.fenceAfterMs) {
+      this.#wokeAt = this.#world.now
+      this.#isZombie = this.#hasPeers
+    }
+    for (const run of this.#waiting.splice(0)) this.#input(run)
+  }
+
+  /** Leaves the fleet gracefully: gives up the node's tokens, waits until peers hold its entries, and then exits. */
+  leave(): void {
+    if (this.isLeaving || this.condition !== 'up') return
+    this.isLeaving = true
+    const giveUpAt = this.#world.now + leaveTimeoutMs
+    this.#input(() => this.#gossip(this.membership.leave(this.localNow)))
+    const depart = () => {
+      const isOver = isHandedOver(this.name, this.membership.view, this.engine.status)
+      if (!isOver && this.#world.now < giveUpAt) return this.#later(busyTickMs, depart)
+      this.#gossip(this.membership.departed(this.localNow))
+      this.#world.departed(this)
+      this.#later(50, () => this.end('down'))
+    }
+    this.#later(200, depart)
+  }
+
+  // Inputs from clients and peers.
+
+  /** Handles a client's command. A write carries an idempotency key and a deadline. */
+  command(
+    { command, client, sequence, until, caller }: SentCommand,
+    origin: Origin,
+    reply: (answer: Answer) => void,
+  ): void {
+    this.#input(() => {
+      const view = CommandView.of(command)
+      if (view.isWrite) {
+        view.client = client
+        view.sequence = sequence
+        view.caller = caller
+        view.dueAt = this.localNow + until - this.#world.now
+      }
+      const succeed = ({ outcome, by, isHedged }: CommandResult) => {
+        if (by === this.name) this.#world.oracle.executed(this, command, outcome)
+        reply({ type: 'outcome', outcome, by, ring: this.ring.checksum, isHedged: isHedged === true })
+      }
+      const fail = (error: RingholdError) => reply({ type: 'error', error, ring: this.ring.checksum })
+      try {
+        const done = { succeed, fail }
+        const executed = this.engine.execute(view, origin, this.#moment, done)
+        if (executed !== undefined && executed !== HIT_IN_SINK) succeed(executed)
+      } catch (error) {
+        if (!(error instanceof RingholdError)) throw error
+        fail(error)
+      }
+      this.#perform(this.engine.takeEffects())
+    })
+  }
+
+  /** Handles a request to clear a cache or to invalidate tags. */
+  cut(what: InvalidationRequest, reply: (isDone: boolean) => void): void {
+    this.#input(() => {
+      this.engine.invalidate(what, this.#moment, (error) => reply(error === undefined))
+      this.#perform(this.engine.takeEffects())
+    })
+  }
+
+  /** Handles a request for one page of a key scan. */
+  scan(request: ScanRequest, reply: (page: ScanPage | RingholdError) => void): void {
+    this.#input(() => {
+      this.engine.scan(request, this.#moment, reply)
+      this.#perform(this.engine.takeEffects())
+    })
+  }
+
+  /** Handles a client's topology request by returning this node's ring. */
+  topology(reply: (ring: Ring) => void): void {
+    this.#input(() => reply(this.ring))
+  }
+
+  gossip(message: PeerMessage, reply: (message: PeerMessage) => void): void {
+    this.#input(() => {
+      const id = ++this.#requests
+      this.#gossipAnswers.set(id, reply)
+      this.#gossip(this.membership.receive(id, message, this.localNow))
+    })
+  }
+
+  request(envelope: PeerEnvelope, request: PeerRequest, reply: (answered: Replied) => void): void {
+    this.#input(() => {
+      const id = ++this.#requests
+      this.#answers.set(id, { command: request.type === 'command' ? request.command : undefined, reply })
+      withBorrowedBuffers(request, (read) => this.#perform(this.engine.receive(id, envelope, read, this.#moment)))
+    })
+  }
+
+  reportSilent(member: string): void {
+    this.#input(() => this.#perform(this.engine.reportSilent(member, this.#moment)))
+  }
+
+  disconnected(url: string): void {
+    this.#input(() => this.#gossip(this.membership.disconnected(url, this.localNow)))
+  }
+
+  get #hasPeers(): boolean {
+    for (const { name, status } of this.membership.view.values()) {
+      if (name !== this.name && !isGone(status)) return true
+    }
+    return false
+  }
+
+  get #moment(): { now: number; wallMs: number } {
+    return { now: this.localNow, wallMs: this.wallMs }
+  }
+
+  /** Processes an input now, or queues it if the node is paused. Afterwards the simulation checks the node's state. */
+  #input(run: () => void): void {
+    if (this.condition === 'frozen') this.#waiting.push(run)
+    if (this.condition !== 'up') return
+    run()
+    this.#world.checkNode(this)
+  }
+
+  #every(localMs: number, run: () => void): void {
+    const again = () => {
+      run()
+      this.#later(localMs, again)
+    }
+    this.#later(localMs, again)
+  }
+
+  /**
+   * Schedules the next replication tick. As in production, ticks are infrequent while replication is idle and frequent
+   * otherwise.
+   */
+  #tickLater(): void {
+    const tick = ++this.#ticks
+    this.#isIdle = this.engine.isIdle
+    this.#later(this.#isIdle ? idleTickMs : busyTickMs, () => {
+      if (tick !== this.#ticks) return
+      this.#perform(this.engine.tick(this.#moment))
+      this.#tickLater()
+    })
+  }
+
+  #later(localMs: number, run: () => void): void {
+    this.#world.schedule.after(this.trueMs(localMs), () => this.#input(run))
+  }
+
+  // Execution of the effects that the state machines return.
+
+  #gossip(effects: readonly MembershipEffect[]): void {
+    for (const effect of effects) {
+      if (effect.type === 'exchange') this.#exchange(effect)
+      else if (effect.type === 'look-up') {
+        const { host } = effect
+        this.#gossip(this.membership.lookedUp(host, [host], this.localNow))
+      } else if (effect.type === 'answer') {
+        this.#gossipAnswers.get(effect.requestId)?.(effect.message)
+        this.#gossipAnswers.delete(effect.requestId)
+      } else if (effect.type === 'view') this.#viewChanged()
+      else if (effect.type === 'woke') this.#perform(this.engine.woke(this.#moment))
+      else if (effect.type === 'unresponsive') this.#unresponsive(effect.member, effect.since)
+      else if (effect.type === 'drop-entries') this.#dropEverything()
+      else if (effect.type === 'stop') this.end('down')
+    }
+  }
+
+  #exchange({ id, to, message, deadlineMs }: Extract<MembershipEffect, { type: 'exchange' }>): void {
+    const world = this.#world
+    let isOpen = true
+    const sentAt = world.now
+    const settle = (sent: Parameters<Membership['completeExchange']>[1]) => {
+      if (!isOpen) return
+      isOpen = false
+      if (sent.type === 'reply' && sentAt >= this.#wokeAt) this.#isZombie = false
+      this.#input(() => this.#gossip(this.membership.completeExchange(id, sent, this.localNow)))
+    }
+    world.schedule.after(4 * deadlineMs, () => settle({ type: 'failed' }))
+    const target = world.at(to)
+    world.recordGossip(to, message)
+    world.network.exchange<PeerMessage>({
+      from: this,
+      to: target,
+      serve: (reply) => target?.gossip(message, reply),
+      settled: (sent) => settle(sent.type === 'reply' ? { type: 'reply', message: sent.reply } : sent),
+    })
+  }
+
+  #viewChanged(): void {
+    if (this.#rings.update(this.membership.view)) this.ringChangedAt = this.#world.now
+    const { view, self } = this.membership
+    this.#perform(this.engine.viewChanged({ view, ring: this.ring, incarnation: self.incarnation }, this.#moment))
+    this.#world.viewChanged(this)
+  }
+
+  #unresponsive(member: string, since: number): void {
+    this.#world.count('unresponsive')
+    this.#perform(this.engine.unresponsive(member, since, this.#moment))
+  }
+
+  #dropEverything(): void {
+    this.isDroppingAll = true
+    this.#world.deleting.rejoinedEmpty()
+    this.#perform(this.engine.dropEverything(this.#moment))
+    this.isDroppingAll = false
+  }
+
+  #perform(effects: readonly CopiesEffect[]): void {
+    this.#effects.push(...effects)
+    if (this.#isPerforming) return
+    this.#isPerforming = true
+    for (let effect = this.#effects.shift(); effect; effect = this.#effects.shift()) {
+      if (effect.type === 'ask') this.#ask(effect)
+      else if (effect.type === 'answer') this.#answer(effect)
+      else if (effect.type === 'probe') this.#gossip(this.membership.probeSilent(effect.member, this.localNow))
+      else if (effect.type === 'drain') this.#later(0.01, () => this.#perform(this.engine.drained(true, this.#moment)))
+      else if (effect.type === 'suspect-ring') {
+        const url = this.member(effect.member)?.urls.peer
+        if (url !== undefined) this.#gossip(this.membership.suspectRing(url, this.localNow))
+      }
+    }
+    this.#isPerforming = false
+    if (this.#isIdle && !this.engine.isIdle) this.#tickLater()
+  }
+
+  #ask({ id, to, envelope, request }: Extract<CopiesEffect, { type: 'ask' }>): void {
+    const world = this.#world
+    const target = world.at(this.member(to)?.urls.peer ?? '')
+    const sent = copyOfRequest(request)
+    // Report only the tombstones that this node generated for keys that it does not hold. Records with an idempotency
+    // key are client writes in flight, which the store does not hold yet either, so skip them.
+    this.#noteSyntheticTombstones(recordsIn(request).filter(({ identity }) => identity === undefined))
+    world.asked(this, to, request)
+    world.network.exchange<Replied>({
+      from: this,
+      to: target,
+      serve: (reply) => target?.request(envelope, sent, reply),
+      settled: (settled) =>
+        this.#input(() => {
+          if (settled.type !== 'reply') return this.#perform(this.engine.requestCompleted(id, settled, this.#moment))
+          const { envelope, reply } = settled.reply
+          withBorrowedBuffers(reply, (read) =>
+            this.#perform(this.engine.requestCompleted(id, { type: 'reply', envelope, reply: read }, this.#moment)),
+          )
+        }),
+      mayRepeat: request.type !== 'command',
+    })
+  }
+
+  /**
+   * Tells the invariant checker about outgoing tombstones for keys that this node's store does not hold. The node
+   * generated these tombstones itself; no client's delete wrote them.
+   */
+  #noteSyntheticTombstones(copies: readonly ReplicatedRecord[]): void {
+    for (const { type, cache, key, version } of copies) {
+      if (type !== 'tombstone' || cache !== cacheName) continue
+      const stored = this.store.version({ token: this.ring.tokenOfBytes(key), cache, key }, this.localNow)
+      if (stored === undefined) this.#world.oracle.sentSyntheticTombstone(nameOf(key), version)
+    }
+  }
+
+  #answer({ requestId, envelope, reply }: Extract<CopiesEffect, { type: 'answer' }>): void {
+    const waiting = this.#answers.get(requestId)
+    this.#answers.delete(requestId)
+    if (waiting?.command && reply.type === 'outcome') {
+      this.#world.oracle.executed(this, waiting.command, reply.outcome)
+    }
+    if (reply.type === 'copies') this.#noteSyntheticTombstones(reply.copies)
+    this.#world.replied(this, reply)
+    waiting?.reply({ envelope, reply: copyOfReply(reply) })
+  }
+}
+
+/** A peer's reply together with its envelope. */
+export interface Replied {
+  readonly envelope: PeerEnvelope
+  readonly reply: PeerReply
+}
+
+/** A hybrid logical clock that reports a violation if the versions it issues do not strictly increase. */
+class MonotonicityCheckingClock extends HybridClock {
+  readonly #name: string
+  readonly #oracle: Oracle
+  #issued = 0
+
+  constructor(name: string, oracle: Oracle) {
+    super(name)
+    this.#name = name
+    this.#oracle = oracle
+  }
+
+  override next(wallMs: number): number {
+    const version = super.next(wallMs)
+    if (version <= this.#issued) {
+      this.#oracle.breach(`${this.#name}: version ${version} was issued after ${this.#issued}`)
+    }
+    this.#issued = version
+    this.#oracle.versionIssued(version)
+    return version
+  }
+}
+
+export function urlOf(name: string): string {
+  return `http://${name}:7101`
+}
+
+function clientUrlOf(name: string): string {
+  return `http://${name}:7001`
+}

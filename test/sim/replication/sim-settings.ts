@@ -1,0 +1,33 @@
+/**
+ * Settings for the simulated nodes. Some intervals are shorter than in production, so that runs need less virtual time.
+ */
+
+import type { MembershipSettings } from '#node/membership/settings.js'
+import type { ReplicationSettings } from '#node/replication/settings.js'
+import type { Plan } from './plan.ts'
+
+export function membershipSettings({ tombstoneGraceMs }: Plan): Partial<MembershipSettings> {
+  return { revisitMs: 3_000, apartMsMax: tombstoneGraceMs / 2 }
+}
+
+export function replicationSettings({
+  tombstoneGraceMs,
+  seed,
+  limits,
+  hedgeAfterMs = 0,
+}: Plan): Partial<ReplicationSettings> {
+  return {
+    hedgeAfterMs,
+    permitMs: 6_000,
+    compareIntervalMs: 2_000,
+    tombstoneGraceMs,
+    // Small pages force the transfer of entries between nodes to take many steps and to reach its size limits.
+    pageBytesMax: seed % 2 === 0 ? 400 : 262_144,
+    // Only some seeds limit an ownership claim to a few ring tokens, because that causes many more messages and makes a
+    // run several times slower.
+    claimTokensMax: seed % (limits === undefined ? 4 : 16) === 0 ? 256 : 4_096,
+    hintBytesMax: seed % 5 === 0 ? 2_000 : 4 * 1_048_576,
+    waitingMax: seed % 7 === 0 ? 20 : 4_096,
+    ...limits?.settings,
+  }
+}
