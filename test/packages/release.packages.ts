@@ -1,0 +1,83 @@
+/** Packs a release, and follows the systemd guide of docs/production.md with it in a temporary folder. */
+import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { basename, join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { test } from 'tap'
+import { startProcess } from '#support/node-process.js'
+import { patienceMs, until } from '#support/until.js'
+
+const root = resolve(import.meta.dirname, '../../..')
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
+const guide = readFileSync(join(root, 'docs/production.md'), 'utf8')
+
+/** Runs shell commands until one fails, and returns their stdout. tap's loader hooks would break the compiler. */
+async function run(commands: string, cwd: string): Promise<string> {
+  const options = { cwd, env: { ...process.env, NODE_OPTIONS: '', npm_config_prefer_offline: 'true' } }
+  return (await promisify(execFile)('bash', ['-ec', commands], options)).stdout
+}
+
+/** Returns the guide's code block that contains a text, with its system paths moved below `prefix`. */
+function blockWith(text: string, prefix: string): string {
+  const block = [...guide.matchAll(/^```\w+\n(.*?)^```/gms)].find(([, code]) => code?.includes(text))?.[1]
+  if (block === undefined) throw new Error(`docs/production.md has no code block with "${text}"`)
+  return block.replace(/\/(opt|etc)\/ringhold|\/usr\/local\/bin/g, `${prefix}$&`).replaceAll('sudo ', '')
+}
+
+function variablesIn(text: string): Record<string, string> {
+  return Object.fromEntries([...text.matchAll(/(RINGHOLD_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]))
+}
+
+test('a release', { timeout: 10 * patienceMs }, async (t) => {
+  const prefix = mkdtempSync(join(tmpdir(), 'ringhold-release-'))
+  t.teardown(() => rmSync(prefix, { recursive: true, force: true }))
+  for (const folder of ['usr/local/bin', 'etc/ringhold']) mkdirSync(join(prefix, folder), { recursive: true })
+  const release = join(prefix, `ringhold-${version}`)
+  const pack = (folder: string) => run(`npm --prefix '${root}' run --silent release -- ${folder}`, prefix)
+  const install = blockWith('sha256sum', prefix)
+  const printed = await pack(basename(release))
+
+  await t.test('has the three packages and their checksums', async (t) => {
+    const tarballs = ['sdk', 'cache-node', 'cli'].map((name) => `ringhold-${name}-${version}.tgz`)
+    t.equal(printed, `${release}\n`)
+    t.strictSame(readdirSync(release).sort(), ['SHA256SUMS', ...tarballs].sort())
+    t.equal(await run('sha256sum --check SHA256SUMS', release), tarballs.map((file) => `${file}: OK\n`).join(''))
+  })
+
+  await t.test('is not packed into a folder that has other files', async (t) => {
+    await t.rejects(pack('usr'), { code: 1, stderr: /contains "local", which is not in this release/ })
+    t.strictSame(readdirSync(join(prefix, 'usr')), ['local'])
+  })
+
+  await t.test('is not installed if a package is damaged', async (t) => {
+    const damaged = join(prefix, 'damaged')
+    cpSync(release, damaged, { recursive: true })
+    appendFileSync(join(damaged, `ringhold-cli-${version}.tgz`), '\0')
+    await t.rejects(run(install, damaged), { code: 1, stdout: /ringhold-cli.*FAILED/ })
+    t.notOk(existsSync(join(prefix, 'opt')))
+  })
+
+  await t.test('runs as the unit describes, with the Redis port and the CLI', async (t) => {
+    await run(install, release)
+    rmSync(release, { recursive: true })
+    await run('openssl rand -hex 32 > etc/ringhold/secret', prefix)
+    const unit = blockWith('[Service]', prefix).replaceAll('%H', 'cache-a').replaceAll('%i', '2')
+    const printedEnv = variablesIn(blockWith('RINGHOLD_SEEDS=', prefix) + unit)
+    t.has(printedEnv, { RINGHOLD_PORT: '7002', RINGHOLD_PEER_PORT: '7102', RINGHOLD_RESP_PORT: '7202' })
+
+    const freePorts = { RINGHOLD_PORT: '0', RINGHOLD_PEER_PORT: '0', RINGHOLD_RESP_PORT: '0' }
+    const alone = { RINGHOLD_HOST: '127.0.0.1', RINGHOLD_SEEDS: '', RINGHOLD_MEMORY: '64MiB', RINGHOLD_COPIES: '1' }
+    const [, program = ''] = /^ExecStart=\S+ (.+)$/m.exec(unit) ?? []
+    const node = startProcess(t, { program, env: { ...printedEnv, ...freePorts, ...alone } })
+    const { client } = await node.ready()
+
+    const redis = connect(await node.respPort(), '127.0.0.1').end('PING\r\n')
+    t.equal(String(await once(redis, 'data')), '+PONG\r\n')
+    const members = await until(() => run(`usr/local/bin/ringhold members --seeds ${client}`, prefix), 'the CLI works')
+    t.match(members, 'cache-a-2')
+    t.equal(await node.end('SIGTERM'), 0)
+  })
+})
