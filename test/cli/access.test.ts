@@ -1,11 +1,12 @@
 import { X509Certificate } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'tap'
 import { keyHeader } from '#cli/console/request-guard.js'
 import { makeCertificates } from '#cli/fleet/certificates.js'
 import { startNode } from '#node/index.js'
+import { until } from '#support/until.js'
 import { called, startFleet } from './ringhold.ts'
 
 test('a new access token authenticates with --token and with RINGHOLD_TOKEN', async (t) => {
@@ -40,6 +41,30 @@ test('a new access token authenticates with --token and with RINGHOLD_TOKEN', as
     stderr: /RINGHOLD_UNAUTHORIZED: .*does not accept this access token/,
   })
   t.match(await run(['clear', '--token', token]), { code: 1, stderr: /RINGHOLD_FORBIDDEN/ })
+})
+
+test('doctor shows a notice for a node with an empty access token file, although that node refuses it', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'ringhold-token-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const start = async (name: string, text: string, seeds: string[]) => {
+    const tokens = join(folder, name)
+    writeFileSync(tokens, text)
+    const secrets = ['a secret of this very test']
+    const node = await startNode({ name, port: 0, peerPort: 0, logLevel: 'silent', secrets, tokens, seeds })
+    t.teardown(() => node.cut())
+    return node
+  }
+  const open = await start('open', 'anonymous read', [])
+  const locked = await start('locked', '# no entries yet\n', [open.peerUrl])
+  await until(async () => (await fetch(`${locked.clientUrl}/readyz`)).ok, 'the second node is ready')
+  const doctor = (seed: string, ...words: string[]) => called(['doctor', '--seeds', seed, ...words], {})
+  const stdout = /notice +locked: the access token file \(RINGHOLD_TOKENS\) is empty.*\n.*ringhold token/
+  t.match(await doctor(locked.clientUrl), { code: 1, stdout, stderr: /RINGHOLD_UNAUTHORIZED/ })
+  t.match(JSON.parse((await doctor(locked.clientUrl, '--json')).stdout), {
+    isHealthy: false,
+    findings: [{ code: 'no-access-tokens', level: 'notice', nodes: ['locked'] }],
+  })
+  t.match(await doctor(open.clientUrl), { code: 4, stdout }, 'the notice also appears if only one member refuses')
 })
 
 test('certs --client issues a certificate for client authentication only, and never overwrites the CA', async (t) => {

@@ -231,10 +231,16 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/net/buffer-pools': {
     'a large command waits for a buffer that others hold, and small commands do not': ['net/buffer-pools#bytesMax'],
   },
-  'node/net/listener': {
-    'a connection beyond the limit of the listener is closed, and the open ones are still served': [
-      'net/listener#connectionsMax',
+  'node/net/connection-limit': {
+    'a connection beyond the limit of a port gets 503, while probes and open connections are served': [
+      'net/connection-limit#connectionsMax',
     ],
+    'silent surplus connections get 503 after a timeout, and the oldest at once if there are too many': [
+      'net/connection-limit#surplusMsMax',
+      'net/open-files#surplusMax',
+    ],
+  },
+  'node/net/listener': {
     'a client that sends nothing, or stalls within a request, gets 408 and is disconnected': [
       'net/listener#headMs',
       'net/listener#requestMs',

@@ -26,6 +26,8 @@ export interface NodeProcessOptions {
   readonly program?: string | undefined
   /** The Linux network namespace to run in. Default: the namespace of this process. */
   readonly namespace?: string | undefined
+  /** The limit of open files (`ulimit -n`). Default: the limit of this process. */
+  readonly openFilesMax?: number
 }
 
 /** A process's exit code or terminating signal, or undefined if it could not be spawned. */
@@ -45,12 +47,14 @@ export class NodeProcess {
   #isEnded = false
   #isAskedToEnd = false
 
-  constructor({ env = {}, args = [], preload = [], flags = [], program = main, namespace }: NodeProcessOptions = {}) {
+  constructor(options: NodeProcessOptions = {}) {
+    const { env = {}, args = [], preload = [], flags = [], program = main, namespace, openFilesMax } = options
     const { RINGHOLD_NAME = '', RINGHOLD_HOST = '127.0.0.1', RINGHOLD_PORT = '0', RINGHOLD_PEER_PORT = '0' } = env
     this.name = RINGHOLD_NAME
     this.url = `http://${RINGHOLD_HOST}:${RINGHOLD_PORT}`
     this.peerUrl = `http://${RINGHOLD_HOST}:${RINGHOLD_PEER_PORT}`
     const words = ['env', ...plainNode, ...flags, ...preload.flatMap((url) => ['--import', url]), program, ...args]
+    if (openFilesMax !== undefined) words.unshift('sh', '-c', `ulimit -n ${openFilesMax} && exec "$@"`, 'sh')
     const [command, ...rest] = namespace === undefined ? words : ['ip', 'netns', 'exec', namespace, ...words]
     this.child = spawn(command as string, rest, {
       env: { PATH: process.env.PATH, RINGHOLD_PORT, RINGHOLD_PEER_PORT, ...env },

@@ -3,12 +3,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { examples } from '../arguments.ts'
 import type { Context, Shell } from '../context.ts'
-import { exitCodes } from '../exit-code.ts'
-import { diagnose, type Evidence, type Finding, isProblem, transientCodes } from '../fleet/diagnosis.ts'
-import { addressOf, fetchHealth, fetchStats, type RequestOptions } from '../fleet/node-api.ts'
-import { surveyFleet, viewsOf } from '../fleet/survey.ts'
+import { errorCodeOf, exitCodes } from '../exit-code.ts'
+import { diagnose, type Evidence, type Finding, isProblem, ownNotices, transientCodes } from '../fleet/diagnosis.ts'
+import { addressOf, fetchHealth, fetchStats, type RequestOptions, timedOutReason } from '../fleet/node-api.ts'
+import { type SurveyedMember, shownStatus, surveyFleet, viewsOf } from '../fleet/survey.ts'
 import { plural } from '../output/format.ts'
-import type { Report } from '../output/report.ts'
+import { errorLine, type Report } from '../output/report.ts'
 import type { Painter } from '../output/terminal.ts'
 
 /**
@@ -26,7 +26,9 @@ export function addDoctor(program: Command, shell: Shell): void {
       'Queries every node and reports ring disagreements, dead or unreachable members, under-replicated tokens, clock skew, unresolvable host names, nearly full memory, CPU starvation, mixed versions and inconsistent cache settings. Exits with code 4 if it finds a problem.',
     )
     .addHelpText('before', examples('ringhold doctor', "ringhold doctor --json | jq -r '.findings[].text'"))
-    .action((_options, command: Command) => shell.run(command, examine))
+    .action((_options, command: Command) =>
+      shell.run(command, (context) => examine(context).catch((error) => explainRefusal(context, error))),
+    )
 }
 
 /**
@@ -50,19 +52,46 @@ export async function examine(context: Context): Promise<Report> {
   }
 }
 
-async function gather({ seeds, requestOptions: asking }: Context): Promise<Evidence> {
-  const survey = await surveyFleet(seeds, asking)
-  const answering = survey.members.filter(({ view }) => view !== undefined)
-  const ask = async <T>(question: (url: string, asking: RequestOptions) => Promise<T>): Promise<Map<string, T>> => {
-    const answers = await Promise.all(
-      answering.map(async (member) => {
-        const answer = await question(addressOf(member, asking), asking).catch(() => undefined)
-        return answer === undefined ? [] : [[member.name, answer] as const]
+/**
+ * Handles the failure to examine a fleet. If the seeds refused the access token, their health reports may show why,
+ * because those need none. Returns the error together with the notices found there, or rethrows it if there are none.
+ */
+async function explainRefusal({ seeds, requestOptions, paint }: Context, error: unknown): Promise<Report> {
+  if (errorCodeOf(error) !== 'RINGHOLD_UNAUTHORIZED') throw error
+  const reports = await Promise.all(seeds.map((url) => fetchHealth(url, requestOptions).catch(() => [])))
+  const findings = ownNotices(reports.flat())
+  if (findings.length === 0) throw error
+  return {
+    document: { isHealthy: false, nodes: [], findings },
+    text: findings.map((finding) => textOf(finding, paint)).join('\n'),
+    note: errorLine(error).trimEnd(),
+    exitCode: exitCodes.failure,
+  }
+}
+
+async function gather({ seeds, requestOptions }: Context): Promise<Evidence> {
+  const survey = await surveyFleet(seeds, requestOptions)
+  const fetchFrom = async <T>(
+    members: readonly SurveyedMember[],
+    request: (url: string, options: RequestOptions) => Promise<T>,
+  ): Promise<Map<string, T>> => {
+    const replies = await Promise.all(
+      members.map(async (member) => {
+        const reply = await request(addressOf(member, requestOptions), requestOptions).catch(() => undefined)
+        return reply === undefined ? [] : [[member.name, reply] as const]
       }),
     )
-    return new Map(answers.flat())
+    return new Map(replies.flat())
   }
-  const [stats, health] = await Promise.all([ask(fetchStats), ask(fetchHealth)])
+  const responding = survey.members.filter(({ view }) => view !== undefined)
+  // A member that refuses the access token still sends its health report.
+  const refusing = survey.members.filter(
+    (member) => shownStatus(member) === 'unreachable' && member.silence !== timedOutReason,
+  )
+  const [stats, health] = await Promise.all([
+    fetchFrom(responding, fetchStats),
+    fetchFrom([...responding, ...refusing], fetchHealth),
+  ])
   return { survey, stats, health }
 }
 

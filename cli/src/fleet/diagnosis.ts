@@ -2,7 +2,7 @@
 import type { Topology } from '@ringhold/sdk/protocol'
 import { bytesText, percentText, secondsText } from '../output/format.ts'
 import { agreementOf } from './agreement.ts'
-import type { NodeHealth, NodeStats } from './node-api.ts'
+import type { NodeHealth, NodeNotice, NodeStats } from './node-api.ts'
 import { type Survey, shownStatus, viewsOf } from './survey.ts'
 
 export interface Finding {
@@ -28,6 +28,7 @@ export type FindingCode =
   | 'releases-differ'
   | 'caches-differ'
   | 'too-slow'
+  | NodeNotice['code']
 
 /** Findings that may disappear once the fleet has converged. `doctor` rechecks them before it reports them. */
 export const transientCodes: ReadonlySet<FindingCode> = new Set([
@@ -60,11 +61,19 @@ export function diagnose(evidence: Evidence): Finding[] {
     ...disagreement(evidence),
     ...copies(evidence),
     ...ownWarnings(evidence),
+    ...ownNotices(evidence.health.values()),
     ...clocks(evidence),
     ...differences(evidence),
     ...load(evidence),
   ]
   return [...findings.filter(isProblem), ...findings.filter((finding) => !isProblem(finding))]
+}
+
+/** Returns the notices in the nodes' health reports as findings, once for each node and code. */
+export function ownNotices(reports: Iterable<NodeHealth>): Finding[] {
+  const notices = [...reports].flatMap((report) => report.notices ?? [])
+  const distinct = new Map(notices.map((each) => [`${each.node} ${each.code}`, each]))
+  return [...distinct.values()].map(({ code, node, text, advice }) => notice(code, [node], `${node}: ${text}`, advice))
 }
 
 export function isProblem({ level }: Finding): boolean {

@@ -112,12 +112,22 @@ async function readStats(url: string, query: string, options: RequestOptions): P
 /** The failure reason for a request that timed out. Such a node may be slow rather than down. */
 export const timedOutReason = 'timed out'
 
+/** A notice in a node's health report. */
+export interface NodeNotice {
+  readonly code: 'no-access-tokens'
+  readonly node: string
+  readonly text: string
+  readonly advice: string
+}
+
 /** A node's own health report, from `GET /readyz`. */
 export interface NodeHealth {
   /** The reason why the node is not ready. Undefined if it is ready. */
   readonly unready: string | undefined
   /** Configuration problems that do not stop the node from serving requests. */
   readonly warnings: readonly string[]
+  /** States that are probably a mistake, but may be intended. Absent if the node reports none. */
+  readonly notices?: readonly NodeNotice[]
   /**
    * How far the node's clock is ahead of the local clock, accurate to about half a second. Undefined if it could not be
    * measured.
@@ -129,10 +139,15 @@ export async function fetchHealth(url: string, options: RequestOptions): Promise
   const begunMs = Date.now()
   try {
     const { headers, body } = await fetchReply(`${url}/readyz`, options)
-    const { warnings = [] } = JSON.parse(new TextDecoder().decode(body)) as { warnings?: string[] }
+    const { warnings = [], notices } = JSON.parse(new TextDecoder().decode(body)) as Partial<NodeHealth>
     // The `Date` header is truncated to seconds, so add 500 ms and compare it with the midpoint of the request.
     const clockLeadMs = Date.parse(headers.get('date') ?? '') + 500 - (begunMs + Date.now()) / 2
-    return { unready: undefined, warnings, clockLeadMs: Number.isNaN(clockLeadMs) ? undefined : clockLeadMs }
+    return {
+      unready: undefined,
+      warnings,
+      ...(notices && { notices }),
+      clockLeadMs: Number.isNaN(clockLeadMs) ? undefined : clockLeadMs,
+    }
   } catch (error) {
     if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_NOT_READY') throw error
     return { unready: failureReasonOf(error), warnings: [], clockLeadMs: undefined }

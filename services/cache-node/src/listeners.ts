@@ -5,6 +5,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import { allowed, type Principal, unrestricted } from './auth/principal.ts'
 import { limitsOf, valueBytesMaxOf } from './config/caches.ts'
+import { type ListenAddress, listenFailure } from './config/start-failures.ts'
 import { documentRoutes, rootRoute } from './http/admin/document-routes.ts'
 import { eventsRoute } from './http/admin/events-route.ts'
 import { explainRoute } from './http/admin/explain-route.ts'
@@ -21,6 +22,7 @@ import { keyRoutes } from './http/keys/routes.ts'
 import { UnsentReplies } from './http/keys/unsent-replies.ts'
 import { KeyWrites } from './http/keys/write.ts'
 import { detectHangUp } from './net/connection-end.ts'
+import { ConnectionLimit } from './net/connection-limit.ts'
 import { type ListenerOptions, newListener } from './net/listener.ts'
 import { AcceptBacklog } from './net/load-shedding.ts'
 import { commandLog, traceOf } from './net/traces.ts'
@@ -53,8 +55,10 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   const { executor, pools, gate } = node
   const streams = new Streams()
   const handlerOf = sessionHandlerFactory(node, logger, streams)
+  const connectionLimit = new ConnectionLimit({ port: 'client', openFiles: node.openFiles, logger })
   const refusal = gate.refusal.bind(gate)
-  const offers = [commandsOffer({ streams, refusal, handlerOf })]
+  const upgradeRefusal = (request: IncomingMessage) => connectionLimit.refuse(request.socket) ?? refusal(request)
+  const offers = [commandsOffer({ streams, refusal: upgradeRefusal, handlerOf })]
   const execute: RestExecute = (request, command, origin, sink) => {
     gate.enter(request, command)
     return executor.execute(command, origin, sink)
@@ -79,7 +83,7 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
   })
   const whenRevoked = gate.whenRevoked.bind(gate)
   const { config } = node
-  const app = newListener({ self, logger, shortcut, refusal, ...connectionRulesOf(node) })
+  const app = newListener({ self, logger, shortcut, refusal, connectionLimit, ...connectionRulesOf(node) })
   app.addHook('preClose', (done) => {
     streams.sendGoodbye()
     done()
@@ -179,6 +183,7 @@ export function respListener(
       release ??= statsOf(node).release
       return { ...node.store.stats(now), hits, misses, release, fleet: config.fleet, uptimeMs: now - node.startedAt }
     },
+    connectionLimit: new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger }),
     ...connectionRulesOf(node),
     ...overrides,
   })
@@ -189,11 +194,20 @@ export function peerListener(node: CacheNode, logger: FastifyBaseLogger): Listen
   const self = node.config.name
   const { gossipServer } = node
   const { server } = node.replicator
-  const offers = [gossipServer.offer, server.offer]
+  const connectionLimit = new ConnectionLimit({ port: 'peer', openFiles: node.openFiles, logger })
+  const offers = [gossipServer.offer, server.offer].map((offer) => ({
+    ...offer,
+    accept: (request: IncomingMessage) => {
+      const accepted = offer.accept(request)
+      if (accepted instanceof RingholdError) connectionLimit.serveOnce(request.socket)
+      else connectionLimit.admit(request.socket)
+      return accepted
+    },
+  }))
   const { certificates, config } = node
   // If a CA is configured, peers must always present a certificate from it, even when clients need not.
   const tls = certificates && config.tls && { ...config.tls, certificates, isMutual: config.tls.ca !== undefined }
-  const app = newListener({ self, logger, tls })
+  const app = newListener({ self, logger, tls, connectionLimit })
   upgradeTo(app.server, offers, self)
   // Health checks are also served on the peer port, where they do not queue behind client connections.
   app.register(healthRoutes, healthOf(node))
@@ -205,7 +219,11 @@ export function peerListener(node: CacheNode, logger: FastifyBaseLogger): Listen
 }
 
 function healthOf(node: CacheNode): HealthOptions {
-  return { unreadiness: () => unreadinessOf(node), warnings: () => node.warnings }
+  return {
+    unreadiness: () => unreadinessOf(node),
+    warnings: () => node.warnings,
+    notices: () => node.gate.notices.map((notice) => ({ ...notice, node: node.config.name })),
+  }
 }
 
 /**
@@ -262,13 +280,6 @@ function sessionHandler(node: CacheNode, logger: FastifyBaseLogger): SessionHand
   }
 }
 
-export interface ListenAddress {
-  readonly host: string
-  readonly port: number
-  /** The environment variable that sets the port. Error messages name it. */
-  readonly variable: string
-}
-
 /**
  * The length of the TCP accept backlog. When it is full, a new client's operating system retries the connection after a
  * second. With a longer backlog, every client of an overloaded node would time out before its connection is accepted.
@@ -277,26 +288,14 @@ export interface ListenAddress {
 const acceptBacklog = 511
 
 /** Starts listening and returns the bound port. Rejects with RINGHOLD_PORT_IN_USE or RINGHOLD_BAD_CONFIG. */
-export async function listenOn(
-  listener: FastifyInstance | RespListener,
-  { host, port, variable }: ListenAddress,
-): Promise<number> {
-  const address = { host, port, backlog: acceptBacklog }
+export async function listenOn(listener: FastifyInstance | RespListener, address: ListenAddress): Promise<number> {
+  const { host, port, variable } = address
+  const options = { host, port, backlog: acceptBacklog }
   try {
-    if (listener instanceof RespListener) return await listener.listen(address)
-    await listener.listen({ ...address, listenTextResolver: (bound) => `${variable} ${bound}` })
+    if (listener instanceof RespListener) return await listener.listen(options)
+    await listener.listen({ ...options, listenTextResolver: (bound) => `${variable} ${bound}` })
     return (listener.server.address() as AddressInfo).port
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException
-    if (code === 'EADDRINUSE') {
-      throw new RingholdError('RINGHOLD_PORT_IN_USE', {
-        detail: `${variable}: port ${port} on ${host} is already in use`,
-        cause,
-      })
-    }
-    const isConfigError = ['EADDRNOTAVAIL', 'EACCES', 'ENOTFOUND', 'EAI_AGAIN', 'EINVAL'].includes(code ?? '')
-    if (!isConfigError) throw cause
-    const detail = `cannot listen on RINGHOLD_HOST ${host}, ${variable} ${port} (${code})`
-    throw new RingholdError('RINGHOLD_BAD_CONFIG', { detail, cause })
+    throw (cause as NodeJS.ErrnoException).syscall === undefined ? cause : listenFailure(address, cause)
   }
 }

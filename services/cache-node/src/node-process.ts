@@ -1,10 +1,10 @@
 /** Runs a node as a process: reads the configuration from the environment, handles signals and sets the exit code. */
 import { parentPort } from 'node:worker_threads'
 import { keepTicksFast } from '@ringhold/sdk/lane'
-import { RingholdError } from '@ringhold/sdk/protocol'
 import closeWithGrace from 'close-with-grace'
 import { configOf } from './config/config.ts'
 import { refuseSmallContainer, serviceVariables } from './config/container.ts'
+import { exitCodeOf } from './config/start-failures.ts'
 import { secretWarnings } from './config/values.ts'
 import { freeEarly } from './runtime/tuning/free.ts'
 import { pauseOptimizer } from './runtime/tuning/optimizer-pause.ts'
@@ -56,5 +56,5 @@ export async function runNode(): Promise<void> {
 
 function fail(error: unknown): void {
   process.stderr.write(`${oneLine(error)}\n`)
-  process.exit(error instanceof RingholdError && error.code === 'RINGHOLD_BAD_CONFIG' ? 2 : 1)
+  process.exit(exitCodeOf(error))
 }

@@ -14,10 +14,11 @@ import { highestLimits, RingholdError } from '@ringhold/sdk/protocol'
 import { seedOfFleet } from '@ringhold/sdk/ring'
 import type { FastifyBaseLogger } from 'fastify'
 import { Authorizer } from './auth/authorizer.ts'
-import { AdvertisedNames, advertisedUrl, isLocal } from './config/addresses.ts'
+import { AdvertisedNames, advertisedUrl, isLoopback } from './config/addresses.ts'
 import { Certificates } from './config/certificates.ts'
 import type { NodeConfig } from './config/config.ts'
 import { watchSecretFile } from './config/secret-file.ts'
+import { refuseEqualPorts } from './config/start-failures.ts'
 import type { WatchedFiles } from './config/watched-files.ts'
 import type { Durations } from './http/admin/metrics-route.ts'
 import { TopologyFeed } from './http/admin/topology-route.ts'
@@ -33,6 +34,8 @@ import { type DetectorCounts, Membership, type PeerMessage } from './membership/
 import { RingOfView } from './membership/ring-of-view.ts'
 import type { MembershipSettings } from './membership/settings.ts'
 import { BufferPools, tickEveryMs as roomsEveryMs } from './net/buffer-pools.ts'
+import { connectionsMax } from './net/connection-limit.ts'
+import { OpenFiles } from './net/open-files.ts'
 import { PeerBufferPool } from './net/peer-buffer-pool.ts'
 import { EventLog } from './observability/event-log.ts'
 import { CommandSamples } from './observability/hot-keys.ts'
@@ -87,6 +90,7 @@ export class CacheNode {
   readonly certificates: Certificates | undefined
   readonly store: ByteStore
   readonly pools: BufferPools
+  readonly openFiles = new OpenFiles({ members: () => this.ring.members.length })
   readonly feed = new TopologyFeed(() => topologyOf(this))
   readonly executor: Executor
   readonly replicator: Replicator
@@ -317,11 +321,20 @@ export class CacheNode {
   async start(): Promise<void> {
     const { config, logger, onFatal, membershipSettings } = this.#options
     const { host } = config
-    if (this.#keyring.isEmpty && !config.isInsecure && !(await isLocal(host))) throw missingSecretError(host)
-    const peerPort = await listenOn(this.#peers.app, { host, port: config.peerPort, variable: 'RINGHOLD_PEER_PORT' })
-    const clientPort = await listenOn(this.#clients.app, { host, port: config.port, variable: 'RINGHOLD_PORT' })
-    if (this.#resp !== undefined)
-      await listenOn(this.#resp, { host, port: config.respPort as number, variable: 'RINGHOLD_RESP_PORT' })
+    const peer = { host, port: config.peerPort, variable: 'RINGHOLD_PEER_PORT' }
+    const client = { host, port: config.port, variable: 'RINGHOLD_PORT' }
+    const resp = { host, port: config.respPort ?? 0, variable: 'RINGHOLD_RESP_PORT' }
+    refuseEqualPorts([peer, client, resp])
+    const isExposed = !(await isLoopback(peer))
+    if (this.#keyring.isEmpty && !config.isInsecure && isExposed) throw missingSecretError(host)
+    const peerPort = await listenOn(this.#peers.app, peer)
+    const clientPort = await listenOn(this.#clients.app, client)
+    if (this.#resp !== undefined) await listenOn(this.#resp, resp)
+    const { limit, clientsMax } = this.openFiles
+    if (clientsMax < connectionsMax)
+      logger.warn(
+        `the limit of ${limit} open files allows only ${clientsMax} client connections: to accept more, raise it (ulimit -n, or LimitNOFILE in systemd)`,
+      )
     // While TLS is optional during a migration, advertise http URLs so that clients and nodes without TLS can connect.
     const scheme = config.tls?.isOptional === false ? 'https' : 'http'
     const urls = {
@@ -330,7 +343,7 @@ export class CacheNode {
     }
     this.gate.serveAs(urls.client)
     this.#names = new AdvertisedNames({ urls, logger })
-    if (config.tokens === undefined && !(await isLocal(host)))
+    if (config.tokens === undefined && isExposed)
       logger.warn(
         'client authentication is off, so anyone who can reach the client port can read and write all data: set RINGHOLD_TOKENS to require access tokens',
       )

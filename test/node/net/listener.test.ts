@@ -3,7 +3,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { pino } from 'pino'
 import { type Test, test } from 'tap'
-import { connectionsMax, type ListenerTimeouts, newListener } from '#node/net/listener.js'
+import { type ListenerTimeouts, newListener } from '#node/net/listener.js'
 import { sendBytes } from '../http/wire.ts'
 
 /** A reply that is too large for the kernel's socket buffers, so it blocks if the client does not read. */
@@ -143,18 +143,4 @@ test('connections per address are limited, and closing one frees a slot', async 
   first.socket.destroy()
   await once(first.theirs, 'close')
   t.notOk((await open()).theirs.destroyed)
-})
-
-test('a connection beyond the limit of the listener is closed, and the open ones are still served', async (t) => {
-  const app = await startListener(t, { headMs: 60_000, requestMs: 60_000 })
-  t.equal(app.server.maxConnections, connectionsMax)
-  // The real limit would take more file descriptors than many systems allow.
-  app.server.maxConnections = 1
-  const open = () => connect((app.server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {})
-  const first = open()
-  t.teardown(() => first.destroy())
-  await once(app.server, 'connection')
-  await new Promise((resolve) => open().resume().on('close', resolve))
-  first.write('PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n')
-  t.match(String(await once(first, 'data')), /^HTTP\/1\.1 200 /)
 })

@@ -55,9 +55,14 @@ test('a fault in native code terminates the process', async (t) => {
   t.equal(await node.ended, 'SIGSEGV')
 })
 
-test('a listen address of another machine causes one error line and exit code 2', async (t) => {
+test('a listen address that the machine does not have yet causes one error line and exit code 1', async (t) => {
   const node = startProcess(t, { env: { RINGHOLD_HOST: '192.0.2.1', RINGHOLD_INSECURE: '1' } })
-  await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: cannot listen on RINGHOLD_HOST 192\.0\.2\.1/)
+  await failsWith(t, node, 1, /^ringhold: RINGHOLD_BAD_CONFIG: cannot listen on RINGHOLD_HOST 192\.0\.2\.1/)
+})
+
+test('two ports with the same number cause one error line and exit code 2', async (t) => {
+  const node = startProcess(t, { env: { RINGHOLD_PORT: '7001', RINGHOLD_RESP_PORT: '7001' } })
+  await failsWith(t, node, 2, /^ringhold: RINGHOLD_BAD_CONFIG: RINGHOLD_PORT and RINGHOLD_RESP_PORT are both 7001/)
 })
 
 test('a node on a non-loopback address refuses to start without a secret, and says what to set', async (t) => {
@@ -83,7 +88,7 @@ test('an unreadable or empty secret file causes one error line and exit code 2',
 
 test('a port in use causes one error line that names it, and exit code 1', async (t) => {
   const port = String(await takenPort(t))
-  for (const variable of ['RINGHOLD_PORT', 'RINGHOLD_PEER_PORT']) {
+  for (const variable of ['RINGHOLD_PORT', 'RINGHOLD_PEER_PORT', 'RINGHOLD_RESP_PORT']) {
     const node = startProcess(t, { env: { [variable]: port } })
     await failsWith(t, node, 1, new RegExp(`^ringhold: RINGHOLD_PORT_IN_USE: ${variable}: port ${port} on 127.0.0.1`))
   }

@@ -1,5 +1,6 @@
 import tap, { test } from 'tap'
 import { BufferPools } from '#node/net/buffer-pools.js'
+import { ConnectionLimit } from '#node/net/connection-limit.js'
 import { DeferredResult } from '#node/replication/commands/command-result.js'
 import { defaultRespTimeouts, readAheadBytesMax } from '#node/resp/connection.js'
 import { resendsMax, retryMsMax } from '#node/resp/execution/attempts.js'
@@ -50,7 +51,9 @@ test('earlier commands are answered before a protocol error or the end of the in
 })
 
 test('connections beyond the limits are refused, an overloaded node sheds commands, and INFO counts both', async (t) => {
-  const { port } = await listenerOn(t, node, { connectionsMax: 1, overload: { tick: () => {}, sheds: () => true } })
+  const logger = { warn: () => {} }
+  const connectionLimit = new ConnectionLimit({ port: 'Redis', openFiles: node.openFiles, logger, connectionsMax: 1 })
+  const { port } = await listenerOn(t, node, { connectionLimit, overload: { tick: () => {}, sheds: () => true } })
   const client = new RedisClient(t, port)
   t.match(await client.all('PING', 'SET shed 1'), [/PONG/, /^-TRYAGAIN RINGHOLD_OVERLOADED/])
   t.strictSame(await new RedisClient(t, port).raw(''), ['-ERR max number of clients reached'])

@@ -9,6 +9,7 @@ import type { Socket } from 'node:net'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import { WatchedFiles } from '../config/watched-files.ts'
+import type { Notice } from '../http/admin/health-routes.ts'
 import { Overload, overloadTickMs } from '../net/load-shedding.ts'
 import { AccessTokenError } from '../net/problems.ts'
 import { LoopCounter } from '../net/time-slice.ts'
@@ -50,6 +51,12 @@ const knownHostsMax = 64
  */
 const overloaded = new RingholdError('RINGHOLD_OVERLOADED', { retryAfterMs: 1_000 })
 
+const noAccessNotice: Notice = {
+  code: 'no-access-tokens',
+  text: 'the access token file (RINGHOLD_TOKENS) is empty or grants no permission, so every client is refused',
+  advice: 'Restore the file, or add an access token with `ringhold token NAME write --file FILE`.',
+}
+
 export class Authorizer {
   readonly files: WatchedFiles | undefined
   readonly audit: Audit
@@ -77,7 +84,13 @@ export class Authorizer {
           end()
         }
       },
+      warnings: () => this.notices.map(({ text, advice }) => `${text}. ${advice}`),
     })
+  }
+
+  /** Reports an access token file that locks out every client. The node still uses such a file, to fail closed. */
+  get notices(): readonly Notice[] {
+    return this.#list?.grantsNothing ? [noAccessNotice] : []
   }
 
   /** Starts monitoring the event loop for overload. Returns a function that stops it. */

@@ -74,6 +74,12 @@ export class TokenList {
     this.#holders = holders
   }
 
+  /** Whether the file gives no client any permission, for example because it is empty or has only comments. */
+  get grantsNothing(): boolean {
+    const granted = [...this.#principals.values()].flatMap(({ scope, caches }) => [scope, ...caches.values()])
+    return granted.every((scope) => scope === 'none')
+  }
+
   /** Returns whether a principal is still valid, meaning that its line is unchanged. */
   has(principal: Principal): boolean {
     return [...this.#principals.values()].includes(principal)

@@ -1,8 +1,10 @@
 /** Derives the URLs that a node advertises from its listen address, and warns if their host names do not resolve. */
+import { lookup } from 'node:dns/promises'
 import { hostname } from 'node:os'
 import type { FastifyBaseLogger } from 'fastify'
 import { addressesOf } from '../net/reachability.ts'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import { type ListenAddress, listenFailure } from './start-failures.ts'
 
 const wildcards = new Set(['0.0.0.0', '::', '*'])
 const loopback = /^(127\.|::1$)/
@@ -20,13 +22,16 @@ export async function advertisedUrl(scheme: 'http' | 'https', host: string, port
 }
 
 /**
- * Returns whether `host` resolves only to loopback addresses. A host that does not resolve also returns true, so that
- * the attempt to listen reports the error.
+ * Returns whether a listen address resolves only to loopback addresses. Rejects if its host does not resolve, because
+ * the name could resolve to a public address a moment later, when the node listens.
  */
-export async function isLocal(host: string): Promise<boolean> {
-  if (wildcards.has(host)) return false
-  const addresses = await addressesOf(host)
-  return addresses?.every((address) => loopback.test(address)) ?? true
+export async function isLoopback(address: ListenAddress): Promise<boolean> {
+  if (wildcards.has(address.host)) return false
+  try {
+    return (await lookup(address.host, { all: true })).every((found) => loopback.test(found.address))
+  } catch (cause) {
+    throw listenFailure(address, cause)
+  }
 }
 
 async function ownHost(): Promise<string> {

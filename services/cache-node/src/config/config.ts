@@ -13,6 +13,7 @@ import { bytesMaxMin } from '../store/byte-store.ts'
 import { type Caches, readCaches } from './caches.ts'
 import type { CertificateFiles } from './certificates.ts'
 import { isServiceVariable } from './container.ts'
+import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
 import { booleanOf, bytesOf, listOf, unquotedEnvironment, withoutCredentials } from './values.ts'
 
@@ -407,8 +408,9 @@ function cachesOf(text: string): Caches {
     return readCaches(decodeText(readFileSync(text)), Date.now())
   } catch (error) {
     if (error instanceof RingholdError) throw error
-    throw badConfig(
+    throw readFailure(
       `RINGHOLD_CACHES=${text} is neither JSON nor a readable file (${(error as NodeJS.ErrnoException).code}); use a path, or JSON such as {"pages":{"ttlMs":60000}}`,
+      error,
     )
   }
 }

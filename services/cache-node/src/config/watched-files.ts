@@ -8,6 +8,7 @@ import { readFile } from 'node:fs/promises'
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { SharedTimer } from '../runtime/shared-timer.ts'
+import { readFailure } from './start-failures.ts'
 import { decodeText } from './text-file.ts'
 
 /** How often watched files are checked for changes. */
@@ -41,14 +42,17 @@ export class WatchedFiles {
       try {
         byVariable[name] = readFileSync(path)
       } catch (cause) {
-        throw badFile(`${name}=${path} cannot be read: ${(cause as Error).message}`, cause)
+        throw readFailure(`${name}=${path} cannot be read: ${(cause as Error).message}`, cause)
       }
     }
     try {
       use(textsOf(byVariable), byVariable)
     } catch (cause) {
       if (cause instanceof RingholdError) throw cause
-      throw badFile(`${namesOf(paths)}: ${(cause as Error).message}`, cause)
+      throw new RingholdError('RINGHOLD_BAD_CONFIG', {
+        detail: `${namesOf(paths)}: ${(cause as Error).message}`,
+        cause,
+      })
     }
     this.#used = snapshotOf(byVariable)
   }
@@ -112,8 +116,4 @@ function snapshotOf(contents: Contents): string {
 
 function namesOf(paths: Readonly<Record<string, string>>): string {
   return Object.keys(paths).join(', ')
-}
-
-function badFile(detail: string, cause: unknown): RingholdError {
-  return new RingholdError('RINGHOLD_BAD_CONFIG', { detail, cause })
 }

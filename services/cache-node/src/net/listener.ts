@@ -9,6 +9,7 @@ import { RingholdError } from '@ringhold/sdk/protocol'
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify'
 import { acceptBurst } from './accept-burst.ts'
 import { beginReply, hasNewReply, lastReplyOf, repliesSent } from './connection-end.ts'
+import type { ConnectionLimit } from './connection-limit.ts'
 import {
   answerProblems,
   answerUnknownRoutes,
@@ -40,6 +41,8 @@ export interface ListenerOptions {
    * Returns the error with which to reject a request before routing, or undefined to accept it. Default: accept all.
    */
   readonly refusal?: (request: IncomingMessage) => RingholdError | undefined
+  /** Limits the connections of the port. Default: no limit. */
+  readonly connectionLimit?: ConnectionLimit
   /** Limits the connections per IP address. Default: no limit. */
   readonly addressLimit?: AddressLimit | undefined
   /** TLS settings. Default: plain HTTP. */
@@ -67,8 +70,8 @@ export const defaultListenerTimeouts: ListenerTimeouts = {
   checkMs: 1_000,
 }
 
-/** The most connections that a listener keeps open: 10,000 for clients, and the rest for operators and monitoring. */
-export const connectionsMax = 10_240
+/** Matches the requests that are answered even on a surplus connection: the health probes and the metrics. */
+const monitoringUrl = /^\/(livez|readyz|metrics)(\?|$)/
 
 /** The router's limit for a path parameter. It matches Node's 16 KiB header limit, so any key that arrives fits. */
 const paramCharsMax = 16_384
@@ -122,7 +125,16 @@ export function newListener(options: ListenerOptions): FastifyInstance {
 }
 
 function newServer(routes: RequestListener, options: ListenerOptions): Server {
-  const { timeouts = defaultListenerTimeouts, shortcut, tls, self, refusal, addressLimit, logger } = options
+  const {
+    timeouts = defaultListenerTimeouts,
+    shortcut,
+    tls,
+    self,
+    refusal,
+    connectionLimit,
+    addressLimit,
+    logger,
+  } = options
   const log = requestLog(logger)
   const settings = {
     headersTimeout: timeouts.headMs,
@@ -135,6 +147,11 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
   const listener: RequestListener = (request, response) => {
     beginReply(response)
     log?.(request, response)
+    if (connectionLimit?.isSurplus(request.socket)) {
+      response.setHeader('connection', 'close')
+      if (monitoringUrl.test(request.url as string)) connectionLimit.serveOnce(request.socket)
+      else return refuseConnection(response, connectionLimit.refuse(request.socket) as RingholdError, self)
+    }
     const error = refusal?.(request)
     if (error !== undefined) {
       const { status, headers, body } = problemReply(error, self)
@@ -145,7 +162,7 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
     tls === undefined
       ? createServer(settings, listener)
       : newTlsServer({ ...tls, self, settings, handshakeMs: timeouts.headMs }, listener)
-  server.maxConnections = connectionsMax
+  connectionLimit?.guard(server, tls === undefined ? (error) => rawProblem(error, self) : undefined)
   server.on('connection', () => acceptBurst.accepted())
   if (addressLimit !== undefined) limitAddresses(server, addressLimit)
   server.setTimeout(timeouts.silenceMs)
@@ -155,6 +172,16 @@ function newServer(routes: RequestListener, options: ListenerOptions): Server {
   // Treat a request with an unknown Expect header like any other, so that `checkHead` rejects it with problem details.
   server.on('checkExpectation', (request, response) => server.emit('request', request, response))
   return server
+}
+
+/**
+ * Sends the error for a surplus connection. The response ends only after the request's body has arrived, because closing
+ * earlier would reset the connection of a client that is still sending.
+ */
+function refuseConnection(response: ServerResponse, error: RingholdError, self: string): void {
+  const { status, headers, body } = problemReply(error, self)
+  response.writeHead(status, headers).write(body)
+  response.req.resume().once('end', () => response.end())
 }
 
 /**

@@ -10,6 +10,7 @@ import { createServer, type Server as SecureServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Certificates } from '../config/certificates.ts'
+import { originOf } from './connection-limit.ts'
 import { PlaintextConnections } from './plaintext.ts'
 
 export interface TlsOptions {
@@ -70,10 +71,6 @@ export function newTlsServer(options: TlsServerOptions, listener: RequestListene
     })
   })
   return server
-}
-
-function originOf({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress} ${remotePort}`
 }
 
 /** Returns the name of the event that hands a connection to the server's HTTP layer. */

@@ -5,7 +5,8 @@ import { type AddressInfo, createServer, type ListenOptions, type Server, type S
 import type { Authorizer } from '../auth/authorizer.ts'
 import { acceptBurst } from '../net/accept-burst.ts'
 import type { BufferPools } from '../net/buffer-pools.ts'
-import { type AddressLimit, connectionsMax, limitAddresses } from '../net/listener.ts'
+import type { ConnectionLimit } from '../net/connection-limit.ts'
+import { type AddressLimit, limitAddresses } from '../net/listener.ts'
 import { Overload, overloadTickMs } from '../net/load-shedding.ts'
 import { LoopCounter } from '../net/time-slice.ts'
 import type { TlsOptions } from '../net/tls-server.ts'
@@ -28,11 +29,11 @@ export interface RespListenerOptions {
   readonly facts: () => NodeFacts
   /** TLS settings. Default: plaintext. */
   readonly tls?: TlsOptions | undefined
+  readonly connectionLimit: ConnectionLimit
   /** Limits the connections per IP address. Default: no limit. */
   readonly addressLimit?: AddressLimit | undefined
   /** Only tests override the remaining options. */
   readonly timeouts?: RespTimeouts
-  readonly connectionsMax?: number
   readonly overload?: Pick<Overload, 'tick' | 'sheds'>
 }
 
@@ -53,7 +54,6 @@ export class RespListener {
   readonly #server: Server
   readonly #shared: Shared
   readonly #overload: Pick<Overload, 'tick' | 'sheds'>
-  readonly #connectionsMax: number
   /** All accepted sockets, including those that have not finished the TLS handshake. */
   readonly #sockets = new Set<Socket>()
   readonly #connections = new Set<Connection>()
@@ -63,12 +63,11 @@ export class RespListener {
   #isLeaving = false
 
   constructor(options: RespListenerOptions) {
-    const { backend, gate, pools, tls, addressLimit, timeouts = defaultRespTimeouts } = options
+    const { backend, gate, pools, tls, connectionLimit, addressLimit, timeouts = defaultRespTimeouts } = options
     const loop = new LoopCounter()
     const runId = randomBytes(20).toString('hex')
     this.#options = options
     this.#overload = options.overload ?? new Overload({ loop, now: backend.now })
-    this.#connectionsMax = options.connectionsMax ?? connectionsMax
     this.#shared = {
       backend,
       gate,
@@ -84,7 +83,7 @@ export class RespListener {
         ...this.stats,
         runId,
         port: this.#port ?? 0,
-        connectionsMax: this.#connectionsMax,
+        connectionsMax: connectionLimit.connectionsMax,
       }),
     }
     const serve = (socket: Socket): void => this.#serve(socket)
@@ -92,8 +91,10 @@ export class RespListener {
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
     this.#server = createServer(settings, (socket) => {
       acceptBurst.accepted()
-      if (this.#admit(socket)) begin(socket)
+      this.#track(socket)
+      if (!socket.destroyed) begin(socket)
     })
+    connectionLimit.guard(this.#server)
     if (addressLimit !== undefined) limitAddresses(this.#server, addressLimit)
   }
 
@@ -151,21 +152,22 @@ export class RespListener {
     for (const stop of this.#stopTasks) stop()
   }
 
-  /** Returns whether a new connection is within the limits. If not, it is closed. */
-  #admit(socket: Socket): boolean {
+  /** Keeps a new socket until it closes, and counts it if it exceeds a connection limit. */
+  #track(socket: Socket): void {
     // Socket errors need no handling, because a `close` event always follows.
     socket.on('error', () => {})
-    if (socket.destroyed || this.#sockets.size >= this.#connectionsMax) {
-      this.#counters.refusedConnections++
-      if (!socket.destroyed) socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())
-      return false
-    }
+    if (socket.destroyed || this.#options.connectionLimit.isSurplus(socket)) this.#counters.refusedConnections++
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
-    return true
   }
 
   #serve(socket: Socket): void {
+    if (this.#options.connectionLimit.refuse(socket) !== undefined) {
+      // Client libraries recognize the wording of Redis.
+      socket.on('error', () => {})
+      socket.resume().end('-ERR max number of clients reached\r\n')
+      return
+    }
     const connection = new Connection(socket, ++this.#counters.acceptedConnections, this.#shared)
     this.#connections.add(connection)
     socket.once('close', () => this.#connections.delete(connection))

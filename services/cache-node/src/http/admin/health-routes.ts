@@ -6,13 +6,28 @@ import { isPlaintextProbe } from '../../net/plaintext.ts'
 /** The reason why the node is not ready for requests, or undefined if it is ready. */
 export type Unreadiness = 'joining' | 'fenced' | 'leaving' | undefined
 
+/** A state of the node that is probably a mistake, but may be intended. `ringhold doctor` shows it as a notice. */
+export interface Notice {
+  readonly code: 'no-access-tokens'
+  readonly text: string
+  readonly advice: string
+}
+
 const Live = Type.Object({ status: Type.Literal('live') })
-const Ready = Type.Object({ status: Type.Literal('ready'), warnings: Type.Optional(Type.Array(Type.String())) })
+const Ready = Type.Object({
+  status: Type.Literal('ready'),
+  warnings: Type.Optional(Type.Array(Type.String())),
+  notices: Type.Optional(
+    Type.Array(Type.Object({ code: Type.String(), node: Type.String(), text: Type.String(), advice: Type.String() })),
+  ),
+})
 
 export interface HealthOptions {
   readonly unreadiness: () => Unreadiness
   /** Returns messages about problems that need attention but do not stop the node from serving. Default: none. */
   readonly warnings?: () => readonly string[]
+  /** Returns the node's notices, each with the node's name. Default: none. */
+  readonly notices?: () => readonly (Notice & { readonly node: string })[]
 }
 
 /**
@@ -43,10 +58,17 @@ export const healthRoutes: FastifyPluginCallbackTypebox<HealthOptions> = (app, o
     },
     async ({ raw }) => {
       const why = options.unreadiness()
-      // Warnings name hosts, so a port that requires TLS does not send them in plaintext.
-      const warnings = isPlaintextProbe(raw) ? [] : [...(options.warnings?.() ?? [])]
-      if (why === undefined) return { status: 'ready', ...(warnings.length > 0 && { warnings }) } as const
-      throw new RingholdError('RINGHOLD_NOT_READY', { detail: `the node is ${why}`, retryAfterMs: 1_000 })
+      if (why !== undefined)
+        throw new RingholdError('RINGHOLD_NOT_READY', { detail: `the node is ${why}`, retryAfterMs: 1_000 })
+      // Warnings and notices name hosts and nodes, so a port that requires TLS does not send them in plaintext.
+      if (isPlaintextProbe(raw)) return { status: 'ready' } as const
+      const warnings = [...(options.warnings?.() ?? [])]
+      const notices = [...(options.notices?.() ?? [])]
+      return {
+        status: 'ready',
+        ...(warnings.length > 0 && { warnings }),
+        ...(notices.length > 0 && { notices }),
+      } as const
     },
   )
   done()

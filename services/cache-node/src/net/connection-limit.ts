@@ -1,0 +1,165 @@
+/**
+ * Limits the connections of one port. A connection is surplus if the port already has `connectionsMax` others, or if
+ * the process is short of file descriptors (see open-files.ts).
+ *
+ * A surplus connection stays open for a moment, because only its first request shows whether it comes from a health
+ * probe or a peer, which are still served. Any other client gets an error in its own protocol, after the TLS handshake
+ * if there is one. Each port keeps only a few surplus connections, and closes the oldest when another arrives.
+ */
+import type { Server, Socket } from 'node:net'
+import { RingholdError } from '@ringhold/sdk/protocol'
+import type { FastifyBaseLogger } from 'fastify'
+import type { OpenFiles } from './open-files.ts'
+
+/** The most connections that a port keeps open: 10,000 for clients, and the rest for operators and monitoring. */
+export const connectionsMax = 10_240
+/** How long a surplus connection may take to send its request and read the reply. */
+export const surplusMsMax = 2_000
+/** The minimum interval between two log lines about the refused connections of one port. */
+const logEveryMs = 60_000
+
+export interface ConnectionLimitOptions {
+  /** The port's name in the log. */
+  readonly port: 'client' | 'peer' | 'Redis'
+  readonly openFiles: OpenFiles
+  readonly logger: Pick<FastifyBaseLogger, 'warn'>
+  /** Only tests override the limit. */
+  readonly connectionsMax?: number
+}
+
+interface SurplusConnection {
+  readonly socket: Socket
+  /** The remote address and port. They identify the connection even after TLS has wrapped its socket in another. */
+  readonly origin: string
+  /** The limit that the connection exceeds, and what to do about it. */
+  readonly reason: string
+  readonly deadline: NodeJS.Timeout
+  /** Whether the connection has been served or refused. */
+  isHandled: boolean
+}
+
+export class ConnectionLimit {
+  readonly #options: ConnectionLimitOptions
+  readonly #connectionsMax: number
+  readonly #admitted = new Set<Socket>()
+  /** The open surplus connections, oldest first. */
+  readonly #surplus = new Map<Socket, SurplusConnection>()
+  #unaskedReply: (error: RingholdError) => Buffer | undefined = () => undefined
+  #loggedAt = Number.NEGATIVE_INFINITY
+  #refusedSinceLog = 0
+
+  constructor(options: ConnectionLimitOptions) {
+    this.#options = options
+    this.#connectionsMax = options.connectionsMax ?? connectionsMax
+  }
+
+  /** The most connections that the port accepts, given the process's limit of open files. */
+  get connectionsMax(): number {
+    return Math.min(this.#connectionsMax, this.#options.openFiles.clientsMax)
+  }
+
+  /**
+   * Applies the limit to a server's new connections. `unaskedReply` returns the bytes to send to a surplus connection
+   * that is closed before its request has arrived. By default, it is closed without a reply.
+   */
+  guard(server: Server, unaskedReply?: (error: RingholdError) => Buffer): void {
+    if (unaskedReply !== undefined) this.#unaskedReply = unaskedReply
+    server.on('listening', () => this.#options.openFiles.listening(server))
+    server.prependListener('connection', (socket: Socket) => this.#add(socket))
+  }
+
+  /** Returns whether a connection is surplus. The caller must then call `refuse`, `serveOnce` or `admit`. */
+  isSurplus(socket: Socket): boolean {
+    return this.#find(socket) !== undefined
+  }
+
+  /** Logs the refusal of a surplus connection and returns the error to send. Returns undefined for other connections. */
+  refuse(socket: Socket): RingholdError | undefined {
+    const surplus = this.#find(socket)
+    return surplus && this.#refuse(surplus)
+  }
+
+  /** Records that a surplus connection gets a normal reply before it closes, so that it is not logged as refused. */
+  serveOnce(socket: Socket): void {
+    const surplus = this.#find(socket)
+    if (surplus !== undefined) surplus.isHandled = true
+  }
+
+  /** Lets a connection stay open even if it is surplus. The peer port calls this for authenticated peers. */
+  admit(socket: Socket): void {
+    const surplus = this.#find(socket)
+    if (surplus === undefined) return
+    this.#forget(surplus.socket)
+    this.#admitted.add(surplus.socket)
+  }
+
+  #add(socket: Socket): void {
+    // An HTTP server emits `connection` again for the same socket after each declined protocol upgrade.
+    if (socket.destroyed || this.#admitted.has(socket) || this.#surplus.has(socket)) return
+    socket.once('close', () => this.#forget(socket))
+    const reason = this.#exceededLimit(socket)
+    if (reason === undefined) {
+      this.#admitted.add(socket)
+      return
+    }
+    // After a pause of the process, `setImmediate` lets a request that has arrived in the meantime be read first.
+    const deadline = setTimeout(() => setImmediate(() => this.#close(socket)), surplusMsMax).unref()
+    this.#surplus.set(socket, { socket, origin: originOf(socket), reason, deadline, isHandled: false })
+    const { openFiles } = this.#options
+    if (this.#surplus.size > openFiles.surplusPerPort || (this.#surplus.size > 1 && openFiles.isForFiles(socket)))
+      this.#close(this.#surplus.keys().next().value as Socket)
+  }
+
+  /** Describes the limit that a new connection exceeds, or returns undefined if it exceeds none. */
+  #exceededLimit(socket: Socket): string | undefined {
+    const { openFiles, port } = this.#options
+    if (!openFiles.isForClients(socket))
+      return `the node is close to its limit of ${openFiles.limit} open files; look for a client that leaks connections, or raise the limit (ulimit -n, or LimitNOFILE in systemd)`
+    if (this.#admitted.size >= this.#connectionsMax)
+      return `the ${port} port has reached its limit of ${this.#connectionsMax} connections; look for a client that leaks connections, or add nodes`
+    return undefined
+  }
+
+  #find(socket: Socket): SurplusConnection | undefined {
+    if (this.#surplus.size === 0) return undefined
+    const origin = originOf(socket)
+    return this.#surplus.get(socket) ?? [...this.#surplus.values()].find((surplus) => surplus.origin === origin)
+  }
+
+  #close(socket: Socket): void {
+    const surplus = this.#surplus.get(socket)
+    if (surplus === undefined) return
+    const reply = surplus.isHandled ? undefined : this.#unaskedReply(this.#refuse(surplus))
+    if (reply !== undefined && socket.writable) socket.write(reply)
+    socket.destroy()
+    this.#forget(socket)
+  }
+
+  #forget(socket: Socket): void {
+    clearTimeout(this.#surplus.get(socket)?.deadline)
+    this.#surplus.delete(socket)
+    this.#admitted.delete(socket)
+  }
+
+  #refuse(surplus: SurplusConnection): RingholdError {
+    const detail = `too many connections: ${surplus.reason}`
+    if (!surplus.isHandled) this.#log(detail, surplus.socket.remoteAddress)
+    surplus.isHandled = true
+    return new RingholdError('RINGHOLD_OVERLOADED', { detail, retryAfterMs: 1_000 })
+  }
+
+  #log(detail: string, address: string | undefined): void {
+    const { logger, port } = this.#options
+    const count = ++this.#refusedSinceLog
+    const now = performance.now()
+    if (now - this.#loggedAt < logEveryMs) return
+    this.#loggedAt = now
+    this.#refusedSinceLog = 0
+    logger.warn({ port, count, address }, `refused a connection, ${detail}`)
+  }
+}
+
+/** Returns a connection's remote address and port as one string. */
+export function originOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress} ${remotePort}`
+}

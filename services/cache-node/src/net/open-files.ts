@@ -1,0 +1,108 @@
+/**
+ * Divides the process's limit of open files (`ulimit -n`) between client connections and everything else.
+ *
+ *      0                                  clientsEnd                                               limit
+ *      │ any use, including clients       │ peers, and connections that wait for a refusal │ files │
+ *
+ * The operating system always assigns the lowest free file descriptor. The number of a new connection's descriptor
+ * therefore shows that all lower ones are in use, by whichever port, thread or file. No counting is needed.
+ */
+import { readFileSync } from 'node:fs'
+import type { Server, Socket } from 'node:net'
+
+/** The most surplus connections that one port keeps open while they wait for their reply; see connection-limit.ts. */
+export const surplusMax = 16
+/** The descriptors kept for each member: a replication link and two gossip links, in both directions. */
+const descriptorsPerMember = 6
+/** The number of nodes that can join while clients use all of their descriptors. */
+const joiningMembers = 2
+/** A node has a client port, a Redis port and a peer port. */
+const ports = 3
+/** How long a limit that was read stays in use. An operator can change the limit of a running process with `prlimit`. */
+const rereadAfterMs = 250
+
+export interface OpenFilesOptions {
+  /** Returns the number of members in the node's view. */
+  readonly members: () => number
+  /** Returns the process's limit of open files, or undefined if it is unknown. Default: ask the operating system. */
+  readonly readLimit?: () => number | undefined
+}
+
+export class OpenFiles {
+  readonly #members: () => number
+  readonly #readLimit: () => number | undefined
+  #limit = Number.POSITIVE_INFINITY
+  #readAt = Number.NEGATIVE_INFINITY
+  #usedAtStart = 0
+
+  constructor({ members, readLimit = systemLimit }: OpenFilesOptions) {
+    this.#members = members
+    this.#readLimit = readLimit
+  }
+
+  /** The process's limit of open files. It is infinite if the system has none, like Windows. */
+  get limit(): number {
+    const now = performance.now()
+    if (now - this.#readAt >= rereadAfterMs) {
+      this.#readAt = now
+      this.#limit = this.#readLimit() ?? this.#limit
+    }
+    return this.#limit
+  }
+
+  /** The number of surplus connections that each port may keep open. As many descriptors are kept for files. */
+  get surplusPerPort(): number {
+    return Math.min(surplusMax, Math.ceil(this.limit / surplusMax))
+  }
+
+  /** The most client connections that fit, on all ports together. Connections of peers can lower the number. */
+  get clientsMax(): number {
+    return Math.max(0, this.#clientsEnd - this.#usedAtStart)
+  }
+
+  /** Records that a server has started to listen, so that `clientsMax` excludes the descriptors that are open by now. */
+  listening(server: Server): void {
+    this.#usedAtStart = Math.max(this.#usedAtStart, descriptorOf(server) + 1)
+  }
+
+  /** Returns whether a new connection has a descriptor that clients may use. */
+  isForClients(socket: Socket): boolean {
+    return descriptorOf(socket) < this.#clientsEnd
+  }
+
+  /** Returns whether a new connection has one of the last descriptors, which are kept for files and DNS lookups. */
+  isForFiles(socket: Socket): boolean {
+    return descriptorOf(socket) >= this.limit - this.surplusPerPort
+  }
+
+  /** The first descriptor that clients may not use. Clients always get at least half of the limit. */
+  get #clientsEnd(): number {
+    const { limit } = this
+    const reserved = (ports + 1) * this.surplusPerPort + descriptorsPerMember * (this.#members() + joiningMembers)
+    return Math.max(limit - reserved, Math.floor(limit / 2))
+  }
+}
+
+/** Returns a socket's file descriptor, or -1 if it has none, as on Windows. Node.js has no public property for it. */
+function descriptorOf(socket: Socket | Server): number {
+  return (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1
+}
+
+/** The limit from Node's diagnostic report, which is too slow to create more than once. */
+let reported: { readonly limit: number | undefined } | undefined
+
+/** Returns the process's soft limit of open files, or undefined if there is none or it cannot be read. */
+function systemLimit(): number | undefined {
+  try {
+    if (process.platform === 'linux')
+      return Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1]) || undefined
+    if (reported === undefined) {
+      reported = { limit: undefined }
+      const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }
+      reported = { limit: Number(report.userLimits?.open_files?.soft) || undefined }
+    }
+    return reported.limit
+  } catch {
+    return undefined
+  }
+}
