@@ -3,6 +3,8 @@ import { Command, Help } from 'commander'
 import { run } from '../cli/dist/program.js'
 
 const lineCharsMax = 120
+/** An option that this many commands have, with the same description, is described only once. */
+const sharingCommandsMin = 3
 
 /** Returns the generated part of docs/cli.md. `tableOf(head, rows)` renders a Markdown table. */
 export async function cliReference(tableOf) {
@@ -12,19 +14,23 @@ export async function cliReference(tableOf) {
     const title = command.helpGroup().replace(/:$/, '')
     groups.set(title, [...(groups.get(title) ?? []), command])
   }
-  const overview = [...groups].flatMap(([title, commands]) =>
-    commands.map((command) => [title, `[\`${command.name()}\`](#ringhold-${command.name()})`, command.summary()]),
-  )
+  const overview = [...groups].map(([title, commands]) => [
+    title,
+    commands.map((command) => `[\`${command.name()}\`](#ringhold-${command.name()})`).join(', '),
+  ])
+  const shared = sharedOptionsOf(program.commands)
   const sections = [
     '## Commands\n',
-    tableOf(['group', 'command', 'purpose'], overview),
+    tableOf(['group', 'commands'], overview),
     '## Global options\n',
     tableOf(['option', 'description'], program.options.map(optionRow)),
+    'These options apply to the commands whose usage line shows them:\n',
+    tableOf(['option', 'description'], [...shared.values()]),
     '## Exit codes and environment\n',
     `\`\`\`\n${extraHelpOf(program).after}\n\`\`\`\n`,
     ...[...groups].flatMap(([title, commands]) => [
       `## ${title}\n`,
-      ...commands.flatMap((command) => sectionsOf(command, tableOf)),
+      ...commands.flatMap((command) => sectionsOf(command, shared, tableOf)),
     ]),
   ]
   return sections.join('\n')
@@ -48,13 +54,24 @@ async function loadProgram() {
   return program
 }
 
-function sectionsOf(command, tableOf) {
+/** Returns the table rows of the options that several commands share, by their text. */
+function sharedOptionsOf(commands) {
+  const rows = commands.flatMap((command) => command.options.map(optionRow))
+  const isShared = (row) => rows.filter((other) => String(other) === String(row)).length >= sharingCommandsMin
+  return new Map(rows.filter(isShared).map((row) => [String(row), row]))
+}
+
+function sectionsOf(command, shared, tableOf) {
+  const isShared = (option) => shared.has(String(optionRow(option)))
+  const own = command.options.filter((option) => !isShared(option))
   const described = command.registeredArguments.filter(({ description }) => description !== '')
-  const rows = [...described.map(argumentRow), ...command.options.map(optionRow)]
+  const rows = [...described.map(argumentRow), ...own.map(optionRow)]
+  const sharedFlags = command.options.filter(isShared).map(({ flags }) => ` [${flags}]`)
+  const usage = new Help().commandUsage(command).replace(' [options]', (options) => sharedFlags.join('') + options)
   const examples = extraHelpOf(command).before.replace(/^Examples:\n/, '')
   return [
     `### \`ringhold ${command.name()}\`\n`,
-    `\`\`\`\n${new Help().commandUsage(command)}\n\`\`\`\n`,
+    ...(command.registeredArguments.length + sharedFlags.length === 0 ? [] : [`\`${usage}\`\n`]),
     `${wrap(escapeHtml(command.description()))}\n`,
     ...(rows.length === 0 ? [] : [tableOf(['argument or option', 'description'], rows)]),
     `\`\`\`sh\n${examples.replace(/^ {2}/gm, '')}\n\`\`\`\n`,

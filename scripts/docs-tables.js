@@ -35,8 +35,12 @@ function configTable() {
   return tableOf(['variable', 'meaning', 'default'], rows)
 }
 
+/** Lists every code, except those that are never sent over HTTP and have a row in the SDK reference. */
 function errorsTable() {
-  const rows = Object.entries(errorTable).map(([code, { status, title, advice, retryable, executed }]) => {
+  const sdkReference = readFileSync(new URL('../docs/sdk.md', import.meta.url), 'utf8')
+  const isSdkOnly = ([code, { status }]) => status === undefined && sdkReference.includes(`\n| \`${code}\` |`)
+  const entries = Object.entries(errorTable).filter((entry) => !isSdkOnly(entry))
+  const rows = entries.map(([code, { status, title, advice, retryable, executed }]) => {
     return [`\`${code}\``, status ?? '–', title, advice, retryable ? 'yes' : 'no', executed]
   })
   return tableOf(['code', 'status', 'meaning', 'what to do', 'try again', 'executed'], rows)
