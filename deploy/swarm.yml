@@ -4,8 +4,11 @@
 #     openssl rand -hex 32 | docker secret create ringhold -
 #     IMAGE=registry.example/ringhold-node:0.2.0 docker stack deploy --compose-file deploy/swarm.yml cache
 #
-# In an application's stack file, declare the network `cache_ringhold` as `external`. `docker service scale cache_node=7`
-# and `docker service update` change one node at a time, and each node hands over its entries before it exits.
+# In an application's stack file, declare the network `cache_ringhold` as `external`.
+#
+# `docker service update` replaces one node at a time, and each node hands over its entries before it exits.
+# `docker service scale` ignores `update_config`: it starts or stops all affected nodes at once. Scale down by one node
+# at a time, and wait until `ringhold doctor` exits with code 0 before the next, or both copies of a key may be lost.
 version: '3.8'
 
 services:
