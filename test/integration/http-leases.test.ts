@@ -1,11 +1,10 @@
 /** Tests leases over plain HTTP against an in-process fleet. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { settle, startFleet } from './in-process-fleet.ts'
+import { sharedFleet } from './in-process-fleet.ts'
 
 test('one lease is granted among HTTP and SDK clients that miss a key, and a later write or delete voids it', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const client = await Ringhold.connect({ nodes: urls, timeoutMs: 30_000 })
   t.teardown(() => client.destroy())

@@ -1,6 +1,22 @@
-import type { Test } from 'tap'
+import root, { type Test } from 'tap'
 import { type CacheNode, type NodeConfig, startNode } from '#node/index.js'
 import { until } from '#support/until.js'
+
+const sharedFleets = new Map<number, Promise<readonly CacheNode[]>>()
+
+/**
+ * Returns a settled fleet that the tests of this process share, after clearing its default cache. A test that changes
+ * the nodes or reads their statistics needs `startFleet` instead.
+ */
+export async function sharedFleet(count: number): Promise<readonly CacheNode[]> {
+  const started = sharedFleets.get(count) ?? startFleet(root, count)
+  sharedFleets.set(count, started)
+  const nodes = await started
+  await settle(nodes)
+  const reply = await fetch(`${nodes[0]?.clientUrl}/v1/caches/default/keys`, { method: 'DELETE' })
+  if (!reply.ok) throw new Error(`could not clear the shared fleet: ${await reply.text()}`)
+  return nodes
+}
 
 /** Starts nodes `n1`, `n2`, … in this process, and resolves when they agree on a ring that contains all of them. */
 export async function startFleet(t: Test, count: number): Promise<CacheNode[]> {

@@ -1,7 +1,7 @@
 /** Runs one table of cases through every interface: the SDK's stream and POST transports, and plain HTTP. */
 import { type Test, test } from 'tap'
 import { type Cache, Ringhold } from '#sdk/index.js'
-import { settle, startFleet } from './in-process-fleet.ts'
+import { sharedFleet } from './in-process-fleet.ts'
 
 interface Case {
   readonly what: string
@@ -60,8 +60,7 @@ const cases: readonly Case[] = [
 ]
 
 test('the SDK and plain HTTP give the same results', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const timeoutMs = 30_000
   await using stream = await Ringhold.connect({ nodes: urls, timeoutMs })

@@ -4,7 +4,7 @@ import { test } from 'tap'
 import { type Cache, Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
 import { sampledRuns } from '../sample.ts'
-import { settle, startFleet } from './in-process-fleet.ts'
+import { sharedFleet } from './in-process-fleet.ts'
 
 const keys = ['a:1', 'a:2', 'b:1'] as const
 const anyKey = fc.constantFrom(...keys)
@@ -136,8 +136,7 @@ async function violationsOf(
 }
 
 test('no later call returns or stores an invalidated value, and undisturbed loads are stored', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const options = { nodes: nodes.map(({ clientUrl }) => clientUrl), timeoutMs: 30_000, valueBytesMax }
   const clients = await Promise.all([0, 1, 2].map(() => Ringhold.connect(options)))
   t.teardown(() => Promise.all(clients.map((each) => each.destroy())))

@@ -2,11 +2,10 @@
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
-import { settle, startFleet } from './in-process-fleet.ts'
+import { sharedFleet } from './in-process-fleet.ts'
 
 test('only getOrSet serves a stale value', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const client = await Ringhold.connect({ nodes: urls, timeoutMs: 30_000 })
   t.teardown(() => client.destroy())

@@ -1,7 +1,7 @@
 /** Tests tags through the SDK and HTTP against an in-process fleet. */
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
-import { settle, startFleet } from './in-process-fleet.ts'
+import { settle, sharedFleet, startFleet } from './in-process-fleet.ts'
 
 test('every kind of write can set tags, and one call deletes all entries with a tag', async (t) => {
   const nodes = await startFleet(t, 3)
@@ -73,8 +73,7 @@ test('every kind of write can set tags, and one call deletes all entries with a 
 })
 
 test('a value is not stored if its tag is invalidated while it loads', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const clients = [0, 1].map((at) => new Ringhold({ nodes: [nodes[at]?.clientUrl as string], timeoutMs: 30_000 }))
   t.teardown(() => Promise.all(clients.map((client) => client.destroy())))
   const [first, second] = clients as [Ringhold, Ringhold]

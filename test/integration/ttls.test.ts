@@ -2,7 +2,7 @@
 import { test } from 'tap'
 import { Ringhold } from '#sdk/index.js'
 import { timestampMarginMs, ttlMsMax } from '#sdk/protocol/index.js'
-import { addNode, settle, startFleet } from './in-process-fleet.ts'
+import { addNode, settle, sharedFleet, startFleet } from './in-process-fleet.ts'
 
 const yearMs = 365 * 86_400_000
 const hourMs = 3_600_000
@@ -34,8 +34,7 @@ test('a long TTL is stored and replicated, and shortened to the limit', async (t
 })
 
 test('every way of passing a TTL refuses a timestamp, and accepts the durations around it', async (t) => {
-  const nodes = await startFleet(t, 1)
-  await settle(nodes)
+  const nodes = await sharedFleet(1)
   const url = nodes[0]?.clientUrl as string
   const client = await Ringhold.connect({ nodes: url, timeoutMs: 30_000 })
   t.teardown(() => client.destroy())

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
-import { startFleet } from '../../integration/in-process-fleet.ts'
+import { sharedFleet, startFleet } from '../../integration/in-process-fleet.ts'
 import { bytesOf, commands, helloBytes } from '../session/frames.ts'
 import { send } from './wire.ts'
 
@@ -22,7 +22,7 @@ const value = Buffer.alloc(valueBytes, 'x')
 
 for (const [name, requests] of rows) {
   test(`a client that reads gets all pipelined replies: ${name}`, async (t) => {
-    const [node] = (await startFleet(t, 1)) as [CacheNode]
+    const [node] = (await sharedFleet(1)) as [CacheNode]
     await send(node.clientUrl, { method: 'PUT', path, body: value })
     const socket = connect(Number(new URL(node.clientUrl).port), '127.0.0.1')
     t.teardown(() => socket.destroy())

@@ -3,7 +3,7 @@ import { test } from 'tap'
 import { newListener } from '#node/net/listener.js'
 import { quoted } from '#node/net/validation-errors.js'
 import type { CacheNode } from '#node/node.js'
-import { startFleet } from '../../integration/in-process-fleet.ts'
+import { sharedFleet } from '../../integration/in-process-fleet.ts'
 import { send } from '../http/wire.ts'
 
 const cache = '/v1/caches/default'
@@ -11,7 +11,7 @@ const key = `${cache}/keys/k`
 const integer = 'an integer from -9007199254740991 to 9007199254740991 or a string with an integer of up to 19 digits'
 
 test('a validation error names the field, the offending value and what is allowed', async (t) => {
-  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const [node] = (await sharedFleet(1)) as [CacheNode]
   const get = { type: 'get', key: 'k' }
   const rows: [request: string, body: unknown, detail: string][] = [
     [`PUT ${key}?ack=two`, undefined, 'query parameter "ack" must be "all", "one" or "none", but is "two"'],

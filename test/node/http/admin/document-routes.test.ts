@@ -4,7 +4,7 @@ import { test } from 'tap'
 import { clientListener } from '#node/listeners.js'
 import type { CacheNode } from '#node/node.js'
 import { newNode } from '#node/start-node.js'
-import { startFleet } from '../../../integration/in-process-fleet.ts'
+import { sharedFleet } from '../../../integration/in-process-fleet.ts'
 import { send } from '../wire.ts'
 
 interface Document {
@@ -13,7 +13,7 @@ interface Document {
 }
 
 test('the OpenAPI document is valid OpenAPI 3.1 and covers every route', async (t) => {
-  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const [node] = (await sharedFleet(1)) as [CacheNode]
   const { headers, body } = await send(node.clientUrl, { path: '/openapi.json' })
   t.match(headers['content-type'], 'application/json')
   const document = JSON.parse(body.toString()) as Document
@@ -41,7 +41,7 @@ test('the OpenAPI document is valid OpenAPI 3.1 and covers every route', async (
 })
 
 test('the documented methods of each path match its Allow header', async (t) => {
-  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const [node] = (await sharedFleet(1)) as [CacheNode]
   const { paths } = JSON.parse((await send(node.clientUrl, { path: '/openapi.json' })).body.toString()) as Document
   for (const [path, methods] of Object.entries(paths)) {
     const { status, headers } = await send(node.clientUrl, { method: 'OPTIONS', path: path.replace(/{\w+}/g, 'x') })
@@ -54,7 +54,7 @@ test('the documented methods of each path match its Allow header', async (t) => 
 })
 
 test('the API reference page is small and loads no other resources', async (t) => {
-  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const [node] = (await sharedFleet(1)) as [CacheNode]
   const { headers, body } = await send(node.clientUrl, { path: '/docs' })
   t.match(headers['content-type'], 'text/html')
   t.ok(body.length < 65_536)

@@ -1,5 +1,5 @@
 import { type Test, test } from 'tap'
-import { settle, startFleet } from '../../../integration/in-process-fleet.ts'
+import { sharedFleet } from '../../../integration/in-process-fleet.ts'
 import { restApp } from '../rest-app.ts'
 import { send } from '../wire.ts'
 
@@ -91,8 +91,7 @@ test('a batch returns values as text, JSON or base64, depending on their content
 })
 
 test('a batch can contain keys that belong to different nodes', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
   const post = async (at: number, commands: object[]) => {
     const body = JSON.stringify({ commands })

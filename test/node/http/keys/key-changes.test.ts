@@ -1,5 +1,5 @@
 import { test } from 'tap'
-import { settle, startFleet } from '../../../integration/in-process-fleet.ts'
+import { sharedFleet } from '../../../integration/in-process-fleet.ts'
 import { restApp } from '../rest-app.ts'
 import { send } from '../wire.ts'
 
@@ -79,8 +79,7 @@ test('the arguments of increment and touch are validated', async (t) => {
 })
 
 test('concurrent increments through different nodes return distinct values', async (t) => {
-  const nodes = await startFleet(t, 2)
-  await settle(nodes)
+  const nodes = await sharedFleet(2)
   const count = async (at: number) => {
     const reply = await send(nodes[at % 2]?.clientUrl as string, { method: 'POST', path: `${url}/increment` })
     return JSON.parse(reply.body.toString()).value as number

@@ -1,19 +1,19 @@
 import { test } from 'tap'
 import type { CacheNode } from '#node/node.js'
 import { until } from '#support/until.js'
-import { startFleet } from '../../../integration/in-process-fleet.ts'
+import { sharedFleet, startFleet } from '../../../integration/in-process-fleet.ts'
 import { send, sendBytes } from '../wire.ts'
 
 const keyUrl = (key: string): string => `/v1/caches/default/keys/${encodeURIComponent(key)}`
 
 test('a HEAD request for a missing key gets 404 without a body', async (t) => {
-  const [{ clientUrl }] = (await startFleet(t, 1)) as [CacheNode]
+  const [{ clientUrl }] = (await sharedFleet(1)) as [CacheNode]
   const request = `HEAD ${keyUrl('missing')} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n`
   t.match(await sendBytes(clientUrl, request), /^HTTP\/1.1 404 [^{]*\r\n\r\n$/)
 })
 
 test('a read returns the same bytes through any node, and names the node that forwarded it', async (t) => {
-  const nodes = await startFleet(t, 2)
+  const nodes = await sharedFleet(2)
   const urls = nodes.map(({ clientUrl }) => clientUrl)
   const every = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
   const statuses = new Set<unknown>()
@@ -65,7 +65,7 @@ test('copy=own returns the local copy and the role of the node', async (t) => {
 })
 
 test('the request line may name the host, and the cache may be percent-encoded', async (t) => {
-  const [node] = (await startFleet(t, 1)) as [CacheNode]
+  const [node] = (await sharedFleet(1)) as [CacheNode]
   const url = node.clientUrl
   await send(url, { method: 'PUT', path: keyUrl('a'), body: 'v' })
   for (const path of [`${url}${keyUrl('a')}`, '/v1/caches/%64efault/keys/%61', `${keyUrl('a')}?`]) {
