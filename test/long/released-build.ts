@@ -1,37 +1,62 @@
-/** Builds a released version in a temporary folder, from the history of this repository. */
+/** Builds a released version from the history of this repository, and keeps the build in the user's cache folder. */
 import { execFile } from 'node:child_process'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises'
+import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import type { Test } from 'tap'
+import type { Ringhold } from '@ringhold/sdk'
 
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../../..')
+const builds = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'ringhold-releases')
 
-/** The commits of the released versions. */
+/** The commits of the released versions. The SDKs of all of them are supported. */
 export const releases = {
-  /** Clients built from this commit are still supported, but its nodes are not. */
+  /** The first release, which has neither tags nor leases. */
   first: '6f8e199c4fa4a20cf15e1390cc0365c36a127396',
-  /** Version 0.1.0, the oldest whose nodes are supported as peers. */
+  /** Version 0.1.0. */
   withTags: '1fa058695483d3f4c4ed16e3795f3906b02ec7c6',
+  /** Version 0.2.0, the oldest whose nodes are supported as peers. */
+  previous: 'bbf6fac3d30a0538d7c6e4941c476fb40d69041e',
 }
 
-/**
- * Builds a released version and returns its folder, which is removed after the test. Set the RELEASED environment
- * variable to use an existing build instead.
- */
-export async function releasedBuild(t: Test, release: string = releases.withTags): Promise<string> {
-  if (process.env.RELEASED) return process.env.RELEASED
-  const cwd = await mkdtemp(join(tmpdir(), 'ringhold-released-'))
-  t.teardown(() => rm(cwd, { recursive: true, force: true }))
+/** Returns the client class of a released version. */
+export async function releasedSdk(release: string): Promise<typeof Ringhold> {
+  return (await import(pathToFileURL(join(await releasedBuild(release), 'sdk/dist/index.js')).href)).Ringhold
+}
+
+/** Returns the path of the node program of a released version. */
+export async function releasedNode(release: string): Promise<string> {
+  return join(await releasedBuild(release), 'services/cache-node/dist/main.js')
+}
+
+async function releasedBuild(release: string): Promise<string> {
+  const folder = join(builds, release)
+  if (existsSync(folder)) return folder
+  await mkdir(builds, { recursive: true })
+  const cwd = await mkdtemp(`${folder}-`)
+  try {
+    await build(release, cwd)
+    // Only a complete build gets the final name. Another test may have finished the same build first.
+    await rename(cwd, folder).catch((error) => {
+      if (!existsSync(folder)) throw error
+    })
+    return folder
+  } finally {
+    await rm(cwd, { recursive: true, force: true })
+  }
+}
+
+async function build(release: string, cwd: string): Promise<void> {
   const git = (...words: string[]) => run('git', words, { cwd: root })
   // A shallow clone lacks the release commit, so fetch it if necessary.
   await git('cat-file', '-e', release).catch(() => git('fetch', '--depth=1', 'origin', release))
   const archive = join(cwd, 'release.tar')
   await git('archive', `--output=${archive}`, release)
   await run('tar', ['-xf', archive], { cwd })
-  await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd })
+  await rm(archive)
+  await run('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'], { cwd })
   await run('npm', ['run', 'build'], { cwd })
-  return cwd
 }

@@ -1,9 +1,7 @@
 /**
- * A rolling upgrade from the version that introduced tags, while clients of both versions write, delete and invalidate.
+ * A rolling upgrade from the previous version, while clients of three versions write, delete and invalidate.
  * The soak test's model checks every reply. The memory is never full, so no miss is excused as an eviction.
  */
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { Ringhold } from '@ringhold/sdk'
 import { test } from 'tap'
 import { type Caller, CheckedCache, type Write } from '#chaos/soak/checked-cache.js'
@@ -12,15 +10,12 @@ import { type Activity, Pacer } from '#chaos/soak/pacer.js'
 import { Random } from '#chaos/soak/random.js'
 import { patienceMs, until } from '#support/until.js'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
-import { releasedBuild, releases } from './released-build.ts'
+import { releasedNode, releasedSdk, releases } from './released-build.ts'
 
 /** The first half of the keys keeps changing. The second half is written, and partly removed, before the upgrade. */
 const keyCount = 4_000
 const changingCount = keyCount / 2
-/**
- * The old version remembers up to 32,768 invalidated tags, and keeps every tombstone for ten minutes. The test's
- * invalidation and delete rates stay well within those limits.
- */
+/** These rates stay well within the nodes' budgets for tombstones and invalidated tags. */
 const tagsPerSecond = 30
 const deletesPerSecond = 300
 /**
@@ -35,14 +30,19 @@ const random = new Random(1)
 test('a rolling upgrade under load with tags and deletes fails no call, and neither loses nor resurrects a value', {
   timeout: 10 * patienceMs,
 }, async (t) => {
-  const released = await releasedBuild(t, releases.withTags)
-  const old = (await import(pathToFileURL(join(released, 'sdk/dist/index.js')).href)) as { Ringhold: typeof Ringhold }
-  const fleet = await RollingFleet.start(t, { program: join(released, 'services/cache-node/dist/main.js') })
+  const [Oldest, Previous] = [await releasedSdk(releases.withTags), await releasedSdk(releases.previous)]
+  const fleet = await RollingFleet.start(t, { program: await releasedNode(releases.previous) })
   await fleet.whole()
-  await using oldClient = await old.Ringhold.connect({ nodes: fleet.urls, timeoutMs })
-  await using newClient = await Ringhold.connect({ nodes: fleet.urls, timeoutMs })
-  const oldCaller: Caller = { name: 'the old client', cache: oldClient.cache('pages'), lagMs: 0 }
-  const callers = [oldCaller, { name: 'the new client', cache: newClient.cache('pages'), lagMs: 0 }]
+  const options = { nodes: fleet.urls, timeoutMs, connectTimeoutMs: timeoutMs }
+  await using oldestClient = await Oldest.connect(options)
+  await using oldClient = await Previous.connect(options)
+  await using newClient = await Ringhold.connect(options)
+  const oldCaller: Caller = { name: 'the client of 0.2.0', cache: oldClient.cache('pages'), lagMs: 0 }
+  const callers = [
+    { name: 'the client of 0.1.0', cache: oldestClient.cache('pages'), lagMs: 0 },
+    oldCaller,
+    { name: 'the new client', cache: newClient.cache('pages'), lagMs: 0 },
+  ]
   const findings = new Findings()
   const cache = new CheckedCache('pages', findings, { isEvictable: false })
 

@@ -1,12 +1,10 @@
-/** Tests a rolling upgrade while applications with the oldest and the current SDK use the fleet. */
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+/** Tests a rolling upgrade while applications with every released SDK and the current one use the fleet. */
 import { Ringhold } from '@ringhold/sdk'
 import { type Test, test } from 'tap'
 import { patienceMs, until } from '#support/until.js'
 import { Application, type Client } from '../end-to-end/application.ts'
 import { RollingFleet } from '../end-to-end/rolling-fleet.ts'
-import { releasedBuild, releases } from './released-build.ts'
+import { releasedNode, releasedSdk, releases } from './released-build.ts'
 
 const entries = Array.from({ length: 3_000 }, (_, at) => [`key-${at}`, { at, text: 'x'.repeat(at % 300) }] as const)
 const batchSize = 500
@@ -36,21 +34,24 @@ async function checkLoads(t: Test, stage: string, clients: readonly [Ringhold, R
 test('a rolling upgrade from the oldest supported version loses no data and fails no call', {
   timeout: 10 * patienceMs,
 }, async (t) => {
-  const [released, oldest] = await Promise.all([releasedBuild(t), releasedBuild(t, releases.first)])
-  const old = (await import(pathToFileURL(join(oldest, 'sdk/dist/index.js')).href)) as { Ringhold: typeof Ringhold }
-  const fleet = await RollingFleet.start(t, { program: join(released, 'services/cache-node/dist/main.js') })
+  const First = await releasedSdk(releases.first)
+  const WithTags = await releasedSdk(releases.withTags)
+  const Previous = await releasedSdk(releases.previous)
+  const fleet = await RollingFleet.start(t, { program: await releasedNode(releases.previous) })
   const { urls: nodes } = fleet
   await fleet.whole()
-  const before: Client = await old.Ringhold.connect({ nodes, timeoutMs })
-  await using today = await Ringhold.connect({ nodes, timeoutMs })
-  await using byPost = await Ringhold.connect({ nodes, timeoutMs, transport: 'post' })
-  const previous = (await import(pathToFileURL(join(released, 'sdk/dist/index.js')).href)) as typeof old
-  await using withLeases = await previous.Ringhold.connect({ nodes, timeoutMs })
+  const options = { nodes, timeoutMs, connectTimeoutMs: timeoutMs }
+  const before: Client = await First.connect(options)
+  await using today = await Ringhold.connect(options)
+  await using byPost = await Ringhold.connect({ ...options, transport: 'post' })
+  await using withLeases = await WithTags.connect(options)
+  await using previous = await Previous.connect(options)
   for (let at = 0; at < entries.length; at += batchSize) {
     const filled = () => before.setMany(entries.slice(at, at + batchSize)).then(() => true)
     await until(filled, 'the fleet is filled: nodes that have just started may still be slow')
   }
-  const uses = [new Application(before, 'before', entries), new Application(today, 'today', entries)]
+  const clients = { before, withLeases, previous, today }
+  const uses = Object.entries(clients).map(([name, client]) => new Application(client, name, entries))
   for (const at of nodes.keys()) {
     await today.set('tagged', 1, { tags: ['list'] })
     await today.invalidateTag('list')
@@ -58,7 +59,7 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
     await checkLoads(t, `before node ${at + 1} is upgraded`, [today, withLeases])
     // Upgraded nodes have a secret, and RINGHOLD_INSECURE lets them accept the old nodes, which have none.
     await fleet.replace(at, { env: { RINGHOLD_SECRET: 'the-secret-of-the-fleet', RINGHOLD_INSECURE: '1' } })
-    for (const client of [before, today]) {
+    for (const client of Object.values(clients)) {
       const read = await client.getMany(entries.map(([key]) => key).slice(0, 1_000))
       t.equal(read.filter((value) => value !== undefined).length, 1_000, `after node ${at + 1}`)
     }
@@ -68,6 +69,7 @@ test('a rolling upgrade from the oldest supported version loses no data and fail
     t.strictSame(use.faults, [], `${use.calls} calls`)
   }
   await checkLoads(t, 'after the upgrade', [byPost, withLeases])
+  await checkLoads(t, 'after the upgrade, with the previous SDK', [today, previous])
   const read = await today.getMany(entries.map(([key]) => key))
   t.strictSame(
     read,
