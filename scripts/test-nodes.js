@@ -1,26 +1,17 @@
 #!/usr/bin/env node
 /**
- * Runs the unit tests on every supported major version of Node.js, installed from npm (Linux and macOS only).
+ * Runs the tests of the SDK and the node on every supported major version of Node.js, installed from npm (Linux and macOS only).
  *
  *       npm run test:nodes              all supported versions
  *       npm run test:nodes -- 20 26     selected versions
  */
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { delimiter, dirname, join } from 'node:path'
+import { delimiter, dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { nodeOf } from './node-of.js'
 
 const supported = ['20', '22', '24', '26']
 const root = fileURLToPath(new URL('..', import.meta.url))
-/** The tests that do not need a fleet. `npm test` runs the others on a single Node.js version. */
-const tests = ['test/dist/sdk', 'test/dist/node'].flatMap((folder) =>
-  readdirSync(join(root, folder), { recursive: true })
-    .filter((file) => file.endsWith('.test.js') && !/fleet|freeze/.test(file))
-    .map((file) => join(folder, file)),
-)
-const tap = join(dirname(createRequire(import.meta.url).resolve('tap/package.json')), 'dist/esm/run.mjs')
 
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : supported
 const unknown = chosen.find((major) => !supported.includes(major))
@@ -39,5 +30,5 @@ function passesOn(major) {
   console.log(`\nNode.js ${stdout.trim()}`)
   // Put this Node.js version first in PATH, because some tests start processes with `env node`.
   const env = { ...process.env, PATH: `${dirname(node)}${delimiter}${process.env.PATH}` }
-  return spawnSync(node, [tap, ...tests], { cwd: root, env, stdio: 'inherit' }).status === 0
+  return spawnSync(node, ['test/dist/suite/main.js', 'sdk', 'node'], { cwd: root, env, stdio: 'inherit' }).status === 0
 }

@@ -1,4 +1,5 @@
 import t, { test } from 'tap'
+import { rotated } from '../sample.ts'
 import { holdIn, seedsFrom } from '../sim/plans.ts'
 import { keptPlans } from '../sim/replication/kept-plans.ts'
 import { knownLimits } from '../sim/replication/known-limits.ts'
@@ -18,4 +19,6 @@ test('each known limitation violates only the invariant that it is known to viol
   }
 })
 
-test('300 generated plans violate no invariant', { timeout }, (t) => holdIn(t, { seeds: seedsFrom(1, 300), times: 1 }))
+test('generated plans violate no invariant', { timeout }, (t) =>
+  holdIn(t, { seeds: rotated(seedsFrom(1, 300)), times: 1 }),
+)

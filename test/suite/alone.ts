@@ -1,3 +1,0 @@
-import { alone, runGroups } from './groups.ts'
-
-runGroups(alone, 1)

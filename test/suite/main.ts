@@ -1,0 +1,123 @@
+/**
+ * The test runner. It finds the tests by their source files, so a new test runs without being listed, and the compiled
+ * output of a deleted test does not run. schedule.ts lists the exceptions.
+ *
+ * tap's own runner would start one process per file, each under loader hooks that cost seconds of CPU time.
+ */
+import { readdirSync } from 'node:fs'
+import { constants } from 'node:os'
+import { join, relative, resolve, sep } from 'node:path'
+import { parseArgs } from 'node:util'
+import { filesOfArea, filesOfTier, type Group, groupsOf, type Lane, lanes, PlanError, testFilesIn } from './plan.ts'
+import { runGroup } from './run-group.ts'
+import { schedule } from './schedule.ts'
+
+const usage = `Usage: npm test -- [options] [folder or file below test/ ...]
+
+Without a folder or file, the quick tests run, and the slowest properties check a fifth of their cases.
+With one, all of its tests run with all cases. So do the quick tests if ALL_CASES is set.
+
+  --all          also run the slow tests, as npm run test:all does
+  --rest         run what CI adds to npm test: the slow tests, the long tests and the planted bugs
+  --lane NAME    run only one lane: ${lanes.join(', ')}
+  --list         print the files instead of running them`
+
+/** The number of processes that each lane runs at a time. */
+const jobs: Record<Lane, number> = { exclusive: 1, 'real-time': 2, 'virtual-time': 2 }
+/** Tests allocate many short-lived objects, and the other cores are busy with other tests. */
+const gcFlags = ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=32']
+
+const root = resolve(import.meta.dirname, '../../..')
+const { groups, isSampled } = planOrExit()
+const interruption = new AbortController()
+const totals = { pass: 0, fail: 0, skip: 0 }
+const failed: string[] = []
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => {
+    interruption.abort()
+    process.exit(128 + constants.signals[signal])
+  })
+}
+process.chdir(root)
+await runLane('exclusive')
+await Promise.all([runLane('real-time'), runLane('virtual-time')])
+
+const counts = Object.entries({ total: totals.pass + totals.fail + totals.skip, ...totals })
+console.log(`\n# { ${counts.flatMap(([name, count]) => (count > 0 ? `${name}: ${count}` : [])).join(', ')} }`)
+console.log(`# ${failed.length > 0 ? `failed: ${failed.join(', ')}` : 'passed'} after ${secondsSince(0)} s`)
+process.exitCode = failed.length > 0 ? 1 : 0
+
+async function runLane(lane: Lane): Promise<void> {
+  const queue = groups.filter((group) => group.lane === lane)
+  const work = async () => {
+    for (let group = queue.shift(); group !== undefined; group = queue.shift()) await runAndReport(group)
+  }
+  await Promise.all(Array.from({ length: jobs[lane] }, work))
+}
+
+/** Prints one line for a group, and its failures. The only group of a run prints all of its output. */
+async function runAndReport(group: Group): Promise<void> {
+  const isOnly = groups.length === 1
+  const sinceMs = performance.now()
+  const log = join('.tap/logs', group.lane, `${group.name}.log`)
+  const { pass, fail, skip, output } = await runGroup(group, {
+    compiled: 'test/dist',
+    log,
+    env: { ...process.env, SAMPLED_TESTS: isSampled ? '1' : undefined },
+    flags: [...(group.lane === 'exclusive' ? [] : gcFlags), ...(isOnly ? ['--enable-source-maps'] : [])],
+    signal: interruption.signal,
+  })
+  totals.pass += pass
+  totals.fail += fail
+  totals.skip += skip
+  if (fail > 0) failed.push(group.name)
+  if (isOnly) console.log(output)
+  else if (fail > 0) console.log(output.replace(/^ *(ok \d|1\.\.\d|# Subtest|# \{ total|$).*\n/gm, ''))
+  const notes = [`${pass} passed`, skip > 0 && `${skip} skipped`, fail > 0 && `${fail} failed; see ${log}`]
+  console.log(
+    `${fail > 0 ? 'not ok' : 'ok'} - ${group.name} (${secondsSince(sinceMs)} s, ${notes.filter(Boolean).join(', ')})`,
+  )
+}
+
+function planOrExit(): { groups: Group[]; isSampled: boolean } {
+  try {
+    return plan()
+  } catch (error) {
+    const isUsage = String((error as NodeJS.ErrnoException).code).startsWith('ERR_PARSE_ARGS')
+    if (!isUsage && !(error instanceof PlanError)) throw error
+    console.error(`test: ${(error as Error).message}${isUsage ? `\n\n${usage}` : ''}`)
+    process.exit(2)
+  }
+}
+
+function plan(): { groups: Group[]; isSampled: boolean } {
+  const flag = { type: 'boolean' } as const
+  const { values, positionals: areas } = parseArgs({
+    options: { all: flag, rest: flag, list: flag, help: flag, lane: { type: 'string' } },
+    allowPositionals: true,
+  })
+  if (values.help) exitWith(usage)
+  if (values.lane !== undefined && !lanes.includes(values.lane as Lane))
+    throw new PlanError(`there is no lane ${JSON.stringify(values.lane)}; use one of ${lanes.join(', ')}`)
+  const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+  const files = testFilesIn(paths.map((path) => path.replaceAll(sep, '/')))
+  const tier = values.rest ? 'rest' : values.all ? 'all' : 'quick'
+  const chosen =
+    areas.length === 0
+      ? filesOfTier(files, tier, schedule)
+      : areas.flatMap((area) => filesOfArea(files, area.startsWith(root) ? relative(root, area) : area))
+  const groups = groupsOf(chosen, schedule).filter(({ lane }) => lane === (values.lane ?? lane))
+  if (groups.length === 0) throw new PlanError(`none of the chosen tests runs in the lane ${values.lane}`)
+  if (values.list) exitWith(groups.flatMap(({ files }) => files.map((file) => `test/${file}.ts`)).join('\n'))
+  return { groups, isSampled: areas.length === 0 && tier === 'quick' && !process.env.ALL_CASES }
+}
+
+function exitWith(text: string): never {
+  console.log(text)
+  process.exit(0)
+}
+
+function secondsSince(sinceMs: number): string {
+  return ((performance.now() - sinceMs) / 1_000).toFixed(1)
+}

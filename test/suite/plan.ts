@@ -1,0 +1,124 @@
+/**
+ * Decides which test files a run includes, and which of them share a process. A file is identified by its path below
+ * test/ without `.ts`, such as `sdk/cache.test`. The last part of that name is its kind.
+ */
+import { posix } from 'node:path'
+
+/** The lanes in which tests run. The `exclusive` lane runs first, and the other two then run side by side. */
+export const lanes = ['exclusive', 'real-time', 'virtual-time'] as const
+export type Lane = (typeof lanes)[number]
+
+/**
+ * The exceptions to the default, by which a `.test.ts` file runs in `npm test`, in real time, and in one process with
+ * the rest of its top folder. Each entry is a folder, or a file without its extensions.
+ */
+export interface Schedule {
+  /** Tests that `npm test` leaves to `npm run test:all`. */
+  readonly slow: readonly string[]
+  /** Long tests that CI does not run. */
+  readonly manual: readonly string[]
+  /** Tests that need the machine to themselves, because nodes must react in time. Long tests do by default. */
+  readonly exclusive: readonly string[]
+  /** Long tests that may share the machine. */
+  readonly tolerant: readonly string[]
+  /** Tests that only compute. They run at a low priority, on the CPU time that the others leave idle. */
+  readonly virtualTime: readonly string[]
+  /** Files and folders that get a process of their own. */
+  readonly ownProcess: readonly string[]
+  /** Tests that start before the others of their lane, so that no core is idle at the end. */
+  readonly first: readonly string[]
+}
+
+/** `quick` is `npm test`, and `all` is `npm run test:all`. `rest` is what CI runs in addition to `npm test`. */
+export type Tier = 'quick' | 'all' | 'rest'
+
+/** The test files that run in one process. */
+export interface Group {
+  readonly name: string
+  readonly lane: Lane
+  readonly files: readonly string[]
+}
+
+/** A mistake in the arguments of a run or in the name of a test file. */
+export class PlanError extends Error {}
+
+/** The kinds that can occur in any folder. Other kinds are named after their folder, as in docker/tls.docker.ts. */
+const commonKinds = ['test', 'long', 'proof']
+
+/** Returns the test files among the paths below test/. Throws for a kind that no command would run. */
+export function testFilesIn(paths: readonly string[]): string[] {
+  const files = paths.filter((path) => /\.\w+\.ts$/.test(path) && !/(^|\/)(dist|node_modules)\/|\.d\.ts$/.test(path))
+  return files.sort().map((path) => {
+    const file = path.slice(0, -'.ts'.length)
+    if (commonKinds.includes(kindOf(file)) || hasKindOfFolder(file)) return file
+    throw new PlanError(`no command runs test/${path}; end its name in .test.ts, or in .long.ts for a long test`)
+  })
+}
+
+export function filesOfTier(files: readonly string[], tier: Tier, schedule: Schedule): string[] {
+  return files.filter((file) => {
+    const kind = kindOf(file)
+    if (kind === 'test') return tier === 'all' || isListed(file, schedule.slow) === (tier === 'rest')
+    return tier === 'rest' && commonKinds.includes(kind) && !isListed(file, schedule.manual)
+  })
+}
+
+/** Returns the tests of a folder or file, given by its source path or compiled path. Throws if there are none. */
+export function filesOfArea(files: readonly string[], area: string): string[] {
+  const path = posix.normalize(area.replaceAll('\\', '/')).replace(/^test\/(dist\/)?|\/$|\.[jt]s$/g, '')
+  const found = files.filter((file) => {
+    if (file === path) return true
+    return isListed(file, [path]) && (kindOf(file) === 'test' || hasKindOfFolder(file))
+  })
+  if (found.length > 0) return found
+  const folders = new Set(files.filter((file) => file.includes('/')).map((file) => file.split('/')[0]))
+  throw new PlanError(
+    `there are no tests in ${JSON.stringify(area)}; name a file or a folder below test/: ${[...folders].join(', ')}`,
+  )
+}
+
+/** Divides files into processes, in the order in which those should start. */
+export function groupsOf(files: readonly string[], schedule: Schedule): Group[] {
+  const groups = new Map<string, Group & { files: string[] }>()
+  for (const file of new Set(files)) {
+    const lane = laneOf(file, schedule)
+    const name = kindOf(file) !== 'test' || lane === 'exclusive' ? withoutKind(file) : processOf(file, schedule)
+    const group = groups.get(`${lane} ${name}`) ?? { name, lane, files: [] }
+    group.files.push(file)
+    groups.set(`${lane} ${name}`, group)
+  }
+  const rankOf = ({ files }: Group): number => {
+    const rank = schedule.first.findIndex((entry) => files.some((file) => isListed(file, [entry])))
+    return rank < 0 ? schedule.first.length : rank
+  }
+  return [...groups.values()].sort((a, b) => rankOf(a) - rankOf(b))
+}
+
+export function kindOf(file: string): string {
+  return posix.extname(file).slice(1)
+}
+
+/** Returns whether an entry names the file or one of the folders that contain it. */
+export function isListed(file: string, entries: readonly string[]): boolean {
+  return entries.some((entry) => file.startsWith(`${entry}/`) || entry === withoutKind(file))
+}
+
+function laneOf(file: string, schedule: Schedule): Lane {
+  if (isListed(file, schedule.exclusive)) return 'exclusive'
+  if (isListed(file, schedule.virtualTime)) return 'virtual-time'
+  return kindOf(file) === 'test' || isListed(file, schedule.tolerant) ? 'real-time' : 'exclusive'
+}
+
+function processOf(file: string, schedule: Schedule): string {
+  const entries = schedule.ownProcess.filter((entry) => isListed(file, [entry]))
+  const [innermost] = entries.sort((a, b) => b.length - a.length)
+  return innermost ?? (file.includes('/') ? file.slice(0, file.indexOf('/')) : 'project')
+}
+
+function withoutKind(file: string): string {
+  return file.slice(0, file.lastIndexOf('.'))
+}
+
+function hasKindOfFolder(file: string): boolean {
+  return file.startsWith(`${kindOf(file)}/`)
+}

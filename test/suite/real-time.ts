@@ -1,3 +1,0 @@
-import { realTime, runGroups } from './groups.ts'
-
-runGroups(realTime, 2)

@@ -1,0 +1,61 @@
+/** Runs one group of test files in a child process, and counts its assertions. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
+import { getPriority, setPriority } from 'node:os'
+import { dirname, join } from 'node:path'
+import type { Group } from './plan.ts'
+
+export interface RunOptions {
+  /** The folder of the compiled tests. */
+  readonly compiled: string
+  /** The file that receives the group's output. */
+  readonly log: string
+  readonly env: NodeJS.ProcessEnv
+  /** Command-line flags for Node.js. */
+  readonly flags: readonly string[]
+  /** Aborting this signal ends the process. */
+  readonly signal: AbortSignal
+}
+
+export interface Result {
+  readonly pass: number
+  /** At least 1 if the process crashed, hung or asserted nothing. */
+  readonly fail: number
+  readonly skip: number
+  readonly output: string
+}
+
+/** This timeout only catches hung tests. Each wait has its own deadline, and slow machines need a wide margin. */
+const timeoutSeconds = 1_800
+const lowPriority = 10
+
+export async function runGroup({ files, lane }: Group, options: RunOptions): Promise<Result> {
+  const { compiled, log, env, flags, signal } = options
+  const paths = files.map((file) => join(compiled, `${file}.js`))
+  const words = paths.length > 1 ? [join(import.meta.dirname, 'group.js'), ...paths] : paths
+  mkdirSync(dirname(log), { recursive: true })
+  // A file is used instead of a pipe, which a process that a test left behind would keep open.
+  const descriptor = openSync(log, 'w')
+  const child = spawn(process.execPath, [...flags, ...words], {
+    env: { TAP_TIMEOUT: String(timeoutSeconds), ...env },
+    stdio: ['ignore', descriptor, descriptor],
+  })
+  closeSync(descriptor)
+  if (lane === 'virtual-time' && child.pid !== undefined) setPriority(child.pid, Math.max(getPriority(), lowPriority))
+  const stop = () => child.kill()
+  signal.addEventListener('abort', stop)
+  // tap's own timeout cannot fire while a test blocks the event loop.
+  const hung = setTimeout(() => child.kill('SIGKILL'), 2 * timeoutSeconds * 1_000)
+  const [code, ending] = await once(child, 'exit')
+  clearTimeout(hung)
+  signal.removeEventListener('abort', stop)
+
+  const output = readFileSync(log, 'utf8')
+  const totals = output.match(/^# \{ total: .*$/gm)?.at(-1) ?? ''
+  const count = (name: string) => Number(new RegExp(`${name}: (\\d+)`).exec(totals)?.[1] ?? 0)
+  const counts = { pass: count('pass'), fail: count('fail'), skip: count('skip') + count('todo') }
+  if (counts.fail > 0 || (code === 0 && count('total') > 0)) return { ...counts, output }
+  const reason = code === 0 ? 'made no assertion' : `ended with ${code ?? ending}`
+  return { ...counts, fail: 1, output: `${output}not ok - the process ${reason}\n` }
+}

@@ -1,0 +1,92 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join, resolve, sep } from 'node:path'
+import { type Test, test } from 'tap'
+import { filesOfArea, filesOfTier, groupsOf, isListed, kindOf, type Schedule, testFilesIn } from './plan.ts'
+import { type Result, runGroup } from './run-group.ts'
+import { schedule } from './schedule.ts'
+
+const root = resolve(import.meta.dirname, '../../..')
+const paths = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }).map((path) =>
+  path.replaceAll(sep, '/'),
+)
+
+const example: Schedule = {
+  slow: ['a/slow'],
+  manual: ['long/manual'],
+  exclusive: [],
+  tolerant: [],
+  virtualTime: ['b'],
+  ownProcess: ['a/timers'],
+  first: ['b'],
+}
+const files = testFilesIn([
+  ...['a/new.test.ts', 'a/slow.test.ts', 'a/slower.test.ts', 'a/timers.test.ts', 'a/fake.ts', 'b/c/d.test.ts'],
+  ...['b/bugs.proof.ts', 'long/new.long.ts', 'long/manual.long.ts', 'docker/tls.docker.ts'],
+  ...['dist/a/deleted.test.js', 'dist/a/deleted.test.d.ts'],
+])
+
+test('a test runs unless it is listed, and CI runs each test that is not manual exactly once', async (t) => {
+  t.strictSame(filesOfTier(files, 'quick', example), ['a/new.test', 'a/slower.test', 'a/timers.test', 'b/c/d.test'])
+  t.strictSame(filesOfTier(files, 'rest', example), ['a/slow.test', 'b/bugs.proof', 'long/new.long'])
+  t.strictSame(
+    filesOfTier(files, 'all', example),
+    files.filter((file) => file.endsWith('.test')),
+  )
+  t.throws(() => testFilesIn(['a/new.spec.ts']), /no command runs test\/a\/new\.spec\.ts/)
+})
+
+test('an area is a folder or a file in any spelling, and an unknown area is an error', async (t) => {
+  for (const area of ['b', 'b/c/', './test/b', 'b/c/d', 'test/b/c/d.test.ts', 'test/dist/b/c/d.test.js'])
+    t.strictSame(filesOfArea(files, area), ['b/c/d.test'], area)
+  t.strictSame(filesOfArea(files, 'long'), ['long/manual.long', 'long/new.long'])
+  t.strictSame(filesOfArea(files, 'b/bugs.proof'), ['b/bugs.proof'])
+  for (const area of ['', 'a/ne', 'a/fake.ts', 'test/dist/a/deleted.test.js'])
+    t.throws(() => filesOfArea(files, area), /there are no tests in .*: a, b, docker, long$/, area)
+})
+
+test('the tests of a folder share a process, and a new long test has the machine to itself', async (t) => {
+  t.strictSame(groupsOf([...filesOfTier(files, 'quick', example), 'long/new.long'], example), [
+    { name: 'b', lane: 'virtual-time', files: ['b/c/d.test'] },
+    { name: 'a', lane: 'real-time', files: ['a/new.test', 'a/slower.test'] },
+    { name: 'a/timers', lane: 'real-time', files: ['a/timers.test'] },
+    { name: 'long/new', lane: 'exclusive', files: ['long/new.long'] },
+  ])
+})
+
+test('every entry of the schedule names existing tests', async (t) => {
+  const existing = testFilesIn(paths)
+  const entries: string[] = Object.values(schedule).flat()
+  t.strictSame(
+    entries.filter((entry) => !existing.some((file) => isListed(file, [entry]))),
+    [],
+    'correct these in test/suite/schedule.ts',
+  )
+})
+
+test('every file that declares tests is run by a command', async (t) => {
+  const others = paths.filter((path) => /^(?!dist\/)[^.]+\.ts$/.test(path) && path !== 'suite/group.ts')
+  const declaring = others.filter((path) =>
+    /^(await )?(t\.)?test\(/m.test(readFileSync(join(root, 'test', path), 'utf8')),
+  )
+  t.strictSame(declaring, [], 'end these names in .test.ts')
+  const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: object }
+  const kinds = new Set(testFilesIn(paths).map(kindOf))
+  t.strictSame(
+    [...kinds].filter((kind) => kind !== 'test' && kind !== 'proof' && !(`test:${kind}` in scripts)),
+    [],
+    'add a script for these kinds of test',
+  )
+})
+
+test('a group fails if an assertion fails, if its process crashes, or if it asserts nothing', async (t) => {
+  const run = (t: Test, ...sources: string[]): Promise<Result> => {
+    const compiled = t.testdir(Object.fromEntries(sources.map((source, at) => [`${at}.test.js`, source])))
+    const group = { name: 'group', lane: 'real-time', files: sources.map((_, at) => `${at}.test`) } as const
+    const { signal } = new AbortController()
+    return runGroup(group, { compiled, log: join(compiled, 'log'), env: {}, flags: [], signal })
+  }
+  const passing = "import { test } from 'tap'; test('a', async (t) => t.pass())"
+  t.match(await run(t, passing, passing.replace('pass', 'fail')), { pass: 3, fail: 1 })
+  t.match(await run(t, 'console.log("# { total: 1, pass: 1 }"); process.exit(3)'), { fail: 1, output: /ended with 3/ })
+  t.match(await run(t, ''), { fail: 1, output: /made no assertion/ })
+})
