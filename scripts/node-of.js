@@ -12,7 +12,7 @@ export function nodeOf(major) {
   const node = join(folder, 'node_modules', name, 'bin/node')
   if (existsSync(node)) return node
   const options = ['--prefix', folder, '--no-save', '--no-audit', '--no-fund']
-  spawnSync('npm', ['install', ...options, `${name}@${major}`], { stdio: 'inherit' })
+  spawnSync('npm', ['install', ...options, `${name}@${major}`], { stdio: ['ignore', process.stderr, 'inherit'] })
   if (existsSync(node)) return node
   throw new Error(`could not install Node.js ${major} from the npm package ${name}`)
 }

@@ -1,0 +1,6 @@
+/** Prints the path of a `node` binary of the major version that the container image ships, installing it if necessary. */
+import { readFileSync } from 'node:fs'
+import { nodeOf } from './node-of.js'
+
+const [, major] = /^FROM node:(\d+)/m.exec(readFileSync(new URL('../Dockerfile', import.meta.url), 'utf8'))
+console.log(nodeOf(major))
