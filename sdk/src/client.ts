@@ -4,7 +4,7 @@ import { type CacheOptions, checkTimeoutMs } from './call-options.ts'
 import { storedKeyOf } from './commands.ts'
 import { type ClientStats, type ClientStatus, Engine } from './engine.ts'
 import type { RingholdEvents } from './events.ts'
-import { type RingholdOptions, settingsOf } from './options.ts'
+import { plaintextWarningOf, type RingholdOptions, settingsOf } from './options.ts'
 import type { Topology } from './protocol/index.ts'
 import type { Ring } from './ring/index.ts'
 
@@ -28,6 +28,8 @@ export class Ringhold extends Cache {
     const engine = new Engine(settings)
     super(engine, settings.cache, { ttlMs: settings.ttlMs, nearCache: settings.nearCache })
     this.#engine = engine
+    const warning = plaintextWarningOf(settings)
+    if (warning !== undefined) engine.events.warn('RINGHOLD_PLAINTEXT', warning)
   }
 
   /**

@@ -36,6 +36,7 @@ export class Events {
   readonly #emitter = new EventEmitter()
   /** When each failure was last emitted. */
   readonly #emittedMs = new Map<string, number>()
+  readonly #warned = new Set<string>()
 
   on<E extends keyof RingholdEvents>(event: E, listener: (...args: RingholdEvents[E]) => void): void {
     this.#emitter.on(event, listener as (...args: unknown[]) => void)
@@ -47,6 +48,13 @@ export class Events {
 
   off<E extends keyof RingholdEvents>(event: E, listener: (...args: RingholdEvents[E]) => void): void {
     this.#emitter.off(event, listener as (...args: unknown[]) => void)
+  }
+
+  /** Prints a process warning about a likely mistake in the application, once per client and code. */
+  warn(code: string, message: string): void {
+    if (this.#warned.has(code)) return
+    this.#warned.add(code)
+    process.emitWarning(message, { type: 'RingholdWarning', code })
   }
 
   /** Emits an error, unless the same failure was emitted within the last ten seconds. */

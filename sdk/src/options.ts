@@ -51,7 +51,8 @@ export interface RingholdOptions {
   readonly token?: Token | undefined
   /**
    * Options of `tls.connect` for nodes with https URLs: `ca` for a private certificate authority, and `cert` and `key`
-   * for mutual TLS. They take the PEM text, not a path. Default: the CAs that Node.js trusts.
+   * for mutual TLS. They take the PEM text, not a path. It has no effect on http URLs, and the client
+   * warns if a seed has one. Default: the CAs that Node.js trusts.
    */
   readonly tls?: TlsOptions | undefined
   /**
@@ -217,6 +218,16 @@ export function settingsOf(options: RingholdOptions): Settings {
     nearCache: options.nearCache,
     codec: options.codec,
   }
+}
+
+/** Returns a warning if `tls` is set but has no effect on some configured addresses, because they are http URLs. */
+export function plaintextWarningOf({ tls, seeds, addressMap }: Settings): string | undefined {
+  if (tls === undefined) return undefined
+  const mapped = typeof addressMap === 'function' ? [] : Object.values(addressMap)
+  const urls = [...seeds, ...mapped.flatMap((url) => (url === undefined ? [] : originOf(url, 'addressMap')))]
+  const plaintext = [...new Set(urls.filter((url) => url.startsWith('http:')))]
+  if (plaintext.length === 0) return undefined
+  return `TLS is configured, but the client connects to ${plaintext.join(', ')} in plaintext. Use https:// in these addresses.`
 }
 
 function seedsOf(nodes: unknown, scheme: 'http' | 'https'): string[] {

@@ -122,3 +122,17 @@ test('an invalid option is rejected immediately, and the error names it', async 
   t.throws(() => new Ringhold({ nodes, cache: 'No' }), { code: 'RINGHOLD_BAD_CACHE' })
   await t.rejects(Ringhold.connect({ nodes: [] }), { code: 'RINGHOLD_BAD_OPTION' })
 })
+
+test('a client warns if `tls` is set and a configured address is an http URL', async (t) => {
+  const warnings = t.capture(process, 'emitWarning')
+  const table: [options: ConstructorParameters<typeof Ringhold>[0], warned: string | undefined][] = [
+    [{ nodes: ['https://a:1', 'http://b:1'], tls: {} }, 'http://b:1'],
+    [{ nodes: 'https://a:1', tls: {}, addressMap: { n1: 'http://c:1' } }, 'http://c:1'],
+    [{ nodes: 'a:1', tls: {} }, undefined],
+    [{ nodes: 'http://a:1' }, undefined],
+  ]
+  for (const [options, warned] of table) {
+    await new Ringhold(options).destroy()
+    t.equal(/connects to (.*) in plaintext/.exec(String(warnings.args()[0]?.[0]))?.[1], warned)
+  }
+})
