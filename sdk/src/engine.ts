@@ -3,8 +3,10 @@
  * the retry budget and near caches. It creates these parts, runs commands with them, and shuts them down.
  */
 import { availableParallelism } from 'node:os'
+import { Backlog } from './call/backlog.ts'
 import { Admission, Call, type CallDependencies, type Counters } from './call/call.ts'
 import { Hedging } from './call/hedging.ts'
+import { KeyOrder } from './call/key-order.ts'
 import { LateDeletes } from './call/late-deletes.ts'
 import { PlainCalls } from './call/plain-calls.ts'
 import { Recovery } from './call/recovery.ts'
@@ -82,6 +84,8 @@ export class Engine implements CallDependencies {
   readonly admission: Admission
   readonly deadlines: Deadlines
   readonly hedging: Hedging
+  readonly order = new KeyOrder<Call>()
+  readonly backlog = new Backlog()
   readonly budget = new RetryBudget()
   readonly counters: Counters = {
     requests: 0,
@@ -135,8 +139,8 @@ export class Engine implements CallDependencies {
       onError: (error) => this.events.report(error),
     })
     this.admission = new Admission(inFlightMax, inFlightBytesMax)
-    const { fleet, budget, counters, lateDeletes } = this
-    this.recovery = new Recovery({ fleet, watch: this.#watch, budget, counters, lateDeletes })
+    const { fleet, budget, counters, lateDeletes, order } = this
+    this.recovery = new Recovery({ fleet, watch: this.#watch, budget, counters, lateDeletes, order })
     const route = (call: Call) => void this.recovery.route(call)
     this.hedging = new Hedging({ afterMs: settings.hedgeAfterMs, fleet, counters, lateDeletes, route })
     const awakeMs = availableParallelism() > 1 ? awakeUs / 1_000 : 0

@@ -14,6 +14,7 @@ import { type Command, type OutcomeOf, RingholdError, withUnknownOutcome } from 
 import { now, soon } from '../time/timers.ts'
 import { isTraced, traced } from '../tracing/channels.ts'
 import { cancel } from '../transport/attempt.ts'
+import type { WaitingBatch, WaitingCommand } from './backlog.ts'
 import { Call, type CallDependencies } from './call.ts'
 
 /** How long a batch waits before checking again when other calls have used up the client's in-flight limit. */
@@ -103,13 +104,15 @@ function isPastDeadline(error: unknown): error is RingholdError {
   )
 }
 
-class Batch<C extends Command, R> {
+class Batch<C extends Command, R> implements WaitingBatch {
   readonly failures = new Map<string, RingholdError>()
   readonly #calls: readonly Call<C, R>[]
   readonly #dependencies: CallDependencies
   readonly #settings: CallSettings
   readonly #ownSettings: BatchOptions<C, R>['ownSettings']
+  /** The index of the next call to start in turn, and the number of calls started so far, in turn or ahead of it. */
   #next = 0
+  #started = 0
   #inFlight = 0
   #bytesInFlight = 0
   readonly #onProgress: ManyOptions['onProgress']
@@ -128,6 +131,7 @@ class Batch<C extends Command, R> {
     if (error instanceof RingholdError && error.code !== 'RINGHOLD_CLOSED') this.failures.set(call.command.key, error)
     else {
       this.#isOver = true
+      this.#dependencies.backlog.delete(this)
       this.#reject(error)
     }
     this.#lateCalls.delete(call)
@@ -168,26 +172,47 @@ class Batch<C extends Command, R> {
   async #begin(): Promise<void> {
     if (this.#isBeginning) return
     this.#isBeginning = true
-    const { admission } = this.#dependencies
+    const { admission, backlog } = this.#dependencies
     while (this.#next < this.#calls.length && !this.#isOver) {
       const call = this.#calls[this.#next] as Call<C, R>
+      if (call.number !== 0) {
+        this.#next++
+        continue
+      }
       const settings = this.#settingsOf(call)
       const isFull = this.#inFlight >= batchInFlightMax || this.#bytesInFlight + call.bytes > batchInFlightBytesMax
       // A call with an aborted signal fails at once, so it needs no capacity.
       if (settings.signal?.aborted || ((!isFull || this.#inFlight === 0) && admission.hasCapacityFor(call.bytes))) {
+        backlog.startBefore(call.command, this)
         this.#next++
-        this.#inFlight++
-        this.#bytesInFlight += call.bytes
-        if (this.#hasWaited) this.#lateCalls.add(call)
-        call.begin(settings, this.#succeeded, this.#failed)
+        this.#start(call, settings)
         continue
       }
       this.#hasWaited = true
+      backlog.add(this)
       if (this.#inFlight > 0) break
       await this.#waitForCapacity(call, settings)
     }
     this.#isBeginning = false
+    if (this.#next === this.#calls.length) backlog.delete(this)
     this.#endIfDone()
+  }
+
+  unstarted(): WaitingCommand[] {
+    return this.#calls.slice(this.#next).map((call) => ({
+      command: call.command,
+      start: () => {
+        if (call.number === 0) this.#start(call, this.#settingsOf(call))
+      },
+    }))
+  }
+
+  #start(call: Call<C, R>, settings: CallSettings): void {
+    this.#started++
+    this.#inFlight++
+    this.#bytesInFlight += call.bytes
+    if (this.#hasWaited) this.#lateCalls.add(call)
+    call.begin(settings, this.#succeeded, this.#failed, true)
   }
 
   #settingsOf({ command }: Call<C, R>): CallSettings {
@@ -253,7 +278,7 @@ class Batch<C extends Command, R> {
   #reportProgress(): void {
     const onProgress = this.#onProgress
     const total = this.#doneBefore + this.#calls.length
-    const done = this.#doneBefore + this.#next - this.#inFlight
+    const done = this.#doneBefore + this.#started - this.#inFlight
     if (onProgress !== undefined && (done % batchInFlightMax === 0 || done === total))
       soon(() => onProgress({ done, total }))
   }

@@ -18,7 +18,10 @@ import type { Deadlines, Timed } from '../time/deadlines.ts'
 import { now, Waiters } from '../time/timers.ts'
 import { type Attempt, type Carrier, cancel, type Unanswered } from '../transport/attempt.ts'
 import type { BusyWait } from '../tuning/busy-wait.ts'
+import type { Backlog } from './backlog.ts'
 import type { Hedge, Hedging } from './hedging.ts'
+import { type ExecutedWrite, isOverwrite, type KeyOrder, type OrderedCall } from './key-order.ts'
+import type { KeyQueue } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import { type RetryBudget, tokensMax } from './retry-budget.ts'
 
@@ -49,6 +52,8 @@ export interface CallDependencies {
   readonly lateDeletes: LateDeletes
   readonly near: NearCaches
   readonly hedging: Hedging
+  readonly order: KeyOrder<Call>
+  readonly backlog: Backlog
   /** Handles calls whose attempt failed, and calls that cannot be sent straight to the key's coordinator. */
   readonly recovery: {
     /** Number of keys on which a new call may have to queue behind an earlier write. */
@@ -56,6 +61,8 @@ export interface CallDependencies {
     mustQueue(call: Call): boolean
     route(call: Call): Promise<void>
     recover(call: Call, failure: Unanswered): Promise<void>
+    requeue(call: Call): Promise<void>
+    leave(call: Call, answeredBy: Peer | undefined): void
     timedOut(call: Call, isSent: boolean): RingholdError
   }
   readonly isDestroyed: boolean
@@ -72,7 +79,7 @@ const renumberAfterMs = 1_000
  */
 let lastSequence = 0
 
-export class Call<C extends Command = Command, R = unknown> implements Attempt, Timed {
+export class Call<C extends Command = Command, R = unknown> implements Attempt, Timed, OrderedCall {
   readonly command: C
   /**
    * The size of the value as counted against the in-flight limit. It is stored because the length of a typed array
@@ -100,17 +107,18 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
   hedge: Hedge | undefined = undefined
   /** The position of this call in the order in which the client started its calls. */
   number = 0
+  list = -1
+  previous: this | undefined = undefined
+  next: this | undefined = undefined
+  overtaker: ExecutedWrite | undefined = undefined
   /** The sequence number by which nodes deduplicate a retried write. It is 0 for a read. */
   sequence = 0
   /** Retry state: the attempts so far, the error of the last one, and whether any of them may have been executed. */
   attempts: Attempts = noAttempts
   lastError: RingholdError | undefined = undefined
   mayHaveRun = false
-  /**
-   * A callback that tells the per-key queue that this call has ended. It is set only while the call is in that queue.
-   * The argument is the node that returned a result or a permanent error, if any.
-   */
-  onEnd: ((answeredBy: Peer | undefined) => void) | undefined = undefined
+  /** The per-key queue that this call has entered, if any. */
+  queue: KeyQueue<Call> | undefined = undefined
   /**
    * Set for the background retry of a failed delete. Such a call bypasses the queue that orders the calls on its key,
    * because the queued calls are waiting for this delete.
@@ -141,13 +149,19 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     return this.sequence !== 0 && this.command.type !== 'lease'
   }
 
-  /** Starts the call. Exactly one of `resolve` and `reject` is called when it ends. */
+  /**
+   * Starts the call. Exactly one of `resolve` and `reject` is called when it ends. `inBatch` is set for a call of a
+   * batch, which has already checked the in-flight limits and the order with other batches.
+   */
   begin(
     settings: CallSettings,
     resolve: (value: R, call: this) => void,
     reject: (error: unknown, call: this) => void,
+    inBatch = false,
   ): void {
     const { fleet, admission, deadlines, busyWait, recovery, counters, lateDeletes, near, hedging } = this.#dependencies
+    const { order, backlog } = this.#dependencies
+    if (backlog.size > 0 && !inBatch && !this.skipsQueue) backlog.startBefore(this.command)
     this.settings = settings
     this.#resolve = resolve
     this.#reject = reject
@@ -161,17 +175,17 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
       this.#failed(signal.reason)
       return
     }
-    try {
-      admission.enter(this.bytes)
-    } catch (error) {
-      this.#failed(error)
+    if (!inBatch && !admission.hasCapacityFor(this.bytes)) {
+      this.#failed(admission.refusal())
       return
     }
+    admission.enter(this.bytes)
     this.sentMs = now()
     this.#startedMs = this.sentMs
     deadlines.add(this, settings.timeoutMs, this.sentMs)
     if (signal !== undefined) this.#listen(signal)
     this.token = fleet.tokenOf(this.command.key)
+    if (this.token >= 0 && !this.skipsQueue) order.add(this as unknown as Call, this.token)
     const peer = fleet.coordinatorAt(this.token)
     if (this.#isWrite) hedging.writes.began(this.token)
     else if (peer?.connection.isPinged && hedging.tryFirst(this as unknown as Call, peer)) return
@@ -194,19 +208,33 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     peer.connection.submit(this)
   }
 
+  withdraw(): boolean {
+    if (this.queue === undefined || !this.queue.holdsBack(this as unknown as Call)) return false
+    this.id = 0
+    this.carrier = undefined
+    void this.#dependencies.recovery.requeue(this as unknown as Call)
+    return true
+  }
+
   succeed(outcome: Outcome): void {
-    const { fleet, admission, budget, busyWait, counters } = this.#dependencies
+    // A read that has overtaken a refused write may have returned the old value, so it is repeated after that write.
+    if (this.queue !== undefined && this.command.type === 'get' && !this.isCancelled && this.withdraw()) return
+    const { fleet, admission, budget, busyWait } = this.#dependencies
     const { breaker } = this.peer as Peer
     if (breaker.failures > 0) breaker.succeeded()
     if (fleet.availability.isInDoubt) fleet.availability.served()
     if (budget.tokens < tokensMax) budget.succeeded()
-    const isOnlyCall = admission.calls === 1
+    if (admission.calls === 1) busyWait.ended(now() - this.sentMs)
+    this.complete(outcome)
+  }
+
+  /** Ends the call with an outcome, which it decodes for the caller. */
+  complete(outcome: Outcome): void {
     this.#leave(this.peer, outcome)
-    if (isOnlyCall) busyWait.ended(now() - this.sentMs)
     try {
       this.value = this.#read(outcome as OutcomeOf<C>, this.command)
     } catch (error) {
-      counters.failures++
+      this.#dependencies.counters.failures++
       this.#reject(error, this)
       return
     }
@@ -257,19 +285,21 @@ export class Call<C extends Command = Command, R = unknown> implements Attempt, 
     // Only the application's own deletes enter the retry queue here. A background retry is either still in the queue,
     // or was dropped because the queue is full. Adding it back would push out another delete.
     const isSwallowed = !this.skipsQueue && (settings.failOpen || ackOf(command) === 'none')
-    if (isSwallowed && command.type === 'delete' && command.condition === undefined && isRetryable(error))
+    const isObsolete = this.overtaker !== undefined && isOverwrite(this.overtaker.command)
+    if (isSwallowed && command.type === 'delete' && isOverwrite(command) && !isObsolete && isRetryable(error))
       lateDeletes.add(command)
     this.#reject(error, this)
   }
 
   #leave(answeredBy?: Peer, outcome?: Outcome): void {
-    const { admission, deadlines, near, hedging } = this.#dependencies
+    const { admission, deadlines, near, hedging, order, recovery } = this.#dependencies
     deadlines.remove(this)
+    order.remove(this as unknown as Call, outcome)
     if (this.hedge?.isPending) this.hedge.abandon()
     if (this.#isWrite) hedging.writes.ended(this.token, this.#isOnAllOwners(outcome), now)
     // Invalidate the near cache again, because a read that overlapped with this write may have cached the old value.
     if (this.sequence !== 0) near.wrote(this.command)
-    this.onEnd?.(answeredBy)
+    if (this.queue !== undefined) recovery.leave(this as unknown as Call, answeredBy)
     admission.leave(this.bytes)
     if (this.#onAbort !== undefined) offAbort(this.settings.signal as AbortSignal, this.#onAbort)
   }
@@ -323,14 +353,14 @@ export class Admission {
     return this.calls < this.#callsMax && (bytes === 0 || this.bytes === 0 || this.bytes + bytes <= this.#bytesMax)
   }
 
-  /** Counts a call as in flight. Throws `RINGHOLD_QUEUE_FULL` if that would exceed a limit. */
+  /** Returns the error for a call that `hasCapacityFor` does not admit. */
+  refusal(): RingholdError {
+    const excess = this.calls >= this.#callsMax ? `${this.calls} calls` : `${this.bytes} bytes`
+    return new RingholdError('RINGHOLD_QUEUE_FULL', { detail: `${excess} are already in flight` })
+  }
+
+  /** Counts a call as in flight. */
   enter(bytes: number): void {
-    if (!this.hasCapacityFor(bytes)) {
-      const isFull = this.calls >= this.#callsMax
-      throw queueFull(
-        isFull ? `${this.calls} calls are already in flight` : `${this.bytes} bytes are already in flight`,
-      )
-    }
     this.calls++
     this.bytes += bytes
   }
@@ -346,8 +376,4 @@ export class Admission {
     this.bytes -= bytes
     if (--this.calls === 0) this.#idle?.notify()
   }
-}
-
-function queueFull(detail: string): RingholdError {
-  return new RingholdError('RINGHOLD_QUEUE_FULL', { detail })
 }

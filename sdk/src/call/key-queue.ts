@@ -1,5 +1,5 @@
 /**
- * The per-key queue, which preserves the order of a client's calls on one key while a write is being retried. Later
+ * The per-key queue, which preserves the order of a client's calls on one key while one of them is being retried. Later
  * calls wait in the order in which they were started. One write (the leader) finds a node that responds, and all the
  * others then follow it together. If they went one at a time, the queue of a hot key would never drain.
  *
@@ -8,11 +8,12 @@
  *       B         │ C  D          B succeeds, so C and D are sent to the same node, in order, on one connection.
  *       C  D      │ E             E waits only if it would be routed to a different node. Otherwise the queue ends.
  *
- * Calls never wait for a read, or for a lease request, which may itself be waiting for a write. The client's limit on
- * calls in flight also bounds its queues.
+ * A write waits for all earlier reads and writes, and a read only for earlier writes. No call waits for a lease request,
+ * which may itself be waiting for a write. The client's limit on calls in flight also bounds its queues.
  */
 
 import type { RingholdError } from '../protocol/index.ts'
+import { isWrite } from './key-order.ts'
 
 /** The fields of a call that are needed to keep calls on the same key in order. */
 export interface QueuedCall {
@@ -25,23 +26,31 @@ export interface QueuedCall {
 export interface KnownRoute<C> {
   /** Whether a newly started call would be routed to the same node. */
   readonly isDefault: boolean
+  /** Whether several writes may be in flight at once. If not, each waits for the response to the one before it. */
+  readonly canPipeline: boolean
   send(call: C): void
 }
 
 /**
- * How a call's wait behind earlier writes to its key ended. `'alone'`: the call must now choose a node itself.
- * `'sent'`: the queue has sent the call to the node that answered the write ahead of it. `'ended'`: the call timed out
- * or was aborted.
+ * How a call's wait in the queue ended. `'alone'`: the call must now choose a node itself. `'sent'`: the queue has sent
+ * the call to the node that answered the leader. `'ended'`: the call timed out or was aborted.
  */
 export type WaitResult = 'alone' | 'sent' | 'ended'
 
 export class KeyQueue<C extends QueuedCall> {
   /** The error of the latest failed attempt on this key, which explains why the queued calls are waiting. */
   lastError: RingholdError | undefined = undefined
-  readonly #inFlight = new Set<C>()
+  /** The time at which a node last refused a call on this key because of its rate limit or its load. */
+  throttledAtMs = Number.NEGATIVE_INFINITY
+  readonly #readsInFlight = new Set<C>()
+  readonly #writesInFlight = new Set<C>()
+  /** The writes whose attempt has failed, and which have not called `wait()` or `leave()` yet. */
+  readonly #failedWrites = new Set<C>()
+  /** The reads that have failed at least once, and have not ended yet. */
+  readonly #failedReads = new Set<C>()
   readonly #waiting: { readonly call: C; readonly resolve: (result: WaitResult) => void }[] = []
   readonly #onDrained: () => void
-  /** The write that is sent ahead of the other queued calls on this key, to find a node that responds. */
+  /** The call whose route the waiting calls will reuse, if it gets a response. */
   #leader: C | undefined
   #isDrained = false
 
@@ -50,20 +59,33 @@ export class KeyQueue<C extends QueuedCall> {
     this.#onDrained = onDrained
   }
 
-  /** Adds a call as in flight. No queued call proceeds until this one calls `wait()` or `leave()`. */
+  /** Adds a call as in flight. The calls that conflict with it wait until it calls `wait()` or `leave()`. */
   enter(call: C): void {
-    this.#inFlight.add(call)
+    if (call.command.type === 'get') this.#readsInFlight.add(call)
+    else if (isWrite(call.command)) this.#writesInFlight.add(call)
   }
 
-  /**
-   * Moves a call that was added with `enter()` from the in-flight set to the waiting list, and resolves when the call
-   * may proceed.
-   */
+  /** Records that the attempt of a call in flight has failed, so that no later call on the key overtakes it. */
+  failed(call: C): void {
+    if (isWrite(call.command)) this.#failedWrites.add(call)
+    else if (call.command.type === 'get') this.#failedReads.add(call)
+  }
+
+  /** Returns whether a call in flight would overtake an earlier call that is waiting for its retry. */
+  holdsBack(call: C): boolean {
+    if (this.#isDrained || call.command.type === 'lease') return false
+    if (isWrite(call.command) && this.#failedWrites.size > 0) return true
+    for (const { number } of this.#failedWrites) if (number < call.number) return true
+    const first = isWrite(call.command) ? this.#waiting[0] : this.#waiting.find((other) => isWrite(other.call.command))
+    return first !== undefined && first.call.number < call.number
+  }
+
+  /** Moves a call that was added with `enter()` to the waiting list, and resolves when the call may proceed. */
   wait(call: C): Promise<WaitResult> {
     return new Promise((resolve) => {
       const before = this.#waiting.findLastIndex((other) => other.call.number < call.number)
       this.#waiting.splice(before + 1, 0, { call, resolve })
-      this.#inFlight.delete(call)
+      this.#removeInFlight(call)
       this.#advance(undefined)
     })
   }
@@ -71,40 +93,57 @@ export class KeyQueue<C extends QueuedCall> {
   /** Removes a call that has ended. `route` is the route on which it got a response, if any. */
   leave(call: C, route: KnownRoute<C> | undefined): void {
     if (this.#isDrained) return
-    if (this.#inFlight.delete(call)) this.#advance(call === this.#leader ? route : undefined)
-    else {
+    if (!this.#removeInFlight(call)) {
       const at = this.#waiting.findIndex((other) => other.call === call)
       if (at >= 0) this.#waiting.splice(at, 1)[0]?.resolve('ended')
     }
+    this.#failedReads.delete(call)
+    this.#advance(call === this.#leader ? route : undefined)
+    // A hot key always has reads in flight. They need no queue once the coordinator responds and nothing is retried.
+    if (route?.isDefault && this.#waiting.length + this.#writesInFlight.size + this.#failedReads.size === 0)
+      this.#drain()
+  }
+
+  #removeInFlight(call: C): boolean {
+    this.#failedWrites.delete(call)
+    return this.#writesInFlight.delete(call) || this.#readsInFlight.delete(call)
   }
 
   #advance(route: KnownRoute<C> | undefined): void {
-    if (this.#inFlight.size > 0) return
-    this.#leader = undefined
-    if (route === undefined) this.#lead()
-    else this.#follow(route)
-    if (this.#inFlight.size > 0) return
+    if (this.#writesInFlight.size > 0) return
+    if (route?.canPipeline && this.#readsInFlight.size === 0) this.#sendAll(route)
+    else this.#releaseNext(route)
+    if (this.#writesInFlight.size + this.#readsInFlight.size === 0) this.#drain()
+  }
+
+  #drain(): void {
+    if (this.#isDrained) return
     this.#isDrained = true
     this.#onDrained()
   }
 
-  #lead(): void {
-    const firstWrite = this.#waiting.findIndex(({ call }) => isWrite(call))
-    this.#leader = this.#waiting[firstWrite]?.call
-    if (this.#leader !== undefined) this.#inFlight.add(this.#leader)
-    const count = firstWrite < 0 ? this.#waiting.length : firstWrite + 1
-    for (const { resolve } of this.#waiting.splice(0, count)) resolve('alone')
+  /** Releases the reads at the head of the queue, or else the first write once no read is in flight. */
+  #releaseNext(route: KnownRoute<C> | undefined): void {
+    const firstWrite = this.#waiting.findIndex(({ call }) => isWrite(call.command))
+    this.#release(firstWrite < 0 ? this.#waiting.length : firstWrite, route)
+    if (this.#readsInFlight.size === 0) this.#release(1, route)
   }
 
-  #follow(route: KnownRoute<C>): void {
+  #release(count: number, route: KnownRoute<C> | undefined): void {
+    for (const { call, resolve } of this.#waiting.splice(0, count)) {
+      this.enter(call)
+      this.#leader = route !== undefined || isWrite(call.command) ? call : undefined
+      route?.send(call)
+      resolve(route === undefined ? 'alone' : 'sent')
+    }
+  }
+
+  #sendAll(route: KnownRoute<C>): void {
+    this.#leader = undefined
     for (const { call, resolve } of this.#waiting.splice(0)) {
-      if (isWrite(call) && !route.isDefault) this.#inFlight.add(call)
+      if (!route.isDefault) this.enter(call)
       route.send(call)
       resolve('sent')
     }
   }
-}
-
-function isWrite({ command }: QueuedCall): boolean {
-  return command.type !== 'get' && command.type !== 'lease'
 }

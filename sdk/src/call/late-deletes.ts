@@ -3,8 +3,10 @@
  * failed delete leaves a stale entry in the cache. The client resends the delete as soon as a node is available. Other
  * commands for the same key wait for the delete, so this client never reads the stale value.
  */
+
 import { type DeleteCommand, RingholdError } from '../protocol/index.ts'
 import { setTimeout } from '../time/timers.ts'
+import { keyIdOf } from './key-order.ts'
 
 /**
  * Maximum number of failed deletes that the client keeps for retrying in the background. When the limit is reached, the
@@ -47,12 +49,12 @@ export class LateDeletes {
   /** Returns the pending delete that must complete before the given command is sent, or undefined if there is none. */
   before(command: { readonly cache: string; readonly key: string }): DeleteCommand | undefined {
     if (this.#commands.size === 0) return undefined
-    const late = this.#commands.get(idOf(command))
+    const late = this.#commands.get(keyIdOf(command))
     return late === command ? undefined : late
   }
 
   add(command: DeleteCommand): void {
-    const id = idOf(command)
+    const id = keyIdOf(command)
     if (this.#commands.has(id)) return
     const [oldest] = this.#commands.values()
     if (this.size >= lateDeletesMax && oldest !== undefined) this.#end(oldest, 'lost')
@@ -101,8 +103,8 @@ export class LateDeletes {
   }
 
   #end(command: DeleteCommand, state: 'done' | 'lost'): void {
-    if (this.#commands.get(idOf(command)) !== command) return
-    this.#commands.delete(idOf(command))
+    if (this.#commands.get(keyIdOf(command)) !== command) return
+    this.#commands.delete(keyIdOf(command))
     this.size = this.#commands.size
     this.#report(command, state)
   }
@@ -110,9 +112,4 @@ export class LateDeletes {
   #report({ cache, key }: DeleteCommand, state: LateDelete['state']): void {
     this.#options.onChange({ cache, key, state })
   }
-}
-
-/** Returns a unique id for a cache and key. It is unambiguous because cache names cannot contain a slash. */
-function idOf({ cache, key }: { readonly cache: string; readonly key: string }): string {
-  return `${cache}/${key}`
 }

@@ -30,10 +30,11 @@ import {
   RingholdError,
   withUnknownOutcome,
 } from '../protocol/index.ts'
-import { now } from '../time/timers.ts'
+import { now, soon } from '../time/timers.ts'
 import { retryChannel } from '../tracing/channels.ts'
 import type { Unanswered } from '../transport/attempt.ts'
 import type { Call, Counters } from './call.ts'
+import { type KeyOrder, keyIdOf, resolveOvertaken } from './key-order.ts'
 import { KeyQueue, type KnownRoute } from './key-queue.ts'
 import type { LateDeletes } from './late-deletes.ts'
 import type { RetryBudget } from './retry-budget.ts'
@@ -44,6 +45,7 @@ export interface RecoveryOptions {
   readonly budget: RetryBudget
   readonly counters: Counters
   readonly lateDeletes: LateDeletes
+  readonly order: KeyOrder<Call>
 }
 
 /**
@@ -51,12 +53,17 @@ export interface RecoveryOptions {
  * while its writes wait for a paused replica.
  */
 const bypassAfterMs = 600
+/**
+ * How long a key's queued writes are sent one at a time after a node without `orderedRefusals` has throttled the key.
+ * Such a node could refuse one of several pipelined writes and execute the next.
+ */
+const throttledForMs = 2_000
 
 export class Recovery {
   readonly #options: RecoveryOptions
   readonly #allows = (name: string) => this.#options.fleet.node(name)?.breaker.allows(now()) ?? false
 
-  /** The per-key queues, for keys with a write that is being retried or whose coordinator has recently failed. */
+  /** The per-key queues, for keys with a call that is being retried or whose coordinator has recently failed. */
   readonly #queues = new Map<string, KeyQueue<Call>>()
   /** Number of keys that currently have a per-key queue. */
   queuedKeys = 0
@@ -67,9 +74,9 @@ export class Recovery {
     this.#options = options
   }
 
-  /** Returns whether the call must queue behind an earlier write to the same key. */
+  /** Returns whether the call must queue behind an earlier call on the same key. */
   mustQueue({ command, skipsQueue }: Call): boolean {
-    return !skipsQueue && this.#queues.has(queueIdOf(command))
+    return !skipsQueue && this.#queues.has(keyIdOf(command))
   }
 
   /** Returns the latest refusal because of the rate limit, or undefined if there was none since the given time. */
@@ -91,7 +98,11 @@ export class Recovery {
     if (executedOf(failure) === 'unknown') call.mayHaveRun = true
     // From here on, this client's other calls on the same key queue behind this one.
     const queue = call.skipsQueue ? undefined : this.#enter(call)
-    if (queue !== undefined) queue.lastError = call.lastError
+    if (queue !== undefined) {
+      queue.failed(call)
+      queue.lastError = call.lastError
+      if (isRateLimit(failure.error) || failure.error.code === 'RINGHOLD_OVERLOADED') queue.throttledAtMs = now()
+    }
     // A retry is safe only if every node that could receive it deduplicates writes. A new client may not have completed
     // its handshakes with them yet.
     if (call.mayHaveRun && !isIdempotent(call.command)) await fleet.handshakeAll()
@@ -110,7 +121,7 @@ export class Recovery {
     if (waited === 'ended') return
     if (failure.error.code === 'RINGHOLD_WRONG_OWNER') counters.redirects++
     else if (decision.isFree || waited === 'sent') this.#countRetry(call)
-    if (waited === 'sent') return
+    if (waited === 'sent' || this.#endIfOvertaken(call)) return
     // If the node responded with an error, fetch the topology from that node first, because its view of the ring caused
     // the error. Do not prefer a node that did not respond.
     await this.#perform(decision, call, failure.type === 'reply' ? fleet.urls.get(node) : undefined)
@@ -126,7 +137,33 @@ export class Recovery {
     // the key must queue to stay in order.
     const isInDoubt = (this.#options.fleet.coordinatorOf(call.command.key)?.breaker.failures ?? 0) > 0
     const isQueued = this.mustQueue(call) || (isInDoubt && !call.skipsQueue)
-    if (!isQueued || (await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)
+    await (isQueued ? this.requeue(call) : this.#sendWhenPossible(call))
+  }
+
+  /** Makes a call wait for its turn in its key's queue, and then sends it. */
+  async requeue(call: Call): Promise<void> {
+    call.peer = undefined
+    if ((await this.#enter(call).wait(call)) === 'alone') await this.#sendWhenPossible(call)
+  }
+
+  /** Removes an ended call from its key's queue. `answeredBy` is the node that sent a result or a permanent error. */
+  leave(call: Call, answeredBy: Peer | undefined): void {
+    call.queue?.leave(call, answeredBy && this.#routeOf(call, answeredBy))
+  }
+
+  /** Ends a write whose retry could undo a later write to its key. Returns whether it did so. */
+  #endIfOvertaken(call: Call): boolean {
+    const { command, overtaker, lastError } = call
+    if (overtaker === undefined || lastError === undefined) return false
+    const resolution = resolveOvertaken(command, overtaker)
+    if (resolution === 'retry') return false
+    // The key's queue may be in the middle of sending its calls, and must finish that before this call leaves it.
+    soon(() => {
+      if (call.isCancelled) return
+      if (resolution === 'fail') call.end(call.mayHaveRun ? withUnknownOutcome(lastError) : lastError)
+      else call.complete(resolution)
+    })
+    return true
   }
 
   /**
@@ -147,16 +184,18 @@ export class Recovery {
 
   /** Sends a call to the node that the router chooses, waiting until one is available. */
   async #sendWhenPossible(call: Call): Promise<void> {
-    const { fleet, lateDeletes } = this.#options
+    const { fleet, lateDeletes, order } = this.#options
     while (!call.isCancelled) {
       const { routes } = fleet
       if (routes === undefined) {
         if (await this.#isConnected(call)) continue
         return
       }
+      // A call that began before the first topology had no ring token to be tracked by.
+      if (call.list < 0 && !call.skipsQueue) order.add(call, fleet.tokenOf(call.command.key))
       const late = lateDeletes.before(call.command)
       const isFree = late === undefined || (await lateDeletes.send(late))
-      if (call.isCancelled) return
+      if (call.isCancelled || this.#endIfOvertaken(call)) return
       const step = this.#stepAround(routes, call) ?? stepOf(routes, this.#routed(call), this.#allows)
       if (step.type === 'send' && isFree) {
         const peer = fleet.node(step.node) as Peer
@@ -184,7 +223,7 @@ export class Recovery {
   timedOut(call: Call, isSent: boolean): RingholdError {
     const { budget, counters } = this.#options
     const { peer, lastError: cause, settings } = call
-    const delay = cause ?? (call.onEnd && this.#queues.get(queueIdOf(call.command))?.lastError)
+    const delay = cause ?? call.queue?.lastError
     // An unanswered attempt counts as a timeout only if the node had at least half of the call's time to respond.
     if (isRateLimit(delay) && (peer === undefined || call.leftMs < settings.timeoutMs / 2))
       return isSent ? withUnknownOutcome(delay) : delay
@@ -264,10 +303,14 @@ export class Recovery {
   }
 
   #enter(call: Call): KeyQueue<Call> {
-    const id = queueIdOf(call.command)
-    const queue = this.#queues.get(id) ?? this.#newQueue(id)
-    queue.enter(call)
-    call.onEnd = (answeredBy) => queue.leave(call, answeredBy && this.#routeOf(call, answeredBy))
+    const id = keyIdOf(call.command)
+    const known = this.#queues.get(id)
+    const queue = known ?? this.#newQueue(id)
+    // A new queue takes over the key's other calls in flight, because each of them may need a retry too.
+    for (const each of known === undefined ? [call, ...this.#options.order.othersOf(call)] : [call]) {
+      queue.enter(each)
+      each.queue = queue
+    }
     return queue
   }
 
@@ -281,13 +324,17 @@ export class Recovery {
   }
 
   /** Returns the route on which a call got its response, or undefined if queued calls cannot safely reuse it. */
-  #routeOf({ command, routes, isDirect }: Call, peer: Peer): KnownRoute<Call> | undefined {
+  #routeOf({ command, routes, isDirect, queue }: Call, peer: Peer): KnownRoute<Call> | undefined {
     const { fleet, lateDeletes } = this.#options
     const isOutdated = routes?.ring !== fleet.routes?.ring || peer.name === undefined
     if (isOutdated || lateDeletes.before(command) !== undefined) return undefined
     return {
       isDefault: peer === fleet.coordinatorOf(command.key),
+      canPipeline:
+        (peer.connection.capabilities & capabilities.orderedRefusals) !== 0 ||
+        now() - (queue?.throttledAtMs ?? 0) >= throttledForMs,
       send: (call) => {
+        if (this.#endIfOvertaken(call)) return
         call.sentMs = now()
         call.send(peer, isDirect || !this.#routed(call).isRepeatable)
       },
@@ -339,8 +386,4 @@ function isRateLimit(error: RingholdError | undefined): error is RingholdError &
  */
 function isOutcomeForgotten({ code, facts: { detail = '' } }: RingholdError): boolean {
   return code === 'RINGHOLD_OWNER_TIMEOUT' && /^(the write is older than|an earlier attempt has executed) /.test(detail)
-}
-
-function queueIdOf({ cache, key }: Command): string {
-  return `${cache}/${key}`
 }

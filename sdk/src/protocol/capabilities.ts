@@ -45,6 +45,8 @@ export const capabilities = {
   tagWatches: 4_096,
   /** A replica answers hedged reads, peers exchange the permits for them, and a client can report a silent node. */
   hedges: 8_192,
+  /** A node accepts `resume` frames, and then does not let a client's commands overtake one that it has refused. */
+  orderedRefusals: 16_384,
 } as const
 
 /** Bit mask of all capabilities that this version supports. */

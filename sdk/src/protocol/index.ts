@@ -117,6 +117,7 @@ export {
   writeAsk,
   writeHello,
   writeNews,
+  writeResume,
   writeRing,
   writeSignal,
   writeSilent,

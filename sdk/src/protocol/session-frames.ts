@@ -87,6 +87,15 @@ export function writeAsk(writer: FrameWriter, id: number): void {
   writer.end()
 }
 
+/**
+ * Appends a frame that confirms how many error frames the client has received on this connection, so that the node
+ * accepts commands for their keys again. The receiver must have the `orderedRefusals` capability.
+ */
+export function writeResume(writer: FrameWriter, errorsSeen: number): void {
+  writer.begin(frameTypes.resume, errorsSeen >>> 0, 0)
+  writer.end()
+}
+
 /** Appends a frame with the W3C traceparent of the command in the next frame. */
 export function writeTrace(writer: FrameWriter, traceparent: string): void {
   writer.begin(frameTypes.trace, 0, 0, 1 + traceparent.length)

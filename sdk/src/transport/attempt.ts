@@ -1,6 +1,6 @@
 /**
  * The contract between calls and transports. An attempt is one transmission of a command to one node. A transport
- * reports the result of each attempt exactly once, unless the attempt was cancelled.
+ * reports the result of each attempt exactly once, unless the attempt was cancelled or withdrawn.
  *
  *       submit ─► queued ─► sent ─┬─► succeed(outcome)
  *                   │        │    └─► fail(failure)         the node returned an error, or the connection broke
@@ -45,6 +45,11 @@ export interface Attempt {
   isCancelled: boolean
   /** The HTTP request to notify if the attempt is cancelled, if any. */
   carrier: Carrier | undefined
+  /**
+   * Called just before the attempt is sent. Returns true if the call has withdrawn it, because it would overtake an
+   * earlier call on its key. The transport then drops the attempt without reporting a result.
+   */
+  withdraw?(): boolean
   /**
    * Receives the node's result for the command. The object for a cache hit, and its value bytes, are reused after this
    * method returns, so copy anything that must live longer.

@@ -35,6 +35,8 @@ export interface PendingRequestsOptions {
 export class PendingRequests {
   /** Number of attempts that are waiting for a response. */
   size = 0
+  /** Number of error responses received so far, including those for cancelled attempts. */
+  errors = 0
   readonly #options: PendingRequestsOptions
   readonly #reader: FrameReader
   /**
@@ -101,6 +103,7 @@ export class PendingRequests {
       if (attempt === undefined) {
         throw answer instanceof RingholdError ? unparsedByNode(answer) : reader.bad(`no pending request has id ${id}`)
       }
+      if (answer instanceof RingholdError) this.errors++
       if (attempt.isCancelled) continue
       // The node reports that the command's deadline has passed although the client's timer has not fired, so one of
       // the two processes was stalled. Reconnect, so that the node measures the offset between their clocks again.

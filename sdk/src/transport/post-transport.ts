@@ -11,12 +11,14 @@
 import {
   allCapabilities,
   batchCommandsMax,
+  capabilities,
   errorOf,
   FrameWriter,
   framesContentType,
   type HttpReply,
   RingholdError,
   writeHello,
+  writeResume,
 } from '../protocol/index.ts'
 import { hash32, hash32Bytes } from '../ring/index.ts'
 import { now, soon } from '../time/timers.ts'
@@ -149,13 +151,14 @@ export class PostTransport implements Transport {
     })
     const { pending } = post
     writeHello(writer, { limits, name: '', ring: '', client })
+    if (((this.capabilities ?? 0) & capabilities.orderedRefusals) !== 0) writeResume(writer, 0)
     let taken = 0
     const later: Attempt[] = []
     const keysLater = new KeysInFlight()
     for (const attempt of this.#queue) {
       if (pending.size === batchCommandsMax || writer.length > bodyBytesHigh) break
       taken++
-      if (attempt.isCancelled) continue
+      if (attempt.isCancelled || attempt.withdraw?.()) continue
       if (keys.mustWait(attempt, post) || keysLater.mustWait(attempt, post)) {
         later.push(attempt)
         keysLater.add(attempt, later)

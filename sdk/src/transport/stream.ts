@@ -21,6 +21,7 @@ import {
   RingholdError,
   writeAsk,
   writeHello,
+  writeResume,
   writeSignal,
   writeSilent,
 } from '../protocol/index.ts'
@@ -74,6 +75,7 @@ export class Stream {
   readonly #flushNow = () => {
     this.#isScheduled = false
     this.#flush()
+    if (this.#isClosing) this.#endWhenDone()
   }
   readonly #feed: InvalidationStream | undefined
   #queue: Attempt[] = []
@@ -106,6 +108,7 @@ export class Stream {
       onHello: (hello) => {
         this.#capabilities = hello.knows
         this.#isCurrent = (hello.knows & allCapabilities) === allCapabilities
+        this.#resume()
         options.onHello?.(hello)
       },
       onGoodbye: () => this.#leave(),
@@ -150,8 +153,7 @@ export class Stream {
     if (this.#canWriteNow()) {
       // Write the command without queueing it. In V8, clearing the queue array would cost as much as encoding the
       // frame.
-      this.#encode(attempt)
-      if (!this.#write()) this.#queue.push(this.#unregister(attempt))
+      if (this.#encode(attempt) && !this.#write()) this.#queue.push(this.#unregister(attempt))
       return
     }
     if (this.#queue.length >= this.#sweepAt) this.#sweep()
@@ -221,19 +223,23 @@ export class Stream {
 
   #flush(): void {
     if (this.#capabilities === undefined) return
-    const queue = this.#queue
+    const queue: (Attempt | undefined)[] = this.#queue
     let sent = 0
     let next = 0
     const pending = this.#pending
     while (next < queue.length && pending.size < pendingMax && this.#socket.writableLength < outputBytesHigh) {
-      while (next < queue.length && pending.size < pendingMax && this.#writer.length < writeBytes)
-        this.#encode(queue[next++] as Attempt)
+      while (next < queue.length && pending.size < pendingMax && this.#writer.length < writeBytes) {
+        if (!this.#encode(queue[next] as Attempt)) queue[next] = undefined
+        next++
+      }
       if (!this.#write()) break
       sent = next
     }
-    for (let at = sent; at < next; at++) this.#unregister(queue[at] as Attempt)
     if (sent === queue.length) queue.length = 0
-    else if (sent > 0) this.#queue = queue.slice(sent)
+    else if (next > 0) {
+      for (const attempt of queue.slice(sent, next)) if (attempt !== undefined) this.#unregister(attempt)
+      this.#queue = queue.slice(sent).filter((attempt) => attempt !== undefined)
+    }
     if (pending.size === pendingMax && !pending.isAwaited)
       this.#break(new Error(`${pendingMax} responses are outstanding`))
   }
@@ -247,14 +253,23 @@ export class Stream {
     this.#sweepAt = Math.max(pendingMax, 2 * this.#queue.length)
   }
 
-  #encode(attempt: Attempt): void {
+  /** Registers an attempt and encodes its frame. Returns false if the attempt must not be sent. */
+  #encode(attempt: Attempt): boolean {
     const supported = this.#capabilities as number
-    if (attempt.isCancelled) return
-    if (!this.#isCurrent && failIfUnsupported(attempt, supported, this.#options.url)) return
+    if (attempt.isCancelled || attempt.withdraw?.()) return false
+    if (!this.#isCurrent && failIfUnsupported(attempt, supported, this.#options.url)) return false
     this.#pending.add(attempt)
     const { command } = attempt
     const isPlain = this.#isCurrent && (command.type !== 'get' || command.watch === undefined)
     writeAttempt(this.#writer, attempt, supported, isPlain ? attempt : sendingOf(attempt, supported, this.#feed))
+    return true
+  }
+
+  /** Confirms the errors received so far, so that the node accepts commands for their keys again. */
+  #resume(): void {
+    if (((this.#capabilities ?? 0) & capabilities.orderedRefusals) === 0 || this.#socket.writableEnded) return
+    writeResume(this.#writer, this.#pending.errors)
+    this.#write()
   }
 
   /** Polls the node, to check that no invalidation message for the near caches was missed. */
@@ -296,7 +311,9 @@ export class Stream {
     this.#bytesSinceInput = 0
     this.#options.onResponse?.()
     try {
+      const { errors } = this.#pending
       this.#pending.receive(chunk)
+      if (this.#pending.errors !== errors) this.#resume()
     } catch (error) {
       if (!(error instanceof RingholdError)) throw error
       this.#break(error)

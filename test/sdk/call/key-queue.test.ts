@@ -16,8 +16,11 @@ function queueOf(...types: string[]) {
         void queue.wait(call(number)).then((turn: WaitResult) => turn === 'sent' || seen[turn].push(number))
       }
     },
-    async leave(number: number, by?: 'coordinator' | 'replica') {
-      queue.leave(call(number), by && { isDefault: by === 'coordinator', send: (sent) => seen.sent.push(sent.number) })
+    async leave(number: number, by?: 'coordinator' | 'replica', canPipeline = true) {
+      queue.leave(
+        call(number),
+        by && { isDefault: by === 'coordinator', canPipeline, send: (sent) => seen.sent.push(sent.number) },
+      )
     },
   }
 }
@@ -37,6 +40,8 @@ test('a call that ends while queued releases no other call, and after a failure 
   await leave(1)
   t.strictSame(seen, { alone: [0], sent: [], ended: [1], over: 0 })
   await leave(0)
+  t.strictSame(seen, { alone: [0, 2], sent: [], ended: [1], over: 0 })
+  await leave(2)
   t.strictSame(seen, { alone: [0, 2, 3], sent: [], ended: [1], over: 0 })
 })
 
@@ -59,10 +64,26 @@ test('calls wait behind an earlier call that may still be retried', async (t) =>
   t.strictSame(seen.alone, [0])
 })
 
-test('a read or a lease request does not block the queue', async (t) => {
-  for (const type of ['get', 'lease']) {
-    const { seen, wait } = queueOf(type)
-    await wait(0)
-    t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 1 })
-  }
+test('a lease request does not block the queue', async (t) => {
+  const { seen, wait } = queueOf('lease')
+  await wait(0)
+  t.strictSame(seen, { alone: [0], sent: [], ended: [], over: 1 })
+})
+
+test('a read that is being retried blocks later writes, but not later reads', async (t) => {
+  const { seen, wait, leave } = queueOf('get', 'get', 'set')
+  await wait(0, 1, 2)
+  await leave(1, 'coordinator')
+  t.strictSame(seen.alone, [0, 1])
+  await leave(0, 'coordinator')
+  t.strictSame(seen.alone, [0, 1, 2])
+})
+
+test('on a route that cannot pipeline, each write waits for the response to the one before it', async (t) => {
+  const { seen, wait, leave } = queueOf('set', 'increment', 'delete')
+  await wait(0, 1, 2)
+  await leave(0, 'coordinator', false)
+  t.strictSame(seen.sent, [1])
+  await leave(1, 'coordinator', false)
+  t.strictSame(seen.sent, [1, 2])
 })

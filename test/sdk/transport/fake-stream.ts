@@ -14,14 +14,17 @@ export interface FakeStreamOptions {
   readonly onWrite?: (done: (error?: Error) => void) => void
 }
 
+/** The client's hello frame, and its first `resume` frame. */
+const handshakeWrites = 2
+
 /** Returns a stream over a fake socket, with functions that inject replies and inspect what was written. */
 export function fakeStream({ callsInFlight, onWrite = (done) => done() }: FakeStreamOptions) {
   const chunks: Buffer[] = []
   const socket = new Duplex({
     read() {},
     write(chunk: Buffer, _encoding, done) {
-      // The handshake write always completes immediately, because tests only examine the writes after it.
-      const isHandshake = chunks.length === 0
+      // The handshake always completes immediately, because tests only examine the writes after it.
+      const isHandshake = chunks.length < handshakeWrites
       chunks.push(Buffer.from(chunk))
       if (isHandshake) done()
       else onWrite(done)
@@ -59,7 +62,7 @@ export function fakeStream({ callsInFlight, onWrite = (done) => done() }: FakeSt
     /** Returns the number of bytes that the stream has written. */
     written: () => chunks.reduce((sum, chunk) => sum + chunk.length, 0),
     /** Returns the number of frames in each socket write, excluding the handshake. */
-    writes: () => chunks.slice(1).map(framesOf),
+    writes: () => chunks.slice(handshakeWrites).map(framesOf),
   }
 }
 

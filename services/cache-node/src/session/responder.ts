@@ -5,7 +5,8 @@
  *                        ├─► deferred  ─► output    a forwarded command does not block later ones
  *                        └─► blocked                a large value waits for a buffer, and later commands wait behind it
  *
- * A failed command gets an error reply and affects no other command. A malformed frame throws.
+ * A failed command gets an error reply, and affects only later commands on its key (refused-keys.ts). A malformed frame
+ * throws.
  */
 import {
   type CommandView,
@@ -26,6 +27,7 @@ import { tooLarge } from '../replication/commands/derive.ts'
 import type { Watch } from '../watches/watches.ts'
 import type { SessionHandler } from './handler.ts'
 import { HitFrame } from './hit-frame.ts'
+import { RefusedKeys } from './refused-keys.ts'
 
 export interface ResponderOptions {
   readonly handler: SessionHandler
@@ -70,6 +72,8 @@ export class Responder {
   readonly #clock = new ClientClock()
   #client = 0
   #acceptsTags = false
+  /** Undefined until the client opts in with its first `resume` frame. */
+  #refusedKeys: RefusedKeys | undefined
   /** A `get` command that is waiting for a buffer for its large value. */
   blocked: CommandView | undefined
   #isClosed = false
@@ -90,6 +94,12 @@ export class Responder {
     this.#acceptsTags = (knows & capabilities.tagWatches) !== 0
     this.#client = client === 0 ? --lastAnonymousId : client
     this.#hit.valueBytesMax = limits.valueBytesMax
+  }
+
+  /** Handles a `resume` frame, which says how many error frames the client has received. */
+  onResume(errorsSeen: number): void {
+    this.#refusedKeys ??= new RefusedKeys()
+    this.#refusedKeys.resume(errorsSeen)
   }
 
   /**
@@ -163,6 +173,11 @@ export class Responder {
   #execute(command: CommandView, receivedAt: number, isHedge = false): void {
     const { id, isDirect } = command
     const origin = isHedge ? 'hedge' : isDirect ? 'direct' : 'plain'
+    const refusal = isHedge ? undefined : this.#refusedKeys?.errorFor(command)
+    if (refusal !== undefined) {
+      this.#refuse(id, refusal, command)
+      return
+    }
     this.#hit.command = command
     if (command.isWatching && this.#mayWait) this.#hit.watch ??= this.#openWatch()
     try {
@@ -172,7 +187,7 @@ export class Responder {
       } else if (executed instanceof DeferredResult) this.#wait(id, executed, command.type)
       else this.#answer(id, executed.outcome, command.type)
     } catch (error) {
-      this.#refuse(id, error)
+      this.#refuse(id, error, isHedge ? undefined : command)
     }
   }
 
@@ -201,8 +216,11 @@ export class Responder {
     } else writeOutcome(this.#writer, id, outcome)
   }
 
-  #refuse(id: number, error: unknown): void {
-    if (!this.#isClosed) writeError(this.#writer, id, codedError(error, this.#handler))
+  #refuse(id: number, thrown: unknown, unstarted?: CommandView): void {
+    if (this.#isClosed) return
+    const error = codedError(thrown, this.#handler)
+    this.#refusedKeys?.sent(error, unstarted)
+    writeError(this.#writer, id, error)
   }
 }
 

@@ -1,0 +1,73 @@
+/**
+ * The commands that batches have not started yet because of the in-flight limits. Before a later command on the same key
+ * starts, the backlog starts the waiting one, so that the two stay in order.
+ */
+import type { Command } from '../protocol/index.ts'
+import { isWrite, keyIdOf } from './key-order.ts'
+
+/** A command that is waiting for its turn in a batch. */
+export interface WaitingCommand {
+  readonly command: Command
+  /** Starts the command ahead of its turn. Does nothing if it has been started already. */
+  start(): void
+}
+
+export interface WaitingBatch {
+  unstarted(): readonly WaitingCommand[]
+}
+
+export class Backlog {
+  /** Number of batches that have commands waiting. */
+  size = 0
+  /** The batches whose commands are not in `#byKey` yet. A batch is indexed only when another call has to search it. */
+  readonly #unindexed = new Set<WaitingBatch>()
+  /** The IDs of the keys under which each of the other batches is indexed. */
+  readonly #indexed = new Map<WaitingBatch, readonly string[]>()
+  /** The waiting commands of each key, with the oldest batch first. */
+  readonly #byKey = new Map<string, Map<WaitingBatch, WaitingCommand[]>>()
+
+  add(batch: WaitingBatch): void {
+    if (!this.#indexed.has(batch)) this.#unindexed.add(batch)
+    this.size = this.#indexed.size + this.#unindexed.size
+  }
+
+  delete(batch: WaitingBatch): void {
+    if (this.size === 0) return
+    for (const id of this.#indexed.get(batch) ?? []) {
+      const batches = this.#byKey.get(id)
+      if (batches?.delete(batch) && batches.size === 0) this.#byKey.delete(id)
+    }
+    this.#indexed.delete(batch)
+    this.#unindexed.delete(batch)
+    this.size = this.#indexed.size + this.#unindexed.size
+  }
+
+  /** Starts the waiting commands that must take effect before `command`. `own` is the batch that it belongs to. */
+  startBefore(command: Command, own?: WaitingBatch): void {
+    if (this.size === 0 || command.type === 'lease') return
+    if (this.size === 1 && own !== undefined && this.#unindexed.has(own)) return
+    for (const batch of this.#unindexed) this.#index(batch)
+    const batches = this.#byKey.get(keyIdOf(command))
+    for (const [batch, waiting] of batches ?? []) {
+      if (batch === own) return
+      const other = (waiting[0] as WaitingCommand).command
+      if (other.type === 'lease' || !(isWrite(other) || isWrite(command))) continue
+      batches?.delete(batch)
+      if (batches?.size === 0) this.#byKey.delete(keyIdOf(command))
+      for (const { start } of waiting) start()
+    }
+  }
+
+  #index(batch: WaitingBatch): void {
+    const ids = batch.unstarted().map((waiting) => {
+      const id = keyIdOf(waiting.command)
+      const batches = this.#byKey.get(id) ?? new Map<WaitingBatch, WaitingCommand[]>()
+      const commands = batches.get(batch) ?? []
+      commands.push(waiting)
+      this.#byKey.set(id, batches.set(batch, commands))
+      return id
+    })
+    this.#unindexed.delete(batch)
+    this.#indexed.set(batch, ids)
+  }
+}

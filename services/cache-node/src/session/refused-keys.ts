@@ -1,0 +1,59 @@
+/**
+ * Keeps a client's pipelined commands from overtaking one that the client will retry. After a retryable refusal, the
+ * session refuses the later commands on that key too, until a `resume` frame shows that the client has seen the error.
+ *
+ *      client   set A ── set B ───────────── resume 2 ── set A ── set B
+ *      node        error 1 ── error 2 (because of A)        ok       ok
+ *
+ * A refused write blocks reads and writes, and a refused read blocks only writes. Lease requests are not ordered.
+ */
+import type { CommandView, RingholdError } from '@ringhold/sdk/protocol'
+import { hash32Bytes } from '@ringhold/sdk/ring'
+
+/** Keys are tracked in this many groups, which bounds a session's memory. A refusal blocks its key's whole group. */
+const groupCount = 1_024
+
+interface Refusal {
+  readonly error: RingholdError
+  /** The position of its error frame among all error frames of the session, starting at 1. */
+  readonly number: number
+}
+
+export class RefusedKeys {
+  /** The latest refusal in each group of keys that the client has not confirmed yet. */
+  readonly #reads = new Map<number, Refusal>()
+  readonly #writes = new Map<number, Refusal>()
+  #errorsSent = 0
+
+  /** Returns the error with which a command must be refused, or undefined if it may be executed. */
+  errorFor(command: CommandView): RingholdError | undefined {
+    if (this.#reads.size + this.#writes.size === 0 || command.type === 'lease') return undefined
+    const group = groupOf(command)
+    return (this.#writes.get(group) ?? (command.isWrite ? this.#reads.get(group) : undefined))?.error
+  }
+
+  /** Counts an error frame. `command` is given if the node has refused it without starting to execute it. */
+  sent(error: RingholdError, command: CommandView | undefined): void {
+    const number = ++this.#errorsSent
+    if (command === undefined || command.type === 'lease' || !error.retryable || error.executed !== 'no') return
+    const refusals = command.isWrite ? this.#writes : this.#reads
+    const group = groupOf(command)
+    // Deleting first keeps the Map sorted by number.
+    refusals.delete(group)
+    refusals.set(group, { error, number })
+  }
+
+  /** Unblocks the keys of the refusals that the client has seen. `errorsSeen` is a count modulo 2^32. */
+  resume(errorsSeen: number): void {
+    for (const refusals of [this.#reads, this.#writes]) {
+      for (const [group, { number }] of refusals) {
+        if (((errorsSeen - number) | 0) < 0) break
+        refusals.delete(group)
+      }
+    }
+  }
+}
+
+function groupOf({ key }: CommandView): number {
+  return hash32Bytes(key, 0) % groupCount
+}
