@@ -14,7 +14,6 @@ import { runAll } from '../call/batch.ts'
 import { Task } from '../call/deadlocks.ts'
 import { type CacheSettings, type CallOptions, callSettingsOf, checkNames, checkTimeoutMs } from '../call-options.ts'
 import { copyOfEncoded, jsonType } from '../codecs/codec.ts'
-import { badValue } from '../codecs/json.ts'
 import { type CacheContext, getWithTagsCommand, listOf } from '../commands.ts'
 import type { Engine, ResultDecoder } from '../engine.ts'
 import { badOption } from '../fleet/fleet.ts'
@@ -30,8 +29,9 @@ import {
 } from '../protocol/index.ts'
 import { untilAborted } from '../time/aborts.ts'
 import { clearTimeout, now, setTimeout } from '../time/timers.ts'
+import { loadBatch } from './batch-loader.ts'
 import { type LoadRequest, type LoadSettings, loadAll, type MissingKey } from './load.ts'
-import { type Flight, nextTime, type Reader } from './singleflight.ts'
+import { type Flight, type LoadFailure, nextTime, type Reader } from './singleflight.ts'
 
 /**
  * The options of `getOrSet`. `timeoutMs` and `signal` limit the wait for the cache; `signal` also ends the wait for the
@@ -87,9 +87,9 @@ export type Given<T> = [T][T extends unknown ? 0 : never]
 
 /**
  * What the loader of `getOrSetMany` returns: an array in the order of the keys that it was given, or a Map or object by
- * key. A key that is left out counts as undefined.
+ * key. The keys of a Map are matched by their text. A key that is left out counts as undefined.
  */
-export type LoadedValues<T> = readonly T[] | ReadonlyMap<string, T> | Readonly<Record<string, T>>
+export type LoadedValues<T> = readonly T[] | ReadonlyMap<string | number | bigint, T> | Readonly<Record<string, T>>
 
 /** The options of `wrap`: those of `getOrSet`, plus a function that derives the cache key from the arguments. */
 export interface WrapOptions<Args extends unknown[], T = unknown> extends LoadOptions<T, Args> {
@@ -160,7 +160,8 @@ export async function getOrSet<T, Args extends unknown[]>(
     const { found } = wanted
     if (found instanceof Object && found.value !== undefined && found.freshMs > 0) return found.value.is as T
     const loadOne: LoadRequest['load'] = async (_keys, signal) => [await load({ signal })]
-    const values = await new Caller({ context, settings, load: loadOne }, wanted.reader.enteredAt).valuesOf([wanted])
+    const caller = new Caller({ context, settings, load: loadOne, isBatch: false }, wanted.reader.enteredAt)
+    const values = await caller.valuesOf([wanted])
     return values.get(key) as T
   } finally {
     engine.loads.leave(wanted.reader)
@@ -181,9 +182,14 @@ export async function getOrSetMany<T>(
   const { engine, target } = context
   const commands = [...new Set(requested)].map((key) => ({ key, command: getWithTagsCommand(target, key) }))
   engine.begin()
-  const load: LoadRequest['load'] = async (missing, signal) =>
-    inOrder(missing, await loadMissing([...missing], { signal }))
-  const caller = new Caller({ context, settings, load }, nextTime())
+  const load: LoadRequest['load'] = (missing, signal) => {
+    const onReordered = () => {
+      signal.throwIfAborted()
+      engine.events.warn('RINGHOLD_KEYS_REORDERED', reorderedWarning(target.cache))
+    }
+    return loadBatch(missing, (argument) => loadMissing(argument, { signal }), onReordered)
+  }
+  const caller = new Caller({ context, settings, load, isBatch: true }, nextTime())
   const wanted = commands.map(
     (each): Wanted => ({ ...each, reader: engine.loads.enter(each.command), found: undefined }),
   )
@@ -196,19 +202,15 @@ export async function getOrSetMany<T>(
   }
 }
 
-/** Converts the result of a batch loader to one value per key. Throws RINGHOLD_BAD_VALUE if that is not possible. */
-function inOrder(keys: readonly string[], values: unknown): readonly unknown[] {
-  if (Array.isArray(values)) {
-    if (values.length === keys.length) return values
-    throw badValue(`the loader returned ${values.length} values for ${keys.length} keys; return one per key, or a Map`)
-  }
-  const kind = Object.prototype.toString.call(values)
-  if (kind === '[object Map]') return keys.map((key) => (values as Map<string, unknown>).get(key))
-  if (kind !== '[object Object]') throw badValue(`the loader must return an array, a Map or an object, not ${kind}`)
-  return keys.map((key) =>
-    Object.hasOwn(values as object, key) ? (values as Record<string, unknown>)[key] : undefined,
-  )
+function reorderedWarning(cache: string): string {
+  return `A \`getOrSetMany\` loader for the cache "${cache}" reordered its keys and returned an array, so it was called again to match the values to the keys. Sort a copy of the keys, or return a Map.`
 }
+
+/**
+ * How many failed loads of other callers a call waits for before it loads a key itself. Without a limit, callers of a
+ * failing source would each wait for all the others in turn.
+ */
+const failedJoinsMax = 2
 
 /** One call that did not find a fresh value at once. It starts or joins loads, and falls back to stale values. */
 class Caller {
@@ -216,6 +218,8 @@ class Caller {
   /** The logical time at which the call began. */
   readonly #begunAt: number
   readonly #values = new Map<string, unknown>()
+  /** For each key, how many loads of other callers have failed while this call waited for them. */
+  readonly #failedJoins = new Map<string, number>()
   #softTimer: NodeJS.Timeout | undefined
   #softTimeout: Promise<undefined> | undefined
 
@@ -280,7 +284,7 @@ class Caller {
         this.#serveCached(wanted)
         continue
       }
-      let flight = loads.flightFor(reader)
+      let flight = (this.#failedJoins.get(key) ?? 0) < failedJoinsMax ? loads.flightFor(reader) : undefined
       if (flight === undefined) {
         flight = loads.begin(reader, typeof tags === 'function' ? [] : tags)
         missing.push({ key, command, flight, isReachable: found !== 'unreachable', version, canServeStale })
@@ -301,7 +305,9 @@ class Caller {
     const waiting = isBounded ? Promise.race([loading, this.#whenSoftTimeout()]) : loading
     if (!isBounded) parent?.waitFor(flight.task, untilAborted(waiting, settings.call.signal), wanted.key)
     const result = await waiting
-    if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(wanted)
+    if (result?.type === 'failed' && !this.#shares(result))
+      this.#failedJoins.set(wanted.key, (this.#failedJoins.get(wanted.key) ?? 0) + 1)
+    else if (result === undefined || (result.type === 'failed' && hasFallback)) this.#serveCached(wanted)
     else if (result.type === 'failed') throw result.error
     else if (result.type === 'loaded') {
       const { value } = result
@@ -310,6 +316,16 @@ class Caller {
         value && shared(context, copyOfEncoded(value, context.target.codec), value.contentType),
       )
     }
+  }
+
+  /**
+   * Returns whether a failed load decides this call's outcome. Another caller's load does so only if both callers asked
+   * for just this key, and this call's own load would have failed in the same way.
+   */
+  #shares({ by, cause }: LoadFailure): boolean {
+    if (by === this.#request) return true
+    if (by.isBatch || this.#request.isBatch || cause === 'caller') return false
+    return cause === 'loader' || this.#request.settings.loadTimeoutMs <= by.settings.loadTimeoutMs
   }
 
   #serveCached({ key, found }: Wanted): void {

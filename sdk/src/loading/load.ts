@@ -29,7 +29,7 @@ import {
 import { withTimeout } from '../time/aborts.ts'
 import { clearInterval, now, setInterval, setTimeout } from '../time/timers.ts'
 import { Lease, renewEveryMs, sendLeases, waitMs } from './lease.ts'
-import { changed, type Flight, nextTime } from './singleflight.ts'
+import { changed, type Flight, type LoadFailure, nextTime } from './singleflight.ts'
 
 /** The options of `getOrSet`, with defaults applied. Functions receive the loaded value and its key. */
 export interface LoadSettings {
@@ -49,6 +49,8 @@ export interface LoadSettings {
 export interface LoadRequest {
   readonly context: CacheContext
   readonly settings: LoadSettings
+  /** Whether the call is `getOrSetMany`, whose loader can fail because of any of its keys. */
+  readonly isBatch: boolean
   /** Calls the application's loader, and returns one value for each key. */
   readonly load: (keys: string[], signal: AbortSignal) => Promise<readonly unknown[]>
   /** The time at which the call stops waiting for other clients and loads the values itself. */
@@ -134,25 +136,38 @@ export async function loadAll(request: LoadRequest, keys: readonly MissingKey[])
 /** Calls the loader once for all the keys, and stores the values. */
 async function loadTogether(request: LoadRequest, loads: readonly Load[], renewals: Renewals): Promise<void> {
   let values: readonly unknown[]
+  let cause: LoadFailure['cause'] = 'loader'
   try {
-    values = await callLoader(request, loads)
+    values = await callLoader(request, loads, () => {
+      cause = 'timeout'
+    })
   } catch (error) {
-    return fail(request, loads, error)
+    // A loader often uses its caller's signal, and then fails because that caller has left.
+    return fail(request, loads, error, request.settings.call.signal?.aborted ? 'caller' : cause)
   } finally {
     for (const load of loads) renewals.delete(load)
   }
+  const { codec } = request.context.target
   const loaded: Loaded[] = []
   for (const [at, load] of loads.entries()) {
+    const given = values[at]
+    cause = 'loader'
     try {
-      loaded.push(loadedOf(request, load, values[at]))
+      const value = given === undefined ? undefined : encode(given, { limits: noLimits, codec })
+      cause = 'caller'
+      loaded.push(loadedOf(request, load, { given, value }))
     } catch (error) {
-      fail(request, [load], error)
+      fail(request, [load], error, cause)
     }
   }
   await release(request, await store(request, loaded))
 }
 
-function callLoader({ context, settings, load }: LoadRequest, loads: readonly Load[]): Promise<readonly unknown[]> {
+function callLoader(
+  { context, settings, load }: LoadRequest,
+  loads: readonly Load[],
+  onTimeout: () => void,
+): Promise<readonly unknown[]> {
   const timeoutMs = settings.loadTimeoutMs
   const task = new Task()
   const startedAt = nextTime()
@@ -161,7 +176,10 @@ function callLoader({ context, settings, load }: LoadRequest, loads: readonly Lo
     flight.task.waitFor(task, flight.result, key)
   }
   const keys = loads.map(({ key }) => key)
-  const late = () => `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
+  const late = () => {
+    onTimeout()
+    return `the load did not finish within \`loadTimeoutMs\` (${timeoutMs} ms)`
+  }
   const work = (signal: AbortSignal) => task.run(() => load(keys, signal), signal)
   return withTimeout(context.engine, work, { timeoutMs, executed: 'no', late })
 }
@@ -210,7 +228,9 @@ class Renewals {
 }
 
 /** Ends loads with an error, and releases their leases so that other clients can try. */
-function fail({ context: { engine }, settings }: LoadRequest, loads: readonly Load[], error: unknown): void {
+function fail(request: LoadRequest, loads: readonly Load[], error: unknown, cause: LoadFailure['cause']): void {
+  const { settings } = request
+  const { engine } = request.context
   const releases = loads.filter(({ lease }) => lease.isRecorded).map(({ lease }) => lease.release(undefined))
   void sendLeases(engine, releases, settings.call.timeoutMs)
   const stale = loads.filter(({ canServeStale }) => canServeStale)
@@ -220,7 +240,7 @@ function fail({ context: { engine }, settings }: LoadRequest, loads: readonly Lo
     const detail = `reloading ${namesOf(stale)} failed`
     engine.events.emit('error', new RingholdError('RINGHOLD_LOAD_FAILED', { detail, cause: error }))
   }
-  for (const { flight } of loads) flight.end({ type: 'failed', error })
+  for (const { flight } of loads) flight.end({ type: 'failed', error, by: request, cause })
 }
 
 /**
@@ -229,11 +249,14 @@ function fail({ context: { engine }, settings }: LoadRequest, loads: readonly Lo
  */
 const noLimits = { ...defaultLimits, valueBytesMax: Number.POSITIVE_INFINITY }
 
-/** Encodes a loaded value and decides how to store it. Throws if the value, its TTL or its tags are invalid. */
-function loadedOf({ context: { engine, target }, settings }: LoadRequest, load: Load, given: unknown): Loaded {
+/** Decides how to store what the loader returned (`given`, encoded as `value`). Throws for an invalid TTL or tag. */
+function loadedOf(
+  { context: { engine, target }, settings }: LoadRequest,
+  load: Load,
+  { given, value }: { readonly given: unknown; readonly value: Encoded | undefined },
+): Loaded {
   const { cache, key } = load.command
   const { condition } = load.lease
-  const value = given === undefined ? undefined : encode(given, { limits: noLimits, codec: target.codec })
   const isNothing = value === undefined || (value.value === 'null' && value.contentType === jsonType)
   const deleteOld: DeleteCommand | undefined =
     load.version === undefined

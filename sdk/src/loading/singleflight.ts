@@ -11,6 +11,7 @@
  */
 
 import { Task } from '../call/deadlocks.ts'
+import { keyIdOf } from '../call/key-order.ts'
 import type { Encoded } from '../codecs/codec.ts'
 import type { GetCommand, Version } from '../protocol/index.ts'
 import { now } from '../time/timers.ts'
@@ -18,8 +19,21 @@ import { now } from '../time/timers.ts'
 /** How a load ended for one caller. 'changed' means that the caller must read the key again. */
 export type LoadResult =
   | { readonly type: 'loaded'; readonly value: Encoded | undefined }
-  | { readonly type: 'failed'; readonly error: unknown }
+  | LoadFailure
   | { readonly type: 'changed' }
+
+/** A load that ended with an error. */
+export interface LoadFailure {
+  readonly type: 'failed'
+  readonly error: unknown
+  /** The call that started the load. */
+  readonly by: { readonly isBatch: boolean; readonly settings: { readonly loadTimeoutMs: number } }
+  /**
+   * `'loader'`: the loader threw, or returned a value that cannot be encoded. `'timeout'`: it exceeded `loadTimeoutMs`.
+   * `'caller'`: the call that started the load was aborted, or its `ttlMs` or `tags` function failed.
+   */
+  readonly cause: 'loader' | 'timeout' | 'caller'
+}
 
 export const changed: LoadResult = { type: 'changed' }
 
@@ -114,7 +128,7 @@ export class Loads {
 
   /** Registers a reader of a key. The caller must call `leave` when it has finished. */
   enter(key: KeyOfCache): Reader {
-    const id = idOf(key)
+    const id = keyIdOf(key)
     const readers = this.#keys.get(id) ?? { id, count: 0, flight: undefined }
     this.#keys.set(id, readers)
     readers.count++
@@ -141,7 +155,7 @@ export class Loads {
 
   /** Supersedes the loads in a cache that is being cleared: all, or those with a key prefix or one of `tags`. */
   supersedeAll(cache: string, { prefix = '', tags }: { prefix?: string | undefined; tags?: readonly string[] }): void {
-    const start = idOf({ cache, key: prefix })
+    const start = keyIdOf({ cache, key: prefix })
     for (const { id, flight } of this.#keys.values()) {
       if (flight === undefined || !id.startsWith(start)) continue
       if (tags === undefined || flight.tags.some((tag) => tags.includes(tag))) flight.supersede()
@@ -151,12 +165,12 @@ export class Loads {
   /** Supersedes the load of a key that is being written or deleted. */
   supersede(key: KeyOfCache): void {
     // Fast path: usually no load is in flight, so avoid building the ID.
-    if (this.#keys.size > 0) this.#keys.get(idOf(key))?.flight?.supersede()
+    if (this.#keys.size > 0) this.#keys.get(keyIdOf(key))?.flight?.supersede()
   }
 
   /** Records that the stale value with this version could not be reloaded. */
   noteFailure(key: KeyOfCache, version: Version): void {
-    const id = idOf(key)
+    const id = keyIdOf(key)
     this.#failures.delete(id)
     this.#failures.set(id, { version, atMs: now() })
     if (this.#failures.size > failedLoadsMax) this.#failures.delete(this.#failures.keys().next().value as string)
@@ -164,14 +178,9 @@ export class Loads {
 
   /** Returns whether reloading the stale value with this version failed within the last `ms` milliseconds. */
   hasFailedWithin(key: KeyOfCache, version: Version, ms: number): boolean {
-    const failure = this.#failures.get(idOf(key))
+    const failure = this.#failures.get(keyIdOf(key))
     return failure?.version === version && now() - failure.atMs < ms
   }
-}
-
-/** Returns a unique ID for a key in a cache. It is unambiguous because cache names cannot contain a slash. */
-function idOf({ cache, key }: KeyOfCache): string {
-  return `${cache}/${key}`
 }
 
 function deferred<T>(): { readonly promise: Promise<T>; readonly resolve: (value: T) => void } {
