@@ -1,8 +1,9 @@
 /** Tests backups of many caches, and backups that meet a fault. */
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { test } from 'tap'
 import { plainNode } from '#support/plain-node.js'
@@ -82,6 +83,21 @@ test('a backup that cannot be completed leaves no file, and keeps the earlier on
   const saving = run('backup', file)
   await whenWriting(folder)
   await nodes[1]?.cut()
-  t.match(await saving, { code: 1, stderr: /RINGHOLD_INCOMPLETE: n2 failed during the backup/ })
+  t.match(await saving, {
+    code: 1,
+    stderr: /RINGHOLD_INCOMPLETE: the backup failed, and no file was written: n2 failed/,
+  })
   isUntouched()
+})
+
+test('a dump that may lack entries exits with an error', async (t) => {
+  const { nodes, client, flags } = await fleetOf(t, 2, { copies: 1 })
+  await client.setMany(numbered(15_000))
+  // The dump cannot finish before its output is read.
+  const child = spawn('env', [...plainNode, bin, 'dump', ...flags])
+  const [stderr, ended] = [text(child.stderr), once(child, 'close')]
+  await once(child.stdout, 'readable')
+  await nodes[1]?.cut()
+  child.stdout.resume()
+  t.match([(await ended)[0], await stderr], [1, /RINGHOLD_INCOMPLETE: the dump is incomplete: n2 failed/])
 })

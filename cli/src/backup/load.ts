@@ -147,7 +147,7 @@ function storeWith(client: Ringhold, pipeline: Pipeline, counts: Counts, options
 function selectedCaches({ caches, path }: BackupReader, wanted: readonly string[] | undefined): ReadonlySet<string> {
   const missing = wanted?.find((name) => !caches.has(name))
   if (missing === undefined) return new Set(wanted ?? caches.keys())
-  const names = [...caches.keys()].slice(0, reportedMax).join(', ') + (caches.size > reportedMax ? ', …' : '')
+  const names = [...caches.keys()].sort().slice(0, reportedMax).join(', ') + (caches.size > reportedMax ? ', …' : '')
   const detail = `${JSON.stringify(path)} has no entries of the cache "${missing}"; its caches are: ${names || 'none'}`
   throw new RingholdError('RINGHOLD_BAD_OPTION', { detail })
 }

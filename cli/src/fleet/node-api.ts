@@ -1,13 +1,19 @@
 /** A client for a node's read-only HTTP endpoints. It does not take part in gossip, so it never affects membership. */
+import { Readable } from 'node:stream'
+import type { ReadableStream } from 'node:stream/web'
 import { errorOf, RingholdError, readTopology, type Topology } from '@ringhold/sdk/protocol'
 import type { AddressMap } from './address-map.ts'
 import type { HotKey } from './hot-keys.ts'
+import { textLinesOf } from './text-lines.ts'
 import { fetchNode } from './tls.ts'
 import type { Load } from './totals.ts'
 
 /** The fields of the `GET /v1/stats` response that the CLI uses. */
 export interface NodeStats {
   readonly node: string
+  /** The checksum of the node's ring. */
+  readonly ring: string
+  readonly uptimeMs: number
   readonly entries: number
   readonly bytes: number
   readonly memoryBytesMax: number
@@ -30,7 +36,7 @@ export interface NodeStats {
   readonly release?: string
   readonly gossip?: { readonly stretch: number }
   readonly copies: {
-    readonly tokens: { readonly claiming: number; readonly provisional: number }
+    readonly tokens: { readonly held: number; readonly claiming: number; readonly provisional: number }
     readonly underReplicatedTokens: number
     readonly syncingTokens: number
     readonly entriesLeft: number
@@ -60,6 +66,8 @@ export interface RequestOptions {
   readonly token?: string | undefined
   /** Overrides the URLs that the nodes advertise. */
   readonly addressMap?: AddressMap | undefined
+  /** Aborts the request before its timeout. */
+  readonly signal?: AbortSignal | undefined
 }
 
 /**
@@ -88,12 +96,11 @@ export async function fetchStats(url: string, options: RequestOptions, cache?: s
   return isListed ? stats : readStats(url, `?cache=${encodeURIComponent(cache)}`, options)
 }
 
-/** Fetches the statistics of all of a node's caches, page by page. Nodes of version 0.1.0 do not support this. */
+/** Fetches the statistics of all of a node's caches, page by page. */
 export async function fetchAllCaches(url: string, options: RequestOptions): Promise<NodeStats['caches']> {
   const all: Record<string, NodeStats['caches'][string]> = {}
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const body = await fetchBody(`${url}/v1/caches?after=${after}`, options)
-    const { caches } = JSON.parse(new TextDecoder().decode(body)) as Pick<NodeStats, 'caches'>
+    const { caches }: Pick<NodeStats, 'caches'> = await fetchJson(`${url}/v1/caches?after=${after}`, options)
     Object.assign(all, caches)
     // Sort the names, because an object lists names that look like integers first.
     after = Object.keys(caches).sort().at(-1)
@@ -102,8 +109,7 @@ export async function fetchAllCaches(url: string, options: RequestOptions): Prom
 }
 
 async function readStats(url: string, query: string, options: RequestOptions): Promise<NodeStats> {
-  const body = await fetchBody(`${url}/v1/stats${query}`, options)
-  const stats = JSON.parse(new TextDecoder().decode(body)) as Partial<NodeStats> | null
+  const stats = await fetchJson<Partial<NodeStats> | null>(`${url}/v1/stats${query}`, options)
   const isStats = typeof stats?.entries === 'number' && typeof stats.caches === 'object'
   if (isStats && typeof stats.copies === 'object') return stats as NodeStats
   throw new RingholdError('RINGHOLD_BAD_REPLY', { detail: `the server at ${url} is not a Ringhold node` })
@@ -179,21 +185,63 @@ function socketCodeOf(error: unknown): string | undefined {
   return typeof cause === 'object' && cause !== null && 'code' in cause ? String(cause.code) : undefined
 }
 
+/** Fetches a JSON document. Its type is not checked. */
+export async function fetchJson<Document>(url: string, options: RequestOptions): Promise<Document> {
+  return JSON.parse(new TextDecoder().decode(await fetchBody(url, options)))
+}
+
+/**
+ * Opens a node's event stream, and returns its retained and future events. The timeout applies only to opening it. The
+ * iteration throws if the connection breaks before the node has ended the stream.
+ */
+export async function followEvents(
+  url: string,
+  options: RequestOptions,
+): Promise<AsyncIterable<Record<string, unknown>>> {
+  const body = await request(`${url}/v1/events`, options, ({ body }) => body as ReadableStream<Uint8Array>)
+  const bytes = Readable.fromWeb(body, options.signal && { signal: options.signal })
+  return (async function* () {
+    for await (const { text } of textLinesOf(bytes, eventCharsMax))
+      if (text?.startsWith('data: ')) yield JSON.parse(text.slice('data: '.length))
+  })()
+}
+
+/** Longer events are skipped. Nodes send none that come close. */
+const eventCharsMax = 65_536
+
 async function fetchBody(url: string, options: RequestOptions): Promise<Uint8Array> {
   return (await fetchReply(url, options)).body
 }
 
-async function fetchReply(
+function fetchReply(
   url: string,
-  { timeoutMs, token }: RequestOptions,
+  options: RequestOptions,
 ): Promise<{ readonly headers: Headers; readonly body: Uint8Array }> {
-  const response = await fetchNode(url, {
-    signal: AbortSignal.timeout(timeoutMs),
-    redirect: 'error',
-    ...(token !== undefined && { headers: { authorization: `Bearer ${token}` } }),
-  })
-  const { ok, status, headers } = response
-  const body = new Uint8Array(await response.arrayBuffer())
-  if (ok) return { headers, body }
-  throw errorOf({ status, headers: Object.fromEntries(headers), body })
+  return request(url, options, replyOf)
+}
+
+async function replyOf(response: Response) {
+  return { headers: response.headers, body: new Uint8Array(await response.arrayBuffer()) }
+}
+
+/** Sends a GET request, and reads a successful response within the timeout. Rejects with the error of any other. */
+async function request<Result>(
+  url: string,
+  { timeoutMs, token, signal }: RequestOptions,
+  read: (response: Response) => Result | Promise<Result>,
+): Promise<Result> {
+  const timeout = new AbortController()
+  const timer = setTimeout(() => timeout.abort(new DOMException('The request timed out', 'TimeoutError')), timeoutMs)
+  try {
+    const response = await fetchNode(url, {
+      signal: signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]),
+      redirect: 'error',
+      ...(token !== undefined && { headers: { authorization: `Bearer ${token}` } }),
+    })
+    if (response.ok) return await read(response)
+    const { headers, body } = await replyOf(response)
+    throw errorOf({ status: response.status, headers: Object.fromEntries(headers), body })
+  } finally {
+    clearTimeout(timer)
+  }
 }

@@ -16,11 +16,13 @@ export async function withClient<T>(
   context: FleetAccess,
   use: (client: Ringhold) => Promise<T>,
   signal?: AbortSignal,
+  options?: { readonly hedgeAfterMs: number },
 ): Promise<T> {
   // Import the SDK client lazily: loading it takes longer than running the commands that do not need it.
   const { Ringhold } = await import('@ringhold/sdk')
   const { timeoutMs, token, addressMap } = context.requestOptions
   const client = await Ringhold.connect({
+    ...options,
     nodes: context.seeds,
     timeoutMs,
     connectTimeoutMs: timeoutMs,

@@ -111,6 +111,8 @@ export function clientListener(node: CacheNode, logger: FastifyBaseLogger): Clie
       gate.enter(request, action)
       return node.scans
     },
+    localKeys: (request, caller) => node.scans.localKeys(request, caller),
+    mayList: (request, cache) => allowed(gate.principalOf(request), { type: 'keys', cache }),
   })
   app.register(batchRoute, {
     self,

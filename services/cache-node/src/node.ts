@@ -422,9 +422,11 @@ export class CacheNode {
     while (!isOver() && performance.now() - startedAt < leaveTimeoutMs) {
       await new Promise((resolve) => setTimeout(resolve, handoverPollMs))
     }
-    const { tokens, entries } = this.replication
+    const { tokens, entries, strayTokens } = this.replication
     const ms = Math.round(performance.now() - startedAt)
     this.#options.logger.info({ ms, tokens, strays: entries.strays }, 'handover ended')
+    const tokensLeft = tokens.held + tokens.claiming + tokens.provisional + strayTokens
+    this.events.add({ type: 'handover', isComplete: tokensLeft === 0 })
   }
 
   async #close(listeners: readonly Listener[], drainMs: number): Promise<void> {

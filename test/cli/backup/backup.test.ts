@@ -1,9 +1,13 @@
-/** Tests `ringhold backup FILE` and `ringhold restore FILE` with real nodes. test/long/backup.long.ts adds faults. */
+/** Tests `ringhold backup FILE` and `ringhold restore FILE` with real nodes. The tests in test/long add faults. */
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { gunzipSync } from 'node:zlib'
 import { test } from 'tap'
+import { Ringhold } from '#sdk/index.js'
 import { until } from '#support/until.js'
-import { stateFolder } from '../ringhold.ts'
+import { addNode } from '../../integration/in-process-fleet.ts'
+import { called, stateFolder } from '../ringhold.ts'
 import { fleetOf, keysIn, numbered } from './backup-fleet.ts'
 
 test('a backup carries all caches into a fleet of another size', async (t) => {
@@ -75,4 +79,59 @@ test('a backup carries all caches into a fleet of another size', async (t) => {
       stderr: /VALUE_TOO_LARGE.*\nand 5 more entries\n$/,
     })
   })
+})
+
+test('backups of one node', async (t) => {
+  const file = join(stateFolder(t), 'backup')
+  const { nodes, client, json } = await fleetOf(t, 1)
+
+  await t.test('a backup that version 0.2.0 wrote is restored whole', async (t) => {
+    const fixture = fileURLToPath(new URL('../../../cli/backup/backup-0.2.0.jsonl.gz', import.meta.url))
+    const lines = gunzipSync(readFileSync(fixture)).toString().split('\n').slice(1, -2)
+    const live = lines.map((line) => JSON.parse(line)).filter(({ expiresAt }) => !(expiresAt < Date.now()))
+    t.match(await json('restore', fixture), { entries: 12, restored: live.length, existing: 0, failed: 0 })
+    for (const { cache, key, text, base64, contentType, tags, expiresAt = 0 } of live) {
+      const entry = await client.cache(cache).exportEntry(key)
+      const value = text === undefined ? Buffer.from(base64, 'base64') : Buffer.from(text)
+      t.strictSame([Buffer.from(entry?.value ?? 'absent'), entry?.contentType, entry?.tags], [value, contentType, tags])
+      t.ok(Math.abs((entry?.expiresAt ?? 0) - expiresAt) < 60_000, 'the expiry, or its absence, is kept')
+    }
+  })
+
+  await t.test('the node examines each ring token once, however many caches there are', async (t) => {
+    const names = Array.from({ length: 300 }, (_, at) => `customer-${at}`)
+    await Promise.all(names.map((name) => client.cache(name).set('settings', '{}')))
+    await client.cache('sessions').setMany(numbered(500))
+    const calls = t.capture(nodes[0]?.store as object, 'keys' as never, nodes[0]?.store.keys)
+    for (const words of [[], names.flatMap((name) => ['--cache', name])]) {
+      const { caches } = await json('backup', file, ...words)
+      const examined = calls().length
+      t.strictSame([caches['customer-299'], caches.sessions], [1, words.length === 0 ? 500 : undefined])
+      t.ok(examined > 0 && examined <= 812, `${examined} ring tokens were examined for at most 812 entries`)
+    }
+  })
+
+  await t.test('more cache names than fit into one request are all saved', async (t) => {
+    const names = Array.from({ length: 300 }, (_, at) => String(at).padEnd(64, 'x'))
+    await Promise.all(names.map((name) => client.cache(name).set('k', 'v')))
+    t.match(await json('backup', file, ...names.flatMap((name) => ['--cache', name])), { entries: 300 })
+  })
+})
+
+test('a cache that the access token cannot read fails the backup instead of being left out', async (t) => {
+  const folder = stateFolder(t)
+  const [tokens, file] = [join(folder, 'tokens'), join(folder, 'backup')]
+  const tokenOf = async (...words: string[]) => (await called(['token', ...words, '--file', tokens], {})).stdout.trim()
+  const [writer, reader] = [await tokenOf('writer', 'write'), await tokenOf('reader', 'none', 'pages:read')]
+  const node = await addNode(t, [], 'n1', { tokens })
+  const client = await Ringhold.connect({ nodes: node.clientUrl, token: writer, timeoutMs: 60_000 })
+  t.teardown(() => client.destroy())
+  const run = (...words: string[]) => called([...words, '--seeds', node.clientUrl, '--token', reader], {})
+  await client.cache('pages').set('home', 'hello')
+  t.match(await run('backup', file), { code: 0, stdout: /Saved 1 entry/ })
+  await client.cache('sessions').set('secret', 'ada')
+  t.match(await run('backup', file), { code: 1, stderr: /RINGHOLD_FORBIDDEN.*"sessions"/ })
+  t.match(await run('backup', file, '--cache', 'empty'), { code: 1, stderr: /RINGHOLD_FORBIDDEN.*"empty"/ })
+  t.match(await run('backup', file, '--cache', 'pages'), { code: 0, stdout: /Saved 1 entry/ })
+  t.match(await run('dump', '--cache', 'pages'), { code: 0, stdout: /"home"/ })
 })

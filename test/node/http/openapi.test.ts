@@ -58,7 +58,13 @@ const reads = (method: string): Row[] => [
   [`${method} /v1/topology`, 304, { 'if-none-match': '*', prefer: 'wait=0' }],
   [`${method} /`, 404],
   [`${method} /v1/stream`, 426],
-  ...[`${cache}/keys?limit=1&stale=true`, `${cache}/count?prefix=k`, '/v1/topology', '/v1/explain/shop/k']
+  ...[
+    `${cache}/keys?limit=1&stale=true`,
+    `${cache}/count?prefix=k`,
+    '/v1/keys?caches=shop&end=9000',
+    '/v1/topology',
+    '/v1/explain/shop/k',
+  ]
     .concat('/v1/stats?cache=shop', '/v1/caches?after=', '/metrics', '/livez', '/readyz', '/docs', '/openapi.json')
     .map((path): Row => [`${method} ${path}`, 200]),
 ]

@@ -70,3 +70,48 @@ test('many concurrent clears by prefix never have more deletes in flight than th
   t.equal(deletes.done, 20_000)
   t.ok(deletes.peak <= defaultReplicationSettings.extraDeletesMax, `${deletes.peak} deletes`)
 })
+
+test('the local listings of all nodes together have each key once, whatever the size of the pages', async (t) => {
+  const nodes = await startFleet(t, 2)
+  await settle(nodes)
+  const [{ clientUrl, ring }] = nodes as [CacheNode]
+  const keys = ['a', 'a/b', 'é', 'k'.repeat(512), 'x:1', 'x:2']
+  const caches = ['one', 'one-more', 'c'.repeat(64)]
+  const all = caches.flatMap((cache) => keys.map((key) => ({ cache, key })))
+  for (const { cache, key } of all)
+    await fetch(`${clientUrl}/v1/caches/${cache}/keys/${encodeURIComponent(key)}`, { method: 'PUT', body: 'v' })
+  const listed = async (query: string, first = '0') => {
+    const found: string[] = []
+    for (const node of nodes) {
+      for (let cursor: string | undefined = first; cursor !== undefined; ) {
+        const reply = await fetch(`${node.clientUrl}/v1/keys?${query}&cursor=${cursor}`)
+        const page = (await reply.json()) as { caches: { cache: string; keys: string[] }[]; cursor?: string }
+        found.push(...page.caches.flatMap(({ cache, keys }) => keys.map((key) => `${cache} ${key}`)))
+        cursor = page.cursor
+      }
+    }
+    return found.sort()
+  }
+  const expected = (isWanted: (entry: (typeof all)[number]) => boolean) =>
+    all
+      .filter(isWanted)
+      .map(({ cache, key }) => `${cache} ${key}`)
+      .sort()
+  for (const limit of [1, 2, 1_000])
+    t.strictSame(
+      await listed(`limit=${limit}`),
+      expected(() => true),
+    )
+  t.strictSame(await listed('caches=one,none&prefix=x:'), ['one x:1', 'one x:2'])
+  const end = ring.token('a')
+  t.strictSame(
+    await listed(`end=${end}`),
+    expected(({ key }) => ring.token(key) < end),
+  )
+  t.strictSame(
+    await listed('limit=2', `${end}`),
+    expected(({ key }) => ring.token(key) >= end),
+  )
+  for (const query of ['caches=', 'caches=One', 'end=16385', 'limit=0', 'cursor=x', 'cache=one'])
+    t.equal((await fetch(`${clientUrl}/v1/keys?${query}`)).status, 400, query)
+})

@@ -86,6 +86,8 @@ export type NodeEvent =
     }
   /** The ring changed. `members` counts the nodes on it, and `tokens` the ring tokens assigned to this node. */
   | { readonly type: 'ring'; readonly ring: string; readonly members: number; readonly tokens: number }
+  /** The node is about to stop. `isComplete` is false if it holds entries that other nodes have not taken over. */
+  | { readonly type: 'handover'; readonly isComplete: boolean }
   /** The node is fetching entries from other nodes. */
   | ({ readonly type: 'move' } & BurstState)
   | ({ readonly type: 'evictions' } & BurstState)

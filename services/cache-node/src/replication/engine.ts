@@ -14,7 +14,7 @@
 import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
-import { Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
+import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
 import type { Watches } from '../watches/watches.ts'
@@ -229,6 +229,12 @@ export class ReplicationEngine {
   scan(request: ScanRequest, moment: Moment, done: (page: ScanPage | RingholdError) => void): void {
     this.#begin(moment)
     this.#scan.page(request, done)
+  }
+
+  /** Returns the next page of the keys that this node coordinates. */
+  scanLocally(request: LocalScanRequest, moment: Moment): ScanPage {
+    this.#begin(moment)
+    return this.#scan.localPage(request)
   }
 
   /**

@@ -16,6 +16,7 @@ import { type Ring, tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../replication/context.ts'
 import type { PeerReply, PeerRequest, RpcResult, ScanPosition } from '../replication/wire/messages.ts'
 import { compareBytes } from '../store/pages.ts'
+import type { TokenKeysRequest } from '../store/store.ts'
 
 export interface ScanRequest {
   readonly cache: string
@@ -32,6 +33,12 @@ export interface ScanRequest {
   readonly isClearing?: boolean
   /** Whether to also return stale values and cached misses, which a backup saves. */
   readonly includesStale?: boolean
+}
+
+/** Selects keys on one node, from any number of caches. */
+export interface LocalScanRequest extends Omit<ScanRequest, 'cache'>, Pick<TokenKeysRequest, 'cache'> {
+  /** The ring token before which the scan ends. */
+  readonly end: number
 }
 
 export interface ScanPage {
@@ -106,15 +113,28 @@ export class Scan {
    * listed in order to delete them, all tokens.
    */
   serve(request: ShareRequest): PeerReply {
-    const { ring: theirs, cache, prefix, from, keysMax, isClearing, includesStale = isClearing } = request
+    const { ring, leases } = this.#options.context
+    if (request.ring !== ring.checksum) return { type: 'other-ring', ring: ring.checksum }
+    const loadingByToken = request.isClearing ? leases.loadingKeys(request.cache, request.prefix) : undefined
+    return this.#collect({ ...request, end: tokenCount }, loadingByToken)
+  }
+
+  /** Returns the next keys of the ring tokens that this node coordinates, without asking other nodes. */
+  localPage(request: LocalScanRequest): ScanPage {
+    const { from, end, keysMax } = request
+    const { keys, to } = this.#collect(request)
+    if (keys.length === keysMax) return { keys, next: { token: to, after: keys.at(-1) } }
+    return { keys, next: to >= end ? undefined : to === from.token ? from : { token: to, after: undefined } }
+  }
+
+  #collect(request: LocalScanRequest, loadingByToken?: ReadonlyMap<number, Uint8Array[]>): ScanShare {
+    const { cache, prefix, from, end, keysMax, isClearing, includesStale = isClearing } = request
     const { context, isReady } = this.#options
-    const { ring, store, leases, now, self } = context
-    if (theirs !== ring.checksum) return { type: 'other-ring', ring: ring.checksum }
+    const { ring, store, now, self } = context
     const index = ring.members.findIndex(({ name }) => name === self)
     const keys: Uint8Array[] = []
-    const loadingByToken = isClearing ? leases.loadingKeys(cache, prefix) : undefined
     let entries = 0
-    for (let token = from.token; token < tokenCount; token++) {
+    for (let token = from.token; token < end; token++) {
       const isCoordinator = index >= 0 && ring.coordinatorIndex(token) === index
       if (!isCoordinator && !isClearing) continue
       if ((isCoordinator && !isReady(token)) || entries >= entriesMax) return { type: 'scanned', keys, to: token }
@@ -128,7 +148,7 @@ export class Scan {
       if (keys.length === keysMax) return { type: 'scanned', keys, to: token }
       entries += here
     }
-    return { type: 'scanned', keys, to: tokenCount }
+    return { type: 'scanned', keys, to: end }
   }
 }
 

@@ -41,6 +41,19 @@ export interface KeysRequest {
   readonly includeStale?: boolean | undefined
 }
 
+/** Selects keys in the ring tokens that this node coordinates. */
+export interface LocalKeysRequest extends Omit<KeysRequest, 'cache'> {
+  /** Default: all caches. */
+  readonly caches?: readonly string[] | undefined
+  /** The ring token before which the listing ends. Default: it goes on to the last one. */
+  readonly end?: number | undefined
+}
+
+export interface LocalKeysPage extends Pick<KeysPage, 'cursor'> {
+  /** The keys of each cache that has some on this page. */
+  readonly caches: ReadonlyMap<string, string[]>
+}
+
 /** Selects all keys of a cache, or those with a prefix. */
 export type Selection = Pick<KeysRequest, 'cache' | 'prefix'>
 
@@ -65,6 +78,8 @@ interface PageOptions {
 
 const keysMax = 10_000
 const keysDefault = 1_000
+/** The length of the longest `cache/key`. */
+const qualifiedKeyBytes = 64 + 1 + defaultLimits.keyBytesMax
 /**
  * The retry timeout and the delay between attempts, for a page of keys that fails because a node does not answer. The
  * timeout is long enough for the fleet to detect a dead node.
@@ -84,12 +99,40 @@ export class Scans {
   async keys(request: KeysRequest, caller?: Requester): Promise<KeysPage> {
     const { cache, prefix = '', limit = keysDefault, cursor, includeStale } = request
     checkCacheName(cache)
-    if (!Number.isInteger(limit) || limit < 1 || limit > keysMax)
-      throw badRequest(`the page limit must be an integer from 1 to ${keysMax}, not ${limit}`)
-    const from = cursor === undefined ? { token: 0, after: undefined } : parseCursor(cursor)
+    checkLimit(limit)
+    const from = parseCursor(cursor, defaultLimits.keyBytesMax)
     const scan = { cache, prefix: Buffer.from(prefix), from, keysMax: limit, includesStale: includeStale === true }
     const { keys, next } = await this.#page(scan, { caller })
     return { keys: keys.map(textOf), cursor: next && cursorOf(next) }
+  }
+
+  /**
+   * Returns one page of the keys that this node coordinates. One pass covers all caches, so a backup takes time in
+   * proportion to its entries. Rejects with a RingholdError.
+   */
+  async localKeys(request: LocalKeysRequest, caller?: Requester): Promise<LocalKeysPage> {
+    const { prefix = '', limit = keysDefault, end = tokenCount, includeStale } = request
+    const { engine, moment } = this.#options
+    const names = request.caches && new Set(request.caches)
+    for (const name of names ?? []) checkCacheName(name)
+    checkLimit(limit)
+    if (end > tokenCount) throw badRequest(`the end must be an integer from 0 to ${tokenCount}, not ${end}`)
+    const from = parseCursor(request.cursor, qualifiedKeyBytes)
+    const cache = (name: string) => names?.has(name) ?? true
+    const scan = { cache, prefix: Buffer.from(prefix), from, end, keysMax: limit, includesStale: includeStale === true }
+    // No cache has the empty name, so these pages take turns with those of every cache.
+    const { keys, next } = await this.#queue.run('', async () => {
+      checkConnected(caller)
+      return engine.scanLocally(scan, moment())
+    })
+    if (next === from) throw new RingholdError('RINGHOLD_RING_UNSETTLED')
+    const caches = new Map<string, string[]>()
+    for (const qualified of keys.map(textOf)) {
+      const name = qualified.slice(0, qualified.indexOf('/'))
+      if (!caches.has(name)) caches.set(name, [])
+      caches.get(name)?.push(qualified.slice(name.length + 1))
+    }
+    return { caches, cursor: next && cursorOf(next) }
   }
 
   /** Counts the keys of a cache, or those with a prefix. */
@@ -190,13 +233,19 @@ function cursorOf({ token, after }: ScanPosition): string {
   return after === undefined ? String(token) : `${token}.${Buffer.from(after).toString('base64url')}`
 }
 
-function parseCursor(cursor: string): ScanPosition {
+function checkLimit(limit: number): void {
+  if (!Number.isInteger(limit) || limit < 1 || limit > keysMax)
+    throw badRequest(`the page limit must be an integer from 1 to ${keysMax}, not ${limit}`)
+}
+
+function parseCursor(cursor: string | undefined, keyBytes: number): ScanPosition {
+  if (cursor === undefined) return { token: 0, after: undefined }
   const [, token, after] = /^(\d{1,5})(?:\.([\w-]+))?$/.exec(cursor) ?? []
   const position = {
     token: Number(token ?? tokenCount),
     after: after === undefined ? undefined : Buffer.from(after, 'base64url'),
   }
-  if (position.token < tokenCount && (position.after?.length ?? 0) <= defaultLimits.keyBytesMax) return position
+  if (position.token < tokenCount && (position.after?.length ?? 0) <= keyBytes) return position
   throw badRequest(`invalid cursor ${JSON.stringify(cursor)}; pass the cursor of the previous page unchanged`)
 }
 

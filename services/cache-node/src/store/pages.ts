@@ -113,13 +113,14 @@ export function keysOfToken(engine: StoreEngine, request: TokenKeysRequest): Uin
   const { token, cache, prefix, after, max, includesStale } = request
   const { entryTable, now } = engine
   const { index, fields, names } = entryTable
-  const id = names.find(cache)?.id
+  const only = typeof cache === 'string' ? names.find(cache)?.id : undefined
   const found: Uint8Array[] = []
-  if (id === undefined) return found
+  if (typeof cache === 'string' && only === undefined) return found
   const table = tableOf(token)
   const keepFirst = () => found.sort(compareBytes).splice(max)
   index.each(table, (tag, address) => {
-    if (tokenOfTag(table, tag) !== token || fields.cache(address) !== id || fields.isTombstone(address)) return
+    if (tokenOfTag(table, tag) !== token || fields.isTombstone(address)) return
+    if (only !== undefined && fields.cache(address) !== only) return
     if (
       !fields.isCurrent(address) ||
       engine.isInvalidated(address) ||
@@ -127,12 +128,25 @@ export function keysOfToken(engine: StoreEngine, request: TokenKeysRequest): Uin
       (fields.expires(address) && fields.deadline(address) <= now)
     )
       return
-    const key = entryTable.key(address)
-    if (!startsWith(key, prefix) || (after !== undefined && compareBytes(key, after) <= 0)) return
+    const { name } = names.of(fields.cache(address))
+    if (typeof cache !== 'string' && !cache(name)) return
+    const bare = entryTable.key(address)
+    if (!startsWith(bare, prefix)) return
+    const key = only === undefined ? qualifiedKey(name, bare) : bare
+    if (after !== undefined && compareBytes(key, after) <= 0) return
     if (found.push(key) > max * keptPages) keepFirst()
   })
   keepFirst()
   return found
+}
+
+/** Returns `cache/key`. A cache's name is ASCII and has no slash. */
+function qualifiedKey(cache: string, key: Uint8Array): Uint8Array {
+  const qualified = new Uint8Array(cache.length + 1 + key.length)
+  for (let at = 0; at < cache.length; at++) qualified[at] = cache.charCodeAt(at)
+  qualified[cache.length] = 0x2f
+  qualified.set(key, cache.length + 1)
+  return qualified
 }
 
 function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {

@@ -135,10 +135,11 @@ export interface KeyVersionPage {
   readonly cursor: number | undefined
 }
 
-/** Selects the keys of one ring token in one cache. */
+/** Selects keys of one ring token. */
 export interface TokenKeysRequest {
   readonly token: number
-  readonly cache: string
+  /** A cache's name, or a function that selects caches by name. With a function, keys are returned as `cache/key`. */
+  readonly cache: string | ((name: string) => boolean)
   /** The prefix that the keys must have. An empty prefix matches all keys. */
   readonly prefix: Uint8Array
   /** The last key of the previous page, or undefined for the first page. */

@@ -42,7 +42,7 @@ const schema = {
   replies: {
     200: {
       description:
-        'Events of the types member, ring, move, evictions and cut, each with JSON data. If the stream ends, reconnect with Last-Event-ID.',
+        'Events of the types member, ring, move, evictions, cut and handover, each with JSON data. If the stream ends, reconnect with Last-Event-ID.',
       content: { 'text/event-stream': Type.String() },
       headers: ['x-accel-buffering'],
     },

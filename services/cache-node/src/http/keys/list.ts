@@ -1,4 +1,4 @@
-/** Routes that list, count, clear or invalidate a cache across the whole fleet. Single-key routes are in routes.ts. */
+/** Routes that list, count, clear or invalidate the keys of whole caches. Single-key routes are in routes.ts. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyPluginCallbackTypebox } from '@fastify/type-provider-typebox'
 import { parseTags, RingholdError } from '@ringhold/sdk/protocol'
@@ -12,6 +12,9 @@ export interface KeysRoutesOptions {
     request: IncomingMessage,
     asked: { readonly type: 'keys' | 'count' | 'clear' | 'invalidate'; readonly cache: string },
   ) => Pick<Scans, 'keys' | 'count' | 'clear' | 'invalidate'>
+  readonly localKeys: Scans['localKeys']
+  /** Returns whether the request may list the keys of a cache. */
+  readonly mayList: (request: IncomingMessage, cache: string) => boolean
 }
 
 const params = Type.Object({ cache: Type.String() })
@@ -21,30 +24,55 @@ const cursor = Type.Optional(Type.String({ description: 'The cursor that the pre
 const limit = Type.Optional(Type.String({ pattern: '^\\d{1,5}$', title: 'an integer from 1 to 10000' }))
 const stale = Type.Optional(Type.String({ pattern: '^(true|false)$', title: 'true or false' }))
 
+const parsedPageQuery = {
+  prefix,
+  limit: Type.Optional(
+    Type.Integer({ minimum: 1, maximum: 10_000, description: 'The most keys per page. Default: 1000.' }),
+  ),
+  cursor,
+  stale: Type.Optional(
+    Type.Boolean({
+      description: 'Whether to include the keys of stale values and cached misses, which only getOrSet can read.',
+    }),
+  ),
+}
+const nextCursor = Type.Optional(Type.String({ description: 'The cursor for the next page. Absent on the last page.' }))
+
 const listSchema = {
   operationId: 'listKeys',
   description: 'Requires the read permission.',
   summary: 'List the keys of a cache across the fleet, one page at a time',
   params,
   querystring: Type.Object({ prefix, limit, cursor, stale }, strict),
-  parsedQuery: Type.Object({
-    prefix,
-    limit: Type.Optional(
-      Type.Integer({ minimum: 1, maximum: 10_000, description: 'The most keys per page. Default: 1000.' }),
-    ),
-    cursor,
-    stale: Type.Optional(
-      Type.Boolean({
-        description: 'Whether to include the keys of stale values and cached misses, which only getOrSet can read.',
-      }),
-    ),
-  }),
+  parsedQuery: Type.Object(parsedPageQuery),
   response: {
     200: Type.Object({
       keys: Type.Array(Type.String()),
-      cursor: Type.Optional(Type.String({ description: 'The cursor for the next page. Absent on the last page.' })),
+      cursor: nextCursor,
     }),
   },
+}
+const caches = Type.Optional(Type.String({ description: 'Cache names, separated by commas. Default: all caches.' }))
+const end = Type.Optional(Type.String({ pattern: '^\\d{1,5}$', title: 'an integer from 0 to 16384' }))
+const localListSchema = {
+  operationId: 'listLocalKeys',
+  description: 'Requires the read scope for every cache that is named or has keys on the page.',
+  summary: 'List the keys that this node coordinates, in all caches, one page at a time',
+  querystring: Type.Object({ caches, end, prefix, limit, cursor, stale }, strict),
+  parsedQuery: Type.Object({
+    caches,
+    end: Type.Optional(
+      Type.Integer({ minimum: 0, maximum: 16_384, description: 'The ring token before which the listing ends.' }),
+    ),
+    ...parsedPageQuery,
+  }),
+  response: {
+    200: Type.Object({
+      caches: Type.Array(Type.Object({ cache: Type.String(), keys: Type.Array(Type.String()) })),
+      cursor: nextCursor,
+    }),
+  },
+  errors: [429, 503],
 }
 const countSchema = {
   operationId: 'countKeys',
@@ -79,17 +107,31 @@ const invalidateSchema = {
   querystring: NoQuery,
 }
 
-export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app, { enter }, done) => {
+export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app, options, done) => {
+  const { enter, localKeys, mayList } = options
   app.addHook('onSend', async (_request, reply) => {
     reply.header('cache-control', 'no-store')
   })
 
   app.get('/v1/caches/:cache/keys', { schema: listSchema }, async ({ raw, params, query }) => {
     const scans = enter(raw, { type: 'keys', ...params })
-    const limit = query.limit === undefined ? undefined : Number(query.limit)
+    const limit = numberOf(query.limit)
     const includeStale = query.stale === 'true'
     const { keys, cursor } = await scans.keys({ ...params, ...query, limit, includeStale }, raw.socket)
     return cursor === undefined ? { keys } : { keys, cursor }
+  })
+
+  app.get('/v1/keys', { schema: localListSchema }, async ({ raw, query }) => {
+    const named = query.caches?.split(',')
+    const numbers = { limit: numberOf(query.limit), end: numberOf(query.end) }
+    const request = { ...query, ...numbers, caches: named, includeStale: query.stale === 'true' }
+    const { caches, cursor } = await localKeys(request, raw.socket)
+    // A forbidden cache fails the request instead of being left out, which would make a backup incomplete. The page
+    // counts once against the rate limit.
+    const names = named ?? [...caches.keys()]
+    const checked = names.find((cache) => !mayList(raw, cache)) ?? names[0]
+    if (checked !== undefined) enter(raw, { type: 'keys', cache: checked })
+    return { caches: [...caches].map(([cache, keys]) => ({ cache, keys })), ...(cursor !== undefined && { cursor }) }
   })
 
   app.get('/v1/caches/:cache/count', { schema: countSchema }, async ({ raw, params, query }) => {
@@ -116,4 +158,8 @@ export const keysRoutes: FastifyPluginCallbackTypebox<KeysRoutesOptions> = (app,
     return reply.code(204).send()
   })
   done()
+}
+
+function numberOf(digits: string | undefined): number | undefined {
+  return digits === undefined ? undefined : Number(digits)
 }

@@ -1,0 +1,177 @@
+/** Polls all nodes of a fleet while its entries are being read, and reports the verdicts of `Completeness`. */
+import { setMaxListeners } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isGone } from '@ringhold/sdk/membership'
+import { RingholdError, type Topology, type TopologyMember } from '@ringhold/sdk/protocol'
+import {
+  addressOf,
+  fetchStats,
+  fetchTopology,
+  followEvents,
+  isConnectionRefused,
+  type NodeStats,
+  type RequestOptions,
+} from '../fleet/node-api.ts'
+import { surveyFleet } from '../fleet/survey.ts'
+import type { FleetAccess } from '../fleet/with-cache.ts'
+import { Completeness, type NodeReport, type Verdict } from './completeness.ts'
+
+/** The pause between two polls while a reader waits for the fleet to settle, and at all other times. */
+const waitingPollMs = 50
+const backgroundPollMs = 500
+/** The timeout for a member that the fleet has declared dead, and for the last events of a node that has stopped. */
+const lateReplyMs = 1_000
+/** The default leave timeout of version 0.2.0, whose nodes do not report whether their handover was complete. */
+const leaveTimeoutMs = 10_000
+
+/** A fleet in which every ring token can be read from a complete copy. */
+export interface SettledFleet {
+  /** Stays the same as long as no member starts, stops or changes its status. */
+  readonly epoch: number
+  readonly topology: Topology
+  /** The nodes that responded, with the addresses at which the CLI reaches them. */
+  readonly nodes: readonly { readonly name: string; readonly url: string; readonly stats: NodeStats }[]
+}
+
+type Member = Pick<TopologyMember, 'name' | 'url' | 'status'>
+type Absence = 'silent' | 'stopped'
+type Report = NodeReport & { readonly stats: NodeStats; readonly url: string }
+
+export class FleetWatch {
+  readonly #access: FleetAccess
+  readonly #options: RequestOptions
+  readonly #completeness: Completeness
+  readonly #stop = new AbortController()
+  /** The event stream of each node's latest known process. */
+  readonly #departures = new Map<string, Departure>()
+  /** The latest poll. Polls run one at a time, and all later ones reject once one has. */
+  #last: Promise<SettledFleet | string> | undefined
+
+  /** `begunAt` is the `performance.now()` from which no entry may be lost. Always call `close` afterwards. */
+  constructor(access: FleetAccess, begunAt: number) {
+    // Every node's event stream listens to the signal.
+    setMaxListeners(0, this.#stop.signal)
+    this.#access = access
+    this.#options = access.requestOptions
+    this.#completeness = new Completeness(begunAt)
+  }
+
+  /** The nodes that failed without a loss of entries. */
+  get failed(): ReadonlySet<string> {
+    return this.#completeness.failed
+  }
+
+  /** Polls in the background until `close` is called. Rejects with RINGHOLD_INCOMPLETE if entries may be lost. */
+  async run(): Promise<never> {
+    for (;;) {
+      await sleep(backgroundPollMs, undefined, { signal: this.#stop.signal })
+      await this.#poll()
+    }
+  }
+
+  /** Polls until the fleet is settled. Rejects with RINGHOLD_INCOMPLETE after `timeoutMs`, or if entries may be lost. */
+  async settled(timeoutMs: number): Promise<SettledFleet> {
+    const endAt = performance.now() + timeoutMs
+    for (;;) {
+      const fleet = await this.#poll()
+      if (typeof fleet !== 'string') return fleet
+      if (performance.now() > endAt) throw new RingholdError('RINGHOLD_INCOMPLETE', { detail: fleet })
+      await sleep(waitingPollMs, undefined, { signal: this.#stop.signal })
+    }
+  }
+
+  close(): void {
+    this.#stop.abort()
+  }
+
+  /** Starts a new poll after the latest one. Returns the fleet, or the reason why it is not settled. */
+  #poll(): Promise<SettledFleet | string> {
+    this.#last = Promise.resolve(this.#last).then(async () => {
+      this.#stop.signal.throwIfAborted()
+      const known = this.#completeness.members
+      const members = known.length > 0 ? known : await this.#discover()
+      const handedOver = new Set<string>()
+      const results = members.map(async (member) => [member.name, await this.#pollNode(member, handedOver)] as const)
+      const nodes = new Map(await Promise.all(results))
+      return fleetOf(this.#completeness.observe({ nodes, handedOver }), nodes)
+    })
+    return this.#last
+  }
+
+  async #discover(): Promise<readonly Member[]> {
+    const { members } = await surveyFleet(this.#access.seeds, this.#options)
+    return members.filter(({ status, view }) => view !== undefined || !isGone(status))
+  }
+
+  /** Polls one node. Adds its name to `handedOver` if its last known process has handed over all its entries. */
+  async #pollNode(member: Member, handedOver: Set<string>): Promise<Report | Absence> {
+    const { name } = member
+    const report = await this.#reportOf(member).catch(absenceOf)
+    const departure = this.#departures.get(name)
+    if (departure !== undefined) {
+      const isNewProcess = typeof report === 'object' && report.sentAt - report.stats.uptimeMs > departure.openedAt
+      // The last events of a process may still be unread when a request shows that it has ended.
+      if (isNewProcess || report === 'stopped')
+        await Promise.race([departure.ended, sleep(lateReplyMs, undefined, { ref: false })])
+      if (departure.isHandedOver) handedOver.add(name)
+      if (departure.isHandedOver && !isNewProcess) return 'stopped'
+      if (departure.isHandedOver === undefined && !isNewProcess) return report
+      this.#departures.delete(name)
+    }
+    if (typeof report === 'string') return report
+    const events = await followEvents(report.url, { ...this.#options, signal: this.#stop.signal }).catch(absenceOf)
+    if (typeof events === 'string') return events
+    this.#departures.set(name, new Departure(name, events))
+    return report
+  }
+
+  async #reportOf(member: Member): Promise<Report | Absence> {
+    const url = addressOf(member, this.#options)
+    const timeoutMs = Math.min(this.#options.timeoutMs, isGone(member.status) ? lateReplyMs : Number.POSITIVE_INFINITY)
+    const options = { ...this.#options, timeoutMs, signal: this.#stop.signal }
+    const topology = await fetchTopology(url, options)
+    const sentAt = performance.now()
+    const stats = await fetchStats(url, options)
+    return topology.node === member.name ? { topology, stats, url, sentAt, receivedAt: performance.now() } : 'silent'
+  }
+}
+
+function absenceOf(error: unknown): Absence {
+  if (error instanceof RingholdError && error.code === 'RINGHOLD_UNAUTHORIZED') throw error
+  return isConnectionRefused(error) ? 'stopped' : 'silent'
+}
+
+function fleetOf(verdict: Verdict, reports: ReadonlyMap<string, Report | Absence>): SettledFleet | string {
+  if (verdict.state === 'lost') throw new RingholdError('RINGHOLD_INCOMPLETE', { detail: verdict.reason })
+  if (verdict.state === 'unsettled') return verdict.reason
+  const nodes = [...reports].flatMap(([name, report]) => (typeof report === 'string' ? [] : [{ name, ...report }]))
+  return { epoch: verdict.epoch, topology: verdict.topology, nodes }
+}
+
+/** Reads a node's events to their end, to learn whether the node handed over all its entries before it stopped. */
+class Departure {
+  /** Undefined until the stream has ended. */
+  isHandedOver: boolean | undefined
+  readonly ended: Promise<void>
+  readonly openedAt = performance.now()
+
+  constructor(name: string, events: AsyncIterable<Record<string, unknown>>) {
+    this.ended = isHandedOverIn(name, events)
+      .catch(() => false)
+      .then((isHandedOver) => {
+        this.isHandedOver = isHandedOver
+      })
+  }
+}
+
+async function isHandedOverIn(name: string, events: AsyncIterable<Record<string, unknown>>): Promise<boolean> {
+  let leavingSince: number | undefined
+  let hasSuccessor = false
+  for await (const event of events) {
+    if (event.type === 'handover') return event.isComplete === true
+    if (event.type === 'ring') hasSuccessor = event.members !== 0
+    if (event.type === 'member' && event.name === name && event.status === 'leaving') leavingSince = performance.now()
+  }
+  // A node of version 0.2.0 ends the stream in an orderly way when its handover is over or has timed out.
+  return hasSuccessor && leavingSince !== undefined && performance.now() - leavingSince < leaveTimeoutMs * 0.9
+}

@@ -1,0 +1,117 @@
+/** Lists the keys in a range of ring tokens. Each node lists those that it coordinates, in one pass over all caches. */
+import { isOnRing, RingholdError, ringOf } from '@ringhold/sdk/protocol'
+import { fetchAllCaches, fetchJson, type RequestOptions } from '../fleet/node-api.ts'
+import type { SettledFleet } from './fleet-watch.ts'
+
+/** The maximum length of the cache names in one request. Nodes accept request heads of up to 16 KiB. */
+const namesCharsMax = 8_000
+const pageKeys = 5_000
+
+export interface KeySelection {
+  /** Default: all caches. */
+  readonly caches?: readonly string[] | undefined
+  readonly prefix?: string | undefined
+  /** Whether to list stale values and cached misses too. */
+  readonly includesStale: boolean
+}
+
+/** The ring tokens from `start` up to, but not including, `end`. */
+export interface TokenRange {
+  readonly start: number
+  readonly end: number
+}
+
+/** Some keys of one cache. */
+export interface CacheKeys {
+  readonly cache: string
+  readonly keys: readonly string[]
+}
+
+export interface ListingOptions extends KeySelection {
+  readonly requestOptions: RequestOptions
+  /** Repeats a request that a node has refused for a temporary reason. */
+  readonly retrying: <T>(request: () => Promise<T>) => Promise<T>
+}
+
+/** Yields the keys of a range. A key can appear twice while the fleet has nodes of version 0.2.0. */
+export async function* keysIn(
+  fleet: SettledFleet,
+  range: TokenRange,
+  options: ListingOptions,
+): AsyncIterable<CacheKeys> {
+  try {
+    for (const url of coordinatorsOf(fleet))
+      for (const names of nameListsOf(options.caches)) yield* keysOfNode(url, names, range, options)
+  } catch (error) {
+    if (!(error instanceof RingholdError) || error.code !== 'RINGHOLD_ROUTE_NOT_FOUND') throw error
+    yield* keysByCache(fleet, range, options)
+  }
+}
+
+async function* keysOfNode(url: string, caches: string | undefined, range: TokenRange, options: ListingOptions) {
+  for (let cursor: string | undefined = String(range.start); cursor !== undefined; ) {
+    const query = { caches, cursor, end: String(range.end) }
+    const page: { caches: CacheKeys[]; cursor?: string } = await fetchPage(`${url}/v1/keys`, query, options)
+    yield* page.caches
+    cursor = page.cursor
+  }
+}
+
+/** Lists one cache after another, which is all that nodes of version 0.2.0 can do. Each cache costs a pass. */
+async function* keysByCache(fleet: SettledFleet, { start, end }: TokenRange, options: ListingOptions) {
+  const ring = ringOf(fleet.topology)
+  const [url] = coordinatorsOf(fleet)
+  for (const cache of options.caches ?? (await cachesOf(fleet, options.requestOptions))) {
+    // A cursor starts with its ring token.
+    for (let cursor: string | undefined = String(start); cursor !== undefined && Number.parseInt(cursor, 10) < end; ) {
+      const path = `${url}/v1/caches/${cache}/keys`
+      const page: { keys: string[]; cursor?: string } = await fetchPage(path, { cursor }, options)
+      yield { cache, keys: page.keys.filter((key) => ring.token(key) < end) }
+      cursor = page.cursor
+    }
+  }
+}
+
+async function cachesOf({ nodes }: SettledFleet, options: RequestOptions): Promise<ReadonlySet<string>> {
+  const lists = await Promise.all(nodes.map(({ url }) => fetchAllCaches(url, options)))
+  const earlier = nodes.map(({ stats }) => stats.caches)
+  return new Set([...earlier, ...lists].flatMap((caches) => Object.keys(caches)))
+}
+
+function fetchPage<Page>(
+  url: string,
+  query: Record<string, string | undefined>,
+  options: ListingOptions,
+): Promise<Page> {
+  const { prefix, includesStale, requestOptions, retrying } = options
+  const fields = Object.entries({
+    ...query,
+    prefix,
+    limit: String(pageKeys),
+    stale: includesStale ? 'true' : undefined,
+  })
+  const given = fields.filter((field): field is [string, string] => field[1] !== undefined)
+  return retrying(() => fetchJson<Page>(`${url}?${new URLSearchParams(given)}`, requestOptions))
+}
+
+function coordinatorsOf({ nodes, topology }: SettledFleet): string[] {
+  const onRing = new Set(topology.members.filter(({ status }) => isOnRing(status)).map(({ name }) => name))
+  return nodes.filter(({ name }) => onRing.has(name)).map(({ url }) => url)
+}
+
+/** Joins cache names with commas, into as few lists as fit into requests. */
+function nameListsOf(caches: readonly string[] | undefined): (string | undefined)[] {
+  if (caches === undefined) return [undefined]
+  const lists: string[][] = []
+  let chars = namesCharsMax
+  for (const name of caches) {
+    // A comma takes three characters in a URL.
+    chars += name.length + 3
+    if (chars <= namesCharsMax) lists.at(-1)?.push(name)
+    else {
+      lists.push([name])
+      chars = name.length + 3
+    }
+  }
+  return lists.map((names) => names.join())
+}
