@@ -245,43 +245,42 @@ test('both ends return their borrowed buffers when a connection breaks mid-trans
 })
 
 test('a request is sent only to peers that announce the capability for it', async (t) => {
-  const missed: PeerRequest = { type: 'missed-cuts', from: 0, isWholeLog: false }
-  const today = await peerListener(t, (_request, reply) => reply(noted))
-  t.match(await requester(t, today.url).ask(missed), { type: 'reply', message: { reply: noted } })
+  const futureBit = 2 ** 30
+  const current = protocolOf()
+  const additions = { ...(current.additions as NonNullable<typeof current.additions>), bitsOf: () => futureBit }
+  const protocol = { ...current, additions }
+  const newer = await peerListener(t, (_request, reply) => reply(noted), { knows: requiredCapabilities | futureBit })
+  t.match(await requester(t, newer.url, { protocol }).ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 
-  const released = await peerListener(t, () => t.fail('the unsupported request was sent'), { knows: 511 })
-  const { ask, problems } = requester(t, released.url)
+  const older = await peerListener(t, () => t.fail('the unsupported request was sent'))
+  const { ask, problems } = requester(t, older.url, { protocol })
   const unsupported = {
     type: 'reply',
     message: { reply: { type: 'refused', error: { code: 'RINGHOLD_UNSUPPORTED' } } },
   }
-  t.match(await ask(missed), unsupported, 'before the connection is open')
-  t.match(await ask(missed), unsupported, 'on an open connection')
+  t.match(await ask(reclaim(1)), unsupported, 'before the connection is open')
+  t.match(await ask(reclaim(1)), unsupported, 'on an open connection')
   t.strictSame(problems, [])
 })
 
-test('an invalidation or a scan succeeds as the first request to a peer of version 0.1.0', async (t) => {
-  t.equal(requiredCapabilities, 511)
-  const { url } = await peerListener(t, (_request, reply) => reply(noted), { knows: 511 })
-  const from = { token: 0, after: undefined }
-  const requests: PeerRequest[] = [
-    { type: 'cut', cuts: [] },
-    { type: 'scan', ring: '', cache: 'default', prefix: new Uint8Array(0), from, keysMax: 1 },
-  ]
-  for (const request of requests) {
-    t.match(await requester(t, url).ask(request), { type: 'reply', message: { reply: noted } }, request.type)
-  }
+test('the first request to a peer of version 0.2.0 succeeds, although this node has more capabilities', async (t) => {
+  t.equal(requiredCapabilities, 16_383)
+  const current = protocolOf()
+  const additions = { ...(current.additions as NonNullable<typeof current.additions>), known: 2 ** 30 - 1 }
+  const { url } = await peerListener(t, (_request, reply) => reply(noted), { knows: 16_383 })
+  const { ask } = requester(t, url, { protocol: { ...current, additions } })
+  t.match(await ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 })
 
-test('a link refuses peers older than version 0.1.0, and reports only the first within a minute', async (t) => {
+test('a link refuses peers older than version 0.2.0, and reports only the first within a minute', async (t) => {
   const reports: string[] = []
   const protocol = protocolOf(({ message }) => reports.push(message))
-  for (const knows of [0, 255]) {
+  for (const knows of [0, 511, 8_191]) {
     const { url } = await peerListener(t, () => t.fail('a request was sent'), { knows })
     t.same(await requester(t, url, { protocol }).ask(reclaim(1)), { type: 'refused' })
   }
   t.equal(reports.length, 1)
-  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.1\.0 \(commit 1fa0586\) first/)
+  t.match(reports[0], /stop that node.*upgrade the fleet to version 0\.2\.0 \(commit bbf6fac3\) first/)
 })
 
 test('a server refuses a peer that announces no capabilities', async (t) => {

@@ -54,18 +54,6 @@ test('a floor applies only up to the version at which the local copy of its toke
   t.equal(store.floors.dropped(1), 0)
 })
 
-test('tombstones may use half of the memory while a peer does not support version floors', async (t) => {
-  const store = smallStore()
-  store.keepMoreTombstones(true)
-  deleteMany(store, 20_000)
-  t.equal(store.floors.isActive, false)
-  t.equal(deleteMany(store, 50_000), 30_000)
-  t.ok(store.floors.isActive && store.stats(0).bytesByKind.tombstones <= bytesMaxMin / 2)
-  store.keepMoreTombstones(false)
-  while (store.sweep(0, 1_000) > 0);
-  t.ok(store.stats(0).bytesByKind.tombstones <= tombstoneBytesMax)
-})
-
 test('invalidations that overflow the tag log delete the entries with their tags and no others', async (t) => {
   const store = smallStore()
   const count = 5 * tagRecordsMax

@@ -55,8 +55,6 @@ export function copyOfRequest(request: PeerRequest): PeerRequest {
       return request.command instanceof CommandView ? { ...request, command: read(request.command) } : request
     case 'compare':
       return { ...request, digests: request.digests.slice() }
-    case 'compare-buckets':
-      return { ...request, sums: request.sums.slice() }
     case 'fetch':
       return { ...request, references: request.references.slice() }
     case 'evict':
@@ -72,8 +70,6 @@ export function copyOfReply(reply: PeerReply): PeerReply {
       return { ...reply, held: copyOf(reply.held), digests: reply.digests.slice() }
     case 'compared':
       return { ...reply, differing: reply.differing.slice(), known: reply.known.slice() }
-    case 'compared-buckets':
-      return { ...reply, differing: reply.differing.slice() }
     case 'keyVersions':
       return { ...reply, keyVersions: reply.keyVersions.slice() }
     case 'copies':

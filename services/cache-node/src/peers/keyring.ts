@@ -24,9 +24,8 @@ import { type MacKeys, MacSigner, MacVerifier } from './mac.ts'
 const hash = 'sha256'
 const keyBytes = 32
 /**
- * The suffix of every handshake nonce. This node ignores the suffix, but a peer of version 0.1.0 needs it. The suffix
- * tells that peer to authenticate short segments with a hash (see mac.ts). Otherwise the peer would use GMAC for short
- * segments, and MAC verification would fail.
+ * The suffix of every handshake nonce. This node ignores it, but without it a peer that is too old computes other MACs
+ * (see mac.ts). The two nodes could then not gossip, and would form two fleets instead of logging that one is too old.
  */
 const shortMacMarker = Buffer.from('+short/1')
 const nonceHeader = 'ringhold-nonce'

@@ -108,9 +108,8 @@ export class PeerLink<Request, Reply> {
     this.#options = options
     const { newWriter, additions } = options.protocol
     this.#writer = newWriter()
-    // Until the first handshake, requests are encoded for a peer of the same version. If the peer turns out to be
-    // older, they fail without being sent.
-    this.#capabilities = additions?.known ?? 0
+    // Until the first handshake, requests are encoded for the oldest peer that the link accepts.
+    this.#capabilities = additions?.required ?? 0
     this.#writer.knows = this.#capabilities
   }
 
@@ -122,14 +121,6 @@ export class PeerLink<Request, Reply> {
   /** True if the link has a connection, or has pending requests that will open one. */
   get isOpen(): boolean {
     return this.#connection !== undefined || this.#pending.size > 0
-  }
-
-  /**
-   * The capabilities that the peer announced in its latest handshake. Before the first handshake, the peer is assumed
-   * to have every capability.
-   */
-  get capabilities(): number {
-    return this.#capabilities
   }
 
   get url(): string {

@@ -40,6 +40,8 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
 export interface ProtocolExtensions<Request, Reply> {
   /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
   readonly known: number
+  /** The capability bits that every peer must have. */
+  readonly required: number
   /**
    * Returns the error with which to refuse a peer that announced these capability bits, or undefined if its version is
    * supported. `address` identifies the peer in the log.

@@ -9,7 +9,7 @@
  *
  * The caller names the fleet and the node that it wants to reach, because addresses get reused and a write replicated
  * to the wrong node must not count as a copy. Both sides announce their capabilities in `Ringhold-Knows`, because a
- * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.1.0 are
+ * fleet may run two versions at once (see sdk/src/protocol/capabilities.ts). Peers older than version 0.2.0 are
  * refused.
  */
 import type { IncomingHttpHeaders } from 'node:http'
@@ -36,14 +36,12 @@ export interface ReplicationProtocolOptions {
   readonly self: string
   readonly limits: Limits
   readonly pool: PeerBufferPool
-  /** Called when a peer older than version 0.1.0 is refused, at most once a minute. */
+  /** Called when a peer older than version 0.2.0 is refused, at most once a minute. */
   readonly onPeerTooOld: (error: RingholdError, address: string | undefined) => void
 }
 
-/**
- * The capabilities of version 0.1.0, which every peer must have. The mask covers all bits below `capabilities.floors`.
- */
-export const requiredCapabilities = capabilities.floors - 1
+/** The capabilities of version 0.2.0, which every peer must have: all bits up to and including `hedges`. */
+export const requiredCapabilities = 2 * capabilities.hedges - 1
 const tooOldReportGapMs = 60_000
 
 export function replicationProtocol({
@@ -63,12 +61,13 @@ export function replicationProtocol({
     declined: 'refused',
     additions: {
       known: allCapabilities,
+      required: requiredCapabilities,
       refuseIfTooOld: (peerCapabilities, address) => {
         if ((peerCapabilities & requiredCapabilities) === requiredCapabilities) return undefined
         const error = new RingholdError('RINGHOLD_UNSUPPORTED', {
           detail:
-            'the peer is older than version 0.1.0; stop that node, because it can still join the ring, ' +
-            'and upgrade the fleet to version 0.1.0 (commit 1fa0586) first',
+            'the peer is older than version 0.2.0; stop that node, because it can still join the ring, ' +
+            'and upgrade the fleet to version 0.2.0 (commit bbf6fac3) first',
         })
         const now = performance.now()
         if (now - reportedAt >= tooOldReportGapMs) {
@@ -77,16 +76,7 @@ export function replicationProtocol({
         }
         return error
       },
-      // Every peer supports invalidations and scans, but these requests still declare a capability bit. The bit makes
-      // the link delay encoding them until the handshake. A request encoded before the handshake would fail if the peer
-      // runs version 0.1.0.
-      bitsOf: ({ request }) => {
-        if (request.type === 'command') return request.hedge ? capabilities.hedges : capabilityOf(request.command)
-        if (request.type === 'permit') return capabilities.hedges
-        if (request.type === 'cut') return capabilities.cuts
-        if (request.type === 'missed-cuts') return capabilities.floors
-        return request.type === 'scan' ? capabilities.scans : 0
-      },
+      bitsOf: ({ request }) => (request.type === 'command' ? capabilityOf(request.command) & ~requiredCapabilities : 0),
       unsupported: refusalOf(new RingholdError('RINGHOLD_UNSUPPORTED')),
     },
     newReader: (fault) => new PeerReader({ limits, fault, room: pool }),

@@ -8,8 +8,8 @@
  *       node  ─ viewChanged, …►└───────────────────┘── suspect-ring ─► gossip                    │
  *                                        ▲───────────────────────────────────────────────────────┘
  */
-import { isGone, type View } from '@ringhold/sdk/membership'
-import { capabilities, type Limits } from '@ringhold/sdk/protocol'
+import type { View } from '@ringhold/sdk/membership'
+import type { Limits } from '@ringhold/sdk/protocol'
 import type { FastifyBaseLogger } from 'fastify'
 import type { PeerBufferPool } from '../net/peer-buffer-pool.ts'
 import type { ReplicationEffect } from '../replication/context.ts'
@@ -104,7 +104,6 @@ export class Replicator {
     })
     this.#stopLinkTicks = timer.every(linkTickMs, () => {
       for (const link of this.#links.values()) link.tick()
-      this.#options.engine.setHasPeersWithoutFloors(this.#hasPeersWithoutFloors())
     })
   }
 
@@ -164,14 +163,6 @@ export class Replicator {
     this.#stopLinkTicks()
     for (const [name, link] of this.#links) this.#closeLink(name, link)
     this.server.destroy()
-  }
-
-  #hasPeersWithoutFloors(): boolean {
-    const view = this.#options.view()
-    for (const [name, { capabilities: knows }] of this.#links) {
-      if ((knows & capabilities.floors) === 0 && !isGone(view.get(name)?.status ?? 'left')) return true
-    }
-    return false
   }
 
   #moment(): Moment {

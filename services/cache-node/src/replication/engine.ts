@@ -385,14 +385,6 @@ export class ReplicationEngine {
     return this.#end()
   }
 
-  /**
-   * Records whether any member runs an older Ringhold release that lacks version floors, the per-token thresholds that
-   * stand in for dropped tombstones. The store keeps more tombstones while such a member exists.
-   */
-  setHasPeersWithoutFloors(hasAny: boolean): void {
-    this.#context.store.keepMoreTombstones(hasAny)
-  }
-
   /** Whether `takeEffects()` has anything to return. */
   get hasEffects(): boolean {
     return this.#context.effects.length > 0 || this.#replicas.buffered > 0

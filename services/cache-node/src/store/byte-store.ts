@@ -41,8 +41,7 @@ import type {
   WriteResult,
 } from './store.ts'
 import { type KeyRange, rangeOf } from './store.ts'
-import type { VersionFloors } from './version-floors.ts'
-import { type DeletionBudgets, legacyTombstonesShareMax } from './version-floors.ts'
+import type { DeletionBudgets, VersionFloors } from './version-floors.ts'
 import { StoreWriter } from './writer.ts'
 
 /** The smallest memory limit that a ByteStore accepts. */
@@ -237,11 +236,6 @@ export class ByteStore implements ReplicatedStore {
 
   missedInvalidations(from: number, max: number, isWholeLog = false): MissedInvalidations {
     return this.#engine.invalidations.missed(from, max, isWholeLog)
-  }
-
-  keepMoreTombstones(isNeeded: boolean): void {
-    const engine = this.#engine
-    engine.tombstoneBytesMax = isNeeded ? engine.bytesMax * legacyTombstonesShareMax : engine.budgets.tombstoneBytesMax
   }
 
   clearedVersion(cache: string): Version {

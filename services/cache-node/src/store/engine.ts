@@ -55,7 +55,6 @@ export class StoreEngine {
   readonly floors = new VersionFloors()
   readonly invalidations: StoreInvalidations
   readonly budgets: DeletionBudgets
-  tombstoneBytesMax: number
   readonly staleSweep = new StaleSweep()
   readonly evicted = new EvictionList()
   /** The highest clock reading that the store has been given, so that its time never goes backwards. */
@@ -69,8 +68,7 @@ export class StoreEngine {
     this.prefetcher = new Prefetcher(this.entryTable)
     this.evictionHistory = new EvictionHistory(bytesMax * evictionHistoryShare)
     this.budgets = { ...deletionBudgetsOf(bytesMax), ...options.budgets }
-    const { tombstoneBytesMax, tagRecordsMax, expiredVersionBytesMax, graceMs } = this.budgets
-    this.tombstoneBytesMax = tombstoneBytesMax
+    const { tagRecordsMax, expiredVersionBytesMax, graceMs } = this.budgets
     this.expiredVersions = new ExpiredVersions(expiredVersionBytesMax, (token, version, notedAt) => {
       if (notedAt + graceMs > this.now) this.floors.dropRecord(token, version, notedAt + graceMs)
     })
@@ -161,7 +159,7 @@ export class StoreEngine {
     const log = logs[tombstones]
     let dropped = 0
     for (; dropped < max && log !== undefined && log.entries > 0; dropped++) {
-      if (log.bytes + bytes <= this.tombstoneBytesMax) break
+      if (log.bytes + bytes <= this.budgets.tombstoneBytesMax) break
       const address = log.oldest()
       if (fields.isCurrent(address) && fields.deadline(address) > this.now) {
         this.floors.dropRecord(fields.token(address), fields.version(address), fields.deadline(address))

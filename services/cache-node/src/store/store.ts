@@ -347,12 +347,6 @@ export interface ReplicatedStore extends Store {
    * the log of tag invalidations. With `isWholeLog`, it also returns those that all members received.
    */
   missedInvalidations(from: number, max: number, isWholeLog?: boolean): MissedInvalidations
-  /**
-   * Raises the memory budget for tombstones, or restores the default. The higher budget is needed while a peer runs an
-   * older Ringhold version. Such a peer relies on tombstones alone, because it lacks version floors (per-token versions
-   * that stand in for dropped tombstones).
-   */
-  keepMoreTombstones(isNeeded: boolean): void
   /** Returns the version up to which a whole cache was cleared, or -1 if it was not cleared. */
   clearedVersion(cache: string): Version
   /** Returns the highest version up to which a cache or any of its tags was invalidated, or -1 if there is none. */

@@ -280,11 +280,6 @@ class VersionsByCache {
 /** The fraction of the store's memory that tombstones may take. They count against the memory limit like entries. */
 export const tombstonesShareMax = 1 / 16
 /**
- * The fraction of the store's memory that tombstones may take while the fleet includes an older node that relies on
- * tombstones alone to keep deleted keys from returning.
- */
-export const legacyTombstonesShareMax = 1 / 2
-/**
  * The memory budgets for remembering tag invalidations and the versions of expired entries. They are fractions of the
  * store's memory limit, and are allocated in addition to that limit.
  */

@@ -142,14 +142,6 @@ test('when most tokens have changed, repair sends one digest per token and finds
   t.equal(underReplicated(peers), 0)
 })
 
-test('a bucket comparison from a node of version 0.1.0 is answered with "all buckets differ"', async (t) => {
-  const peers = new Peers({ names: ['a', 'b'] })
-  peers.claim()
-  const sums = [3, 255].map((block) => ({ block, low: 0, high: 0 }))
-  const request = { type: 'compare-buckets' as const, ring: peers.node('a').core.ring.checksum, width: 64, sums }
-  t.same(peers.node('b').parts.peerRequests.serve(request, 'a'), { type: 'compared-buckets', differing: [3, 255] })
-})
-
 test('a token is confirmed with little traffic even if constant writes keep its digests different', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
   const key = keys.find((name) => coordinatorOf(peers, name) === 'a') as string

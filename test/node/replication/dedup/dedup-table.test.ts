@@ -1,8 +1,7 @@
 import assert from 'node:assert'
-import { allCapabilities, capabilities } from '@ringhold/sdk/protocol'
 import fc from 'fast-check'
 import { test } from 'tap'
-import { type DedupEntry, DedupTable, halved, readableBy } from '#node/replication/dedup/dedup-table.js'
+import { type DedupEntry, DedupTable, halved } from '#node/replication/dedup/dedup-table.js'
 import { overheadBytes } from '#node/replication/dedup/saved-replies.js'
 import { floorClientsMax, floorKeptMs, SequenceFloors } from '#node/replication/dedup/sequence-floors.js'
 import { dedupWritesFor, defaultReplicationSettings } from '#node/replication/settings.js'
@@ -165,12 +164,6 @@ test('a recorded write is either found or covered by a floor, even after a short
  * a real outcome to drop.
  */
 const spare: DedupEntry = { client: 77, sequence: 1, token: 0, version: 1, type: 'created' }
-
-test('sequence floors are sent only to peers that support them', async (t) => {
-  const floor: DedupEntry = { ...spare, type: 'floor' }
-  t.strictSame(readableBy(allCapabilities, [spare, floor]), [spare, floor])
-  t.strictSame(readableBy(allCapabilities & ~capabilities.exactReplies, [spare, floor]), [spare])
-})
 
 test('a sequence floor lasts one to two generations, which end by time or by the number of clients', async (t) => {
   const timed = new SequenceFloors()

@@ -144,12 +144,6 @@ test('writes with tags or values above 1 MiB are replicated like any other', asy
   for (const { answer } of [tagged, large]) t.match(answer, { outcome: { type: 'replaced', copies: 2 } })
 })
 
-test('a node answers the empty invalidation request with which version 0.1.0 checks capabilities', async (t) => {
-  const { engine, moment } = fleetWithKeys(['a']).node('a')
-  const effects = engine.receive(1, { from: 'b', incarnation: 1, clock: 1 }, { type: 'cut', cuts: [] }, moment)
-  t.match(effects, [{ type: 'answer', requestId: 1, reply: { type: 'noted' } }])
-})
-
 test('a touch misses during a pending invalidation, because its new version would escape the invalidation', async (t) => {
   const net = fleetWithKeys(['a'])
   const { engine, moment } = net.node('a')

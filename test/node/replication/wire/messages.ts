@@ -77,12 +77,6 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('reclaim'), tokens: anyTokens }),
   fc.record({ type: type('compare'), digests: list(anyDigest) }),
   fc.record({
-    type: type('compare-buckets'),
-    ring,
-    width: fc.nat({ max: 14 }).map((power) => 2 ** power),
-    sums: list(fc.record({ block: token, low: u32, high: u32 })),
-  }),
-  fc.record({
     type: fc.constantFrom('list' as const, 'pull' as const),
     tokens: anyTokens,
     cursor: maybe(whole),
@@ -119,7 +113,6 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   }),
   fc.record({ type: type('other-ring'), ring }),
   fc.record({ type: type('compared'), differing: list(anyDigest), known: list(anyDigest) }),
-  fc.record({ type: type('compared-buckets'), differing: list(token) }),
   fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),
   fc.record({ type: type('copies'), copies: list(anyRecord), cursor: maybe(whole) }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),

@@ -311,18 +311,14 @@ test('an oversized frame or value, or an invalid key, cache name or token, is re
   }
 })
 
-test('the value limit of a take and wide increment operands are sent only to peers that support them', async (t) => {
+test('a forwarded take keeps its value limit, and wide increment operands need a capability', async (t) => {
   const place = { cache: 'c', key: new Uint8Array(1) }
-  const limits = [allCapabilities, allCapabilities & ~capabilities.exactReplies].map((knows) => {
-    const writer = Object.assign(newWriter(), { knows })
-    const command = { type: 'take', ...place, valueBytesMax: 0 } as const
-    writer.request(1, { envelope, request: { type: 'command', command } })
-    const reader = newReader()
-    reader.feed(writer.take())
-    reader.next()
-    return (reader.request().request as { command: typeof command }).command.valueBytesMax
-  })
-  t.strictSame(limits, [0, undefined])
+  const writer = newWriter()
+  writer.request(1, { envelope, request: { type: 'command', command: { type: 'take', ...place, valueBytesMax: 0 } } })
+  const reader = newReader()
+  reader.feed(writer.take())
+  reader.next()
+  t.match(reader.request().request, { command: { valueBytesMax: 0 } })
   const needed = [2n ** 63n - 1n, 2n ** 63n].map((by) => capabilityOf({ type: 'increment', ...place, by }))
   t.strictSame(needed, [capabilities.commands, capabilities.commands | capabilities.exactReplies])
 })

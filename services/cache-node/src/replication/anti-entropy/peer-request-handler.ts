@@ -53,10 +53,7 @@ export interface PeerRequestHandlerOptions {
 }
 
 /** The peer requests that read or compare the local store. */
-export type DataRequest = Extract<
-  PeerRequest,
-  { type: 'compare' | 'compare-buckets' | 'list' | 'pull' | 'fetch' | 'evict' }
->
+export type DataRequest = Extract<PeerRequest, { type: 'compare' | 'list' | 'pull' | 'fetch' | 'evict' }>
 
 type PageOfTokensRequest = Extract<DataRequest, { type: 'list' | 'pull' }>
 
@@ -73,10 +70,6 @@ export class PeerRequestHandler {
     switch (request.type) {
       case 'compare':
         return this.#compare(request.digests, from)
-      case 'compare-buckets':
-        // Only nodes of version 0.1.0 send this request. Report every bucket of ring tokens as different, so that the
-        // sender goes on to compare the digest of each token.
-        return { type: 'compared-buckets', differing: request.sums.map(({ block }) => block) }
       case 'list':
         return this.#list(request, from)
       case 'pull':

@@ -47,17 +47,7 @@ export function isDeduplicated({ type, sequence, condition }: CommandView): bool
  */
 export function savedReplyOf(derived: DerivedWrite | undefined, version: Version): Outcome | undefined {
   const reply = derived?.outcome(version, 1)
-  return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply && withoutHitCopies(reply)
-}
-
-/**
- * Removes the `copies` field (the number of nodes that hold the write) from a hit reply that is saved for retries or
- * replicated. Nodes of version 0.1.0 cannot read that field.
- */
-export function withoutHitCopies(reply: Outcome): Outcome {
-  if (reply.type !== 'hit') return reply
-  const { copies: _, ...hit } = reply
-  return hit
+  return reply?.type === 'hit' && derived?.entry !== undefined ? undefined : reply
 }
 
 /** Returns the error for a value that is larger than its caller accepts. */

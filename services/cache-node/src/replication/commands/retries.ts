@@ -10,7 +10,6 @@ import { type CommandView, type Outcome, RingholdError, type Version } from '@ri
 import type { ReplicationContext } from '../context.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import type { CommandCallback } from './command-result.ts'
-import { withoutHitCopies } from './derive.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
@@ -67,7 +66,7 @@ export class Retries {
       if (pendingReplicas === 0) done.succeed({ outcome: { ...firstOutcome, copies }, by: self })
     })
     const hasSavedReply = command.type !== 'set' && command.type !== 'delete' && command.type !== 'get-and-touch'
-    const savedReply = hasSavedReply ? withoutHitCopies(firstOutcome) : undefined
+    const savedReply = hasSavedReply ? firstOutcome : undefined
     if (idempotencyKeyIn(change, { version, idempotencyKey: { client, sequence, savedReply } }) !== undefined) {
       write.sequence = sequence
       write.savedReply = savedReply

@@ -12,7 +12,7 @@
  * coordinator and the replicas each record a write. When ring tokens change owner, their outcomes and all sequence
  * floors are passed to the new coordinator.
  */
-import { capabilities, type Outcome, type Version } from '@ringhold/sdk/protocol'
+import type { Outcome, Version } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { defaultReplicationSettings, type ReplicationSettings } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -240,11 +240,6 @@ export class DedupTable {
       this.#heads[head] = number
     }
   }
-}
-
-/** Returns the exported deduplication entries that a peer with these capabilities can parse. */
-export function readableBy(peerCapabilities: number, entries: readonly DedupEntry[]): readonly DedupEntry[] {
-  return (peerCapabilities & capabilities.exactReplies) === 0 ? entries.filter(({ type }) => type !== 'floor') : entries
 }
 
 /**

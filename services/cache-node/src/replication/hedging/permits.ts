@@ -170,7 +170,7 @@ export class Permits {
   }
 
   #completed(grant: Grant, tokens: TokenSet, result: RpcResult): void {
-    const { now, settings } = this.#context
+    const { now } = this.#context
     const reply = result.type === 'reply' ? result.reply : undefined
     grant.isInFlight = false
     // After a timeout, the replica may hold this permit or an earlier one.
@@ -180,8 +180,7 @@ export class Permits {
       grant.changes = -1
       grant.sent = reply === undefined && tokens.size > 0 ? tokens : undefined
       grant.renewAt = now
-      // A node of an older version refuses permits.
-      grant.nextAt = now + (reply?.type === 'refused' ? settings.permitMs / 2 : grantGapMs)
+      grant.nextAt = now + grantGapMs
     }
   }
 

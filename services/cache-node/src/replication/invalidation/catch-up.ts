@@ -85,10 +85,15 @@ export class CatchUp {
     }
   }
 
-  /** Returns a page of this node's tag invalidation log for a peer. */
+  /**
+   * Returns a page of this node's tag invalidation log for a peer. Without `isWholeLog`, the page has only the
+   * invalidations that some member missed.
+   */
   serve({ from, isWholeLog }: PeerRequest & { type: 'missed-cuts' }): PeerReply {
-    const { invalidations, position } = missedInvalidations(this.#context, from, invalidationsPerPage, isWholeLog)
-    return { type: 'cuts', cuts: invalidations, position }
+    const { store, now } = this.#context
+    const { cuts, position } = store.missedInvalidations(from, invalidationsPerPage, isWholeLog)
+    const sent = cuts.map(({ cache, tag, version, keptUntil }) => ({ cache, tag, version, ttlMs: keptUntil - now }))
+    return { type: 'cuts', cuts: sent, position }
   }
 
   #hasEntries(): boolean {
@@ -107,7 +112,6 @@ export class CatchUp {
         if (this.#wholeLogs.get(peer) !== reader) return
         const reply = outcome.type === 'reply' ? outcome.reply : undefined
         reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
-        if (reply?.type === 'refused') this.#wholeLogs.delete(peer)
         if (reply?.type !== 'cuts') return
         // Mark the invalidations as delivered, so that this node does not pass them on. Other nodes that missed them
         // read the peer's log directly.
@@ -146,9 +150,6 @@ export class CatchUp {
     const { now, settings } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined
     if (reply?.type !== 'cuts') {
-      // A peer that runs version 0.1.0 has no invalidation log and refuses this request. Such a peer sends its
-      // invalidations whenever this node asks to take over ring tokens.
-      if (reply?.type === 'refused') reader.readUnder = under
       reader.retryAt = now + settings.claimRetryMs
       this.#isDue = true
       return
@@ -162,24 +163,4 @@ export class CatchUp {
     if (!isLast || reader.waiters.length > 0) this.#read(peer, reader)
     for (const { done } of ready) done()
   }
-}
-
-/**
- * Returns up to `max` tag invalidations from the local log, in the form sent to peers. Without `isWholeLog`, the result
- * has only the invalidations that some member did not receive when they were broadcast.
- */
-export function missedInvalidations(
-  { store, now }: ReplicationContext,
-  from: number,
-  max: number,
-  isWholeLog = false,
-): { invalidations: ReplicatedInvalidation[]; position: number } {
-  const { cuts: invalidations, position } = store.missedInvalidations(from, max, isWholeLog)
-  const sent = invalidations.map(({ cache, tag, version, keptUntil }) => ({
-    cache,
-    tag,
-    version,
-    ttlMs: keptUntil - now,
-  }))
-  return { invalidations: sent, position }
 }

@@ -19,7 +19,7 @@ import { nodeIdsMax } from '../../store/hybrid-clock.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { PeerReply, PeerRequest, ReplicatedInvalidation } from '../wire/messages.ts'
 import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
-import { CatchUp, missedInvalidations } from './catch-up.ts'
+import { CatchUp } from './catch-up.ts'
 
 /** A request to delete all entries in a cache, or those that have any of the given tags. */
 export interface InvalidationRequest {
@@ -56,13 +56,6 @@ export const invalidationRoundsMax = 8
  * Queued invalidation requests are batched into one two-phase broadcast until the batch has this many invalidations.
  */
 const invalidationsPerRound = 4_096
-/**
- * Two limits on the invalidations that this node sends to a peer that takes over ring tokens. `legacyTagInvalidations`
- * is the number of tag invalidations that a node running version 0.1.0 can hold. `invalidationsPerReply` is the largest
- * count that the reply frame can encode.
- */
-const legacyTagInvalidations = 32_768
-const invalidationsPerReply = 65_535
 /** How long a node keeps gossiping a cache clear after receiving it. */
 const gossipedMs = 60_000
 
@@ -92,10 +85,7 @@ export class Invalidator {
     this.#beginRounds()
   }
 
-  /**
-   * Handles a peer's request to apply invalidations, or to read those that it missed. Nodes of version 0.1.0 also send
-   * requests without any invalidations, to check that this node supports tags and large values.
-   */
+  /** Handles a peer's request to apply invalidations, or to read those that it missed. */
   serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
     if (request.type === 'missed-cuts') return this.#catchUp.serve(request)
     this.#applyPhase(request.cuts)
@@ -107,21 +97,10 @@ export class Invalidator {
    * Returns the invalidation fields of the reply to a peer that is taking over ring tokens. The fields are a list of
    * invalidations and the end position of this node's invalidation log.
    */
-  forClaim({
-    fetchesMissedCuts,
-  }: PeerRequest & { type: 'claim' }): Pick<PeerReply & { type: 'released' }, 'cuts' | 'missedCutsEnd'> {
+  forClaim(): Pick<PeerReply & { type: 'released' }, 'cuts' | 'missedCutsEnd'> {
     const clears = this.#clearsSince(Number.NEGATIVE_INFINITY)
     const end = this.#context.store.missedInvalidationsEnd
-    if (end === 0) return { cuts: clears }
-    if (fetchesMissedCuts) return { cuts: clears, missedCutsEnd: end }
-    const { invalidations } = missedInvalidations(
-      this.#context,
-      end - 2 * legacyTagInvalidations,
-      2 * legacyTagInvalidations,
-    )
-    return {
-      cuts: clears.concat(invalidations.slice(-legacyTagInvalidations)).slice(0, invalidationsPerReply),
-    }
+    return end === 0 ? { cuts: clears } : { cuts: clears, missedCutsEnd: end }
   }
 
   /**

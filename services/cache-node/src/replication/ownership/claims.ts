@@ -289,7 +289,7 @@ export class Claims {
         held,
         digests: this.#digests(claim.tokens),
         outcomes,
-        ...this.#invalidator.forClaim(claim),
+        ...this.#invalidator.forClaim(),
       })
     })
   }

@@ -14,8 +14,6 @@
  *      list, pull        [cursor u53] · max bytes u32 · token set
  *      compare           digest …
  *      compared          differing u16 · digest … · digest …       the differing digests, then the known ones
- *      compare-buckets   checksum chars u8 · checksum · width u16 · (bucket u16 · low u32 · high u32) …
- *      compared-buckets  bucket u16 …
  *      released          [position u53] · [count u16 · invalidation …] · token set · [count u32 · dedup entry …] ·
  *                        digest …
  *      applied           result u8 …
@@ -55,7 +53,7 @@
  */
 export const messageBytesMax = 16_777_216
 
-/** The frame type numbers of peer messages. A number's meaning never changes between versions. */
+/** The frame type numbers of peer messages. A number's meaning never changes, and 73 and 104 are retired. */
 export const peerFrames = {
   command: 64,
   apply: 65,
@@ -66,7 +64,6 @@ export const peerFrames = {
   pull: 70,
   fetch: 71,
   evict: 72,
-  'compare-buckets': 73,
   scan: 74,
   cut: 75,
   'missed-cuts': 76,
@@ -79,7 +76,6 @@ export const peerFrames = {
   keyVersions: 101,
   copies: 102,
   noted: 103,
-  'compared-buckets': 104,
   scanned: 105,
   cuts: 106,
   permitted: 107,
@@ -126,8 +122,6 @@ export const recordHeadBytes = 17
 export const keyVersionHeadBytes = 11
 export const digestBytes = 14
 export const floorBytes = 22
-export const bucketBytes = 2
-export const bucketSumBytes = 10
 export const u53Bytes = 8
 export const idempotencyKeyBytes = 12
 export const dedupEntryBytes = 23

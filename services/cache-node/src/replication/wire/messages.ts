@@ -34,10 +34,7 @@ export type ReplicatedRecord = KeyReference & {
 /** A key and the version of its entry or tombstone. */
 export type KeyVersion = KeyReference & {
   readonly version: Version
-  /**
-   * Whether the key is deleted. This field is set only in replies to 'list' requests, and only for peers that advertise
-   * the `floors` capability.
-   */
+  /** Whether the key is deleted. Only replies to 'list' requests have this field. */
   readonly isTombstone?: boolean
 }
 
@@ -69,16 +66,6 @@ export interface TokenFloor {
  * the digest leaves out all tombstones and carries `floor`, a version threshold that stands in for the dropped ones.
  */
 export type TokenDigest = Digest & { readonly token: number; readonly floor?: TokenFloor }
-
-/**
- * The sum, modulo 2³², of one node's digests over a bucket of consecutive ring tokens. Only nodes of version 0.1.0
- * send these sums.
- */
-export interface BucketSum {
-  readonly block: number
-  readonly low: number
-  readonly high: number
-}
 
 /**
  * An invalidation as it is sent between nodes. It deletes a cache's entries up to a version, either all of them or
@@ -146,10 +133,7 @@ export type PeerRequest =
       readonly type: 'claim'
       readonly ring: string
       readonly tokens: TokenSet
-      /**
-       * Whether the sender will fetch its missed tag invalidations in separate requests. If so, the reply to this
-       * ownership claim need not contain them.
-       */
+      /** Always set. Without it, a peer of version 0.2.0 puts its whole invalidation log into the reply. */
       readonly fetchesMissedCuts?: boolean
     }
   /**
@@ -163,16 +147,6 @@ export type PeerRequest =
    * from its own, and pulls their entries from the sender.
    */
   | { readonly type: 'compare'; readonly digests: readonly TokenDigest[] }
-  /**
-   * Nodes of version 0.1.0 start anti-entropy repair with this request, which has one checksum for each bucket of
-   * `width` consecutive ring tokens. Newer nodes never send it, and reply that every bucket differs.
-   */
-  | {
-      readonly type: 'compare-buckets'
-      readonly ring: string
-      readonly width: number
-      readonly sums: readonly BucketSum[]
-    }
   /**
    * Requests a page of the receiver's data in these tokens: keys and versions for 'list', or whole records for 'pull'.
    */
@@ -279,8 +253,6 @@ export type PeerReply =
    * requester lacks.
    */
   | { readonly type: 'compared'; readonly differing: readonly TokenDigest[]; readonly known: readonly TokenDigest[] }
-  /** The reply to 'compare-buckets', with the numbers of the buckets whose tokens must be compared one by one. */
-  | { readonly type: 'compared-buckets'; readonly differing: readonly number[] }
   | ({ readonly type: 'keyVersions'; readonly keyVersions: readonly KeyVersion[] } & PageEnd)
   /**
    * The records returned for a 'pull' (a page of entries) or a 'fetch' (specific keys). A reply to 'fetch' has no

@@ -19,11 +19,9 @@ import {
   readCommand,
   type Version,
 } from '@ringhold/sdk/protocol'
-import { tokenCount } from '@ringhold/sdk/ring'
 import { FieldReader } from './fields.ts'
 import { applyResults, frameFlags, messageBytesMax, peerFrames } from './layout.ts'
 import type {
-  BucketSum,
   KeyVersion,
   PageEnd,
   PeerEnvelope,
@@ -127,8 +125,6 @@ export class PeerReader extends FrameReader {
         return { type: 'reclaim', tokens: fields.tokenSet() }
       case peerFrames.compare:
         return { type: 'compare', digests: fields.digests(this.#floors()) }
-      case peerFrames['compare-buckets']:
-        return this.#compareBlocks()
       case peerFrames.list:
         return this.#page('list')
       case peerFrames.pull:
@@ -163,8 +159,6 @@ export class PeerReader extends FrameReader {
         return { type: 'other-ring', ring: fields.text() }
       case peerFrames.compared:
         return this.#compared()
-      case peerFrames['compared-buckets']:
-        return this.#comparedBlocks()
       case peerFrames.keyVersions: {
         const end = this.#pageEnd()
         return { type: 'keyVersions', keyVersions: this.#keyVersions(), ...end }
@@ -239,28 +233,12 @@ export class PeerReader extends FrameReader {
     return { type, tokens: this.#fields.tokenSet(), cursor, bytesMax }
   }
 
-  #compareBlocks(): PeerRequest {
-    const ring = this.#fields.text()
-    const width = this.u16()
-    if (width === 0 || tokenCount % width !== 0)
-      throw this.bad(`the bucket width ${width} does not divide ${tokenCount}`)
-    const sums: BucketSum[] = []
-    while (this.#fields.more) sums.push({ block: this.u16(), low: this.u32(), high: this.u32() })
-    return { type: 'compare-buckets', ring, width, sums }
-  }
-
   #compared(): PeerReply {
     const floors = this.#floors()
     const count = this.u16()
     const digests = this.#fields.digests(floors)
     if (count > digests.length) throw this.bad(`expected at least ${count} digests, but got ${digests.length}`)
     return { type: 'compared', differing: digests.slice(0, count), known: digests.slice(count) }
-  }
-
-  #comparedBlocks(): PeerReply {
-    const differing: number[] = []
-    while (this.#fields.more) differing.push(this.u16())
-    return { type: 'compared-buckets', differing }
   }
 
   #scan(): PeerRequest {

@@ -2,14 +2,13 @@
 import {
   type ByteCommand,
   CommandView,
-  capabilities,
   FrameWriter,
   type WriterMemory,
   writeCommand,
   writeError,
   writeOutcome,
 } from '@ringhold/sdk/protocol'
-import { halved, readableBy } from '../dedup/dedup-table.ts'
+import { halved } from '../dedup/dedup-table.ts'
 import type { TokenSet } from '../token-set.ts'
 import {
   digestsBytes,
@@ -28,8 +27,6 @@ import {
 } from './fields.ts'
 import {
   applyResults,
-  bucketBytes,
-  bucketSumBytes,
   dedupEntryBytes,
   floorBytes,
   frameFlags,
@@ -70,7 +67,7 @@ const noEnvelope: PeerEnvelope = { from: '', incarnation: 0, clock: 0 }
 export class PeerWriter extends FrameWriter {
   /** Encodes the client frames that are nested in peer frames. */
   readonly #inner = new FrameWriter()
-  /** The capability bits of the peer (see capabilities.ts). Fields that it does not support are left out. */
+  /** The capability bits of the peer (see capabilities.ts). A field that needs a new bit must check them. */
   knows = 0
   /** The request id and sender header (envelope) of the message being encoded. */
   #id = 0
@@ -104,8 +101,6 @@ export class PeerWriter extends FrameWriter {
         return this.#reclaim(request.tokens)
       case 'compare':
         return this.#digests('compare', request.digests)
-      case 'compare-buckets':
-        return this.#compareBlocks(request)
       case 'list':
       case 'pull':
         return this.#page(request)
@@ -144,8 +139,6 @@ export class PeerWriter extends FrameWriter {
         return this.#otherRing(reply.ring)
       case 'compared':
         return this.#compared(reply.differing, reply.known)
-      case 'compared-buckets':
-        return this.#comparedBlocks(reply.differing)
       case 'keyVersions':
         return this.#keyVersions('keyVersions', reply.keyVersions, reply)
       case 'copies':
@@ -161,16 +154,11 @@ export class PeerWriter extends FrameWriter {
     }
   }
 
-  get #supportsFloors(): boolean {
-    return (this.knows & capabilities.floors) !== 0
-  }
-
   #command(command: ByteCommand, flags: number): boolean {
     const view = command instanceof CommandView ? command : withoutIdempotencyKey
     const { client, sequence, leftMs, reserved } = view
     const sentMs = reserved === 0 ? 0 : Math.min(this.#envelope.clock - reserved, 0xffff_ffff)
-    const hasValueLimit = (this.knows & capabilities.exactReplies) !== 0
-    writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit })
+    writeCommand(this.#inner, command, { id: 0, isDirect: false, sequence, sentMs, leftMs, hasValueLimit: true })
     return this.#appendInner('command', client > 0 ? flags | frameFlags.idempotencyKey : flags, client)
   }
 
@@ -209,7 +197,7 @@ export class PeerWriter extends FrameWriter {
     let bytes = 0
     for (const keyVersion of keyVersions) bytes += keyVersionBytes(keyVersion)
     if (!this.#begin(kind, bytes, extras)) return false
-    const marksTombstones = kind === 'keyVersions' && this.#supportsFloors
+    const marksTombstones = kind === 'keyVersions'
     for (const keyVersion of keyVersions) {
       writeKeyVersion(this, keyVersion, keyVersion.version ?? 0, marksTombstones && keyVersion.isTombstone)
     }
@@ -222,13 +210,9 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  /**
-   * Encodes the reply to a peer's ownership claim for ring tokens. Omits fields that the peer does not support, and
-   * drops the oldest deduplication entries if the frame would be too long.
-   */
+  /** Encodes the reply to a claim. Drops the oldest deduplication entries if the frame would be too long. */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
-    const { held, digests, outcomes: dedupEntries = [], cuts: invalidations = [], missedCutsEnd } = reply
-    const entries = readableBy(this.knows, dedupEntries)
+    const { held, digests, outcomes: entries = [], cuts: invalidations = [], missedCutsEnd } = reply
     const entriesBytes = entries.reduce(
       (sum, entry) => sum + dedupEntryBytes + savedReplyBytes(entry),
       entries.length > 0 ? 4 : 0,
@@ -254,7 +238,7 @@ export class PeerWriter extends FrameWriter {
   }
 
   #invalidate({ cuts: invalidations, ring }: Extract<PeerRequest, { type: 'cut' }>): boolean {
-    const hasRing = ring !== undefined && this.#supportsFloors
+    const hasRing = ring !== undefined
     const bytes = invalidationsBytes(invalidations) + (hasRing ? 1 + ring.length : 0)
     if (!this.#begin('cut', bytes, { flags: hasRing ? frameFlags.ring : 0 })) return false
     if (hasRing) this.#text(ring)
@@ -295,26 +279,8 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #compareBlocks({ ring, width, sums }: Extract<PeerRequest, { type: 'compare-buckets' }>): boolean {
-    if (!this.#begin('compare-buckets', 3 + ring.length + sums.length * bucketSumBytes)) return false
-    this.#text(ring)
-    this.u16(width)
-    for (const { block, low, high } of sums) {
-      this.u16(block)
-      this.u32(low)
-      this.u32(high)
-    }
-    return this.#end()
-  }
-
-  #comparedBlocks(buckets: readonly number[]): boolean {
-    if (!this.#begin('compared-buckets', buckets.length * bucketBytes)) return false
-    for (const block of buckets) this.u16(block)
-    return this.#end()
-  }
-
   #claim({ ring, tokens, fetchesMissedCuts }: Extract<PeerRequest, { type: 'claim' }>): boolean {
-    const flags = fetchesMissedCuts && this.#supportsFloors ? frameFlags.missedInvalidations : 0
+    const flags = fetchesMissedCuts ? frameFlags.missedInvalidations : 0
     if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
     this.#text(ring)
     this.raw(tokens.bits)
@@ -353,8 +319,7 @@ export class PeerWriter extends FrameWriter {
   #scan(request: Extract<PeerRequest, { type: 'scan' }>): boolean {
     const { ring, cache, prefix, from, keysMax, isClearing, includesStale } = request
     const { token, after = noBytes } = from
-    const wanted = (isClearing ? frameFlags.clearing : 0) | (includesStale ? frameFlags.stale : 0)
-    const flags = (this.knows & capabilities.loads) === 0 ? 0 : wanted
+    const flags = (isClearing ? frameFlags.clearing : 0) | (includesStale ? frameFlags.stale : 0)
     if (!this.#begin('scan', 12 + ring.length + cache.length + prefix.length + after.length, { flags })) return false
     this.#text(ring)
     this.u16(token)
@@ -389,7 +354,7 @@ export class PeerWriter extends FrameWriter {
   }
 
   #begin(kind: FrameKind, bytes: number, { cursor, flags = 0, floors }: Extras = none): boolean {
-    const hasFloors = floors !== undefined && floors.length > 0 && this.#supportsFloors
+    const hasFloors = floors !== undefined && floors.length > 0
     const envelope = this.#envelope
     const whole = envelopeBytes(envelope) + u53Bytes + bytes + (hasFloors ? countBytes + floors.length * floorBytes : 0)
     if (whole > messageBytesMax) return false
