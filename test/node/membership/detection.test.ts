@@ -1,8 +1,9 @@
 import { AwakeClock } from '@ringhold/sdk/membership'
 import { test } from 'tap'
-import { LocalHealth, Suspicion, suspicionMs } from '#node/membership/detector.js'
+import type { ProbeFailure } from '#node/membership/exchanges.js'
 import { Fence } from '#node/membership/fence.js'
-import { type ProbeFailure, ProbeRound, type ProbeStep } from '#node/membership/probe.js'
+import { LocalHealth } from '#node/membership/local-health.js'
+import { ProbeRound, type ProbeStep } from '#node/membership/probe.js'
 import {
   defaultSettings,
   pushPullIntervalMs,
@@ -10,6 +11,7 @@ import {
   settingsOf,
   spreadMs,
 } from '#node/membership/settings.js'
+import { Suspicion, suspicionMs } from '#node/membership/suspicion.js'
 
 test('the suspicion timeout shrinks with confirmations and grows with the fleet size', async (t) => {
   const rows: [accusers: number, members: number, ms: number][] = [

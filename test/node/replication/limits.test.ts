@@ -86,10 +86,10 @@ test('an old value does not return during a sync when the table of fetched keys 
   store.evict(place, 20, peers.now)
   // The store remembers evicted versions only until later evictions displace them.
   t.capture(store, 'evictionFloor', () => undefined)
-  t.notOk(parts.sync.isSynced(place.token))
+  t.ok(parts.completeness.isSyncing(place.token))
   fetch()
   t.equal(peers.version('b', key), undefined, 'a second fetch does not restore the old value')
-  t.ok(peers.runUntil(() => parts.sync.syncingTokens === 0, 120_000))
+  t.ok(peers.runUntil(() => parts.completeness.syncingTokens === 0, 120_000))
   t.strictSame(
     keys.filter((name) => peers.version('b', name) !== 10),
     [key],
@@ -113,8 +113,8 @@ test('a full table of fetched keys recognizes every key, and rarely one that was
 
 test('eviction notices that exceed the queue limit for a peer are dropped', async (t) => {
   const peers = new Peers({ names: ['a', 'b'] })
-  const { core, holder } = peers.node('a')
-  const evictions = new EvictionNotices(core, holder)
+  const { parts } = peers.node('a')
+  const evictions = new EvictionNotices({ ...parts, formerOwnersOf: () => [] })
   for (let at = 0; at < 20_000; at++)
     evictions.queueNotice('b', { cache: 'c', key: Buffer.from(`key-${at}`), version: 1 })
   for (let round = 0; round < 10; round++) {

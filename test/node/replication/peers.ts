@@ -4,10 +4,12 @@
  */
 import type { Member, Status, View } from '@ringhold/sdk/membership'
 import type { DataRequest } from '#node/replication/anti-entropy/peer-request-handler.js'
-import { ReplicationContext } from '#node/replication/context.js'
+import type { ReplicationContext } from '#node/replication/context.js'
 import { type DataParts, dataParts } from '#node/replication/data-parts.js'
 import { Ownership, type TokenState } from '#node/replication/ownership/ownership.js'
+import { ReplicaProgress } from '#node/replication/replica-progress.js'
 import { defaultReplicationSettings, type ReplicationSettings } from '#node/replication/settings.js'
+import { sharedParts } from '#node/replication/shared-parts.js'
 import { TokenSet } from '#node/replication/token-set.js'
 import type { PeerReply, PeerRequest, TokenDigest } from '#node/replication/wire/messages.js'
 import { ByteStore } from '#node/store/byte-store.js'
@@ -36,7 +38,7 @@ export interface Node {
   readonly core: ReplicationContext
   readonly holder: Holder
   readonly store: ByteStore
-  readonly parts: DataParts
+  readonly parts: DataParts & Parameters<typeof dataParts>[0]
   /** While true, the node is partitioned from all others and neither sends nor receives messages. */
   isCutOff: boolean
 }
@@ -80,7 +82,7 @@ export class Peers {
     const settings = { ...defaultReplicationSettings, ...this.#options.settings }
     const bytesMax = this.#options.bytesMax ?? 16 * 1_048_576
     const store = new ByteStore({ bytesMax, secret: [this.nodes.size + 1, this.now], now: this.now })
-    const core = new ReplicationContext({
+    const base = sharedParts({
       self: name,
       seed,
       store,
@@ -88,14 +90,16 @@ export class Peers {
       settings,
       random: () => 0.5,
     })
+    const core = base.context
     core.now = this.now
-    const holder = new Holder(core)
+    const holder = new Holder(base)
+    const shared = { ...base, ownership: holder, progress: new ReplicaProgress({ context: core, ownership: holder }) }
     const node: Node = {
       name,
       core,
       holder,
       store,
-      parts: dataParts({ context: core, ownership: holder }),
+      parts: { ...shared, ...dataParts(shared) },
       isCutOff: false,
     }
     this.nodes.set(name, node)
@@ -241,7 +245,7 @@ export class Peers {
   #tick(): void {
     for (const node of this.nodes.values()) {
       this.#enter(node)
-      node.core.rpc.tick()
+      node.parts.rpc.tick()
       for (const part of [node.parts.sync, node.parts.repair, node.parts.strays, node.parts.evictions]) part.tick()
     }
     this.#at(this.now + tickMs, () => this.#tick())
@@ -278,7 +282,7 @@ export class Peers {
 
   #flush(): void {
     for (const node of this.nodes.values()) {
-      for (const effect of node.core.takeEffects()) {
+      for (const effect of node.parts.rpc.takeEffects()) {
         if (effect.type === 'ask') this.#deliver(node, effect.id, effect.to, effect.request)
       }
     }
@@ -296,7 +300,7 @@ export class Peers {
       this.#at(this.now + latencyMs, () => {
         if (to.isCutOff || from.isCutOff || this.nodes.get(from.name) !== from) return
         this.#enter(from)
-        withBorrowedBuffers(reply, (read) => from.core.rpc.complete(id, { type: 'reply', reply: read }))
+        withBorrowedBuffers(reply, (read) => from.parts.rpc.complete(id, { type: 'reply', reply: read }))
       })
     })
   }

@@ -1,7 +1,7 @@
 import { CommandView } from '@ringhold/sdk/protocol'
 import { test } from 'tap'
 import { newPendingCommand } from '#node/replication/commands/waiting.js'
-import { type PeerRpc, RoundTrips } from '#node/replication/rpc.js'
+import { RoundTrips } from '#node/replication/rpc.js'
 import { defaultReplicationSettings } from '#node/replication/settings.js'
 
 test('a timeout grows after a late reply, up to a maximum factor, and later returns to normal', async (t) => {
@@ -27,10 +27,11 @@ test('whether a reply counts as quick depends on the round-trip time of writes',
 
 test("a plain HTTP client's command gets more time while peers reply late, up to a maximum factor", async (t) => {
   const roundTrips = new RoundTrips()
-  const context = { now: 0, settings: defaultReplicationSettings, rpc: { roundTrips } as PeerRpc }
+  const context = { now: 0, settings: defaultReplicationSettings }
   const command = CommandView.of({ type: 'get', cache: 'default', key: Uint8Array.of(1) })
   const done = { succeed: () => {}, fail: () => {} }
-  const dueAt = () => newPendingCommand({ command, token: 0, origin: 'plain', done, dueAt: Infinity }, context).dueAt
+  const dueAt = () =>
+    newPendingCommand({ command, token: 0, origin: 'plain', done, dueAt: Infinity }, context, roundTrips).dueAt
   t.equal(dueAt(), 3_000)
   roundTrips.noteLate(1_000, 0)
   t.equal(dueAt(), 6_000)

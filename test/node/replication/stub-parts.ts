@@ -4,7 +4,6 @@
  */
 
 import { dataParts, type PartsFactory } from '#node/replication/data-parts.js'
-import { TokenSet } from '#node/replication/token-set.js'
 
 const nothing = () => {}
 
@@ -13,12 +12,10 @@ export const stubParts: PartsFactory = (dependencies) => ({
     claimed: nothing,
     addFallbackSource: nothing,
     released: nothing,
-    isSynced: () => true,
     fetchKey: (_place, done) => done(true),
     dropped: nothing,
     ringChanged: nothing,
     tick: nothing,
-    syncingTokens: 0,
     entriesLeft: 0,
     pulledEntries: 0,
     pulledBytesPerSecond: 0,
@@ -28,10 +25,7 @@ export const stubParts: PartsFactory = (dependencies) => ({
     ownerMissed: nothing,
     dropped: nothing,
     tick: nothing,
-    countUnderReplicated: () => 0,
     bytesSent: 0,
-    currentChanges: 0,
-    currentTokens: () => new TokenSet(),
   },
   strays: { tick: nothing, tokens: 0, entries: 0 },
   evictions: { tick: nothing, notifyOverwrite: nothing, isQuiet: true, hasEvictedAsReplica: false },

@@ -43,12 +43,12 @@ test('tombstones beyond their budget replace the oldest ones, and neither evict 
 test('a floor applies only up to the version at which the local copy of its token was complete', async (t) => {
   const store = smallStore()
   store.apply(at('early'), { type: 'tombstone', version: 50, keptUntil: graceMs }, 0)
-  store.floors.fixCeiling(1)
+  store.floors.setCeiling(1, store.floors.lastDeletion(1))
   deleteMany(store, 10_000)
   t.equal(store.floors.floor(1), 50)
-  store.floors.markIncomplete(1)
+  store.floors.setCeiling(1, 0)
   t.equal(store.floors.floor(1), 0)
-  store.floors.removeCeiling(1)
+  store.floors.setCeiling(1, Infinity)
   t.equal(store.floors.floor(1), store.floors.dropped(1))
   store.drop([1])
   t.equal(store.floors.dropped(1), 0)
@@ -60,7 +60,7 @@ test('invalidations that overflow the tag log delete the entries with their tags
   const place = (row: number) => at(`row:${row}`, row % 16_384)
   for (let row = 0; row < count; row++) writeEntry(store, place(row), entry(1, { tags: packTags([`row:${row}`]) }), 0)
   writeEntry(store, at('session', 1, 'sessions'), entry(1, { tags: packTags(['row:0']) }), 0)
-  store.floors.removeCeiling(1)
+  store.floors.setCeiling(1, Infinity)
   // This test never runs the background sweep. Before `invalidate` drops an old tag invalidation to make space, it must
   // therefore free the invalidated entries itself.
   for (let row = 0; row < count; row += 2) {
@@ -78,7 +78,7 @@ test('invalidations that overflow the tag log delete the entries with their tags
 
 test('a dropped invalidation raises a floor only in its cache, and only if a member missed it', async (t) => {
   const store = new ByteStore({ bytesMax: bytesMaxMin, secret: [1, 2], now: 0, budgets: { tagRecordsMax: 4 } })
-  store.floors.removeCeiling(1)
+  store.floors.setCeiling(1, Infinity)
   const invalidate = (cache: string, from: number, isMissed: boolean) => {
     for (let tag = from; tag < from + 10; tag++)
       store.invalidate({ cache, tag, version: tag, isMissed, keptUntil: graceMs }, 0)
@@ -98,7 +98,7 @@ test('beyond the limit of per-cache floors, a floor applies to all caches', asyn
   const { floors } = smallStore()
   const drop = (cache: number) =>
     floors.dropInvalidation(`cache-${cache}`, cache, { isMissed: true, keptUntil: graceMs })
-  floors.removeCeiling(1)
+  floors.setCeiling(1, Infinity)
   for (let cache = 1; cache <= cacheFloorsMax; cache++) drop(cache)
   t.equal(floors.floor(1, 'other'), 0)
   drop(cacheFloorsMax + 1)
@@ -141,8 +141,8 @@ test('a delete or an invalidation is accepted even if its cache would exceed the
   const store = smallStore()
   for (let cache = 0; cache < cachesMax; cache++) writeEntry(store, at('k', cache % 16_384, `c${cache}`), entry(1), 0)
   t.equal(writeEntry(store, at('k', 1, 'one-more'), entry(1), 0), 'caches')
-  store.floors.removeCeiling(1)
-  store.floors.removeCeiling(2)
+  store.floors.setCeiling(1, Infinity)
+  store.floors.setCeiling(2, Infinity)
   t.equal(store.apply(at('k', 1, 'one-more'), { type: 'tombstone', version: 7, keptUntil: graceMs }, 0), 'applied')
   t.equal(store.floors.floor(1, 'one-more'), 7)
   t.ok(store.invalidate({ cache: 'one-more', version: 9, keptUntil: graceMs }, 0))

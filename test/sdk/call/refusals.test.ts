@@ -81,7 +81,7 @@ testEachTransport('a write whose outcome the node has forgotten is not retried',
   await using cache = await Ringhold.connect({ transport, nodes: fleet.urls, ...patient })
   // The client recognizes these refusals by their text, so the test takes them from the node's own code.
   const dedup = { mayBeForgotten: () => true, typeOf: () => 'deleted', versionOf: () => 1, savedReplyOf: () => {} }
-  const retries = new Retries({ context: { dedup, self: node.name } } as never)
+  const retries = new Retries({ context: { self: node.name }, dedup } as never)
   const take = { type: 'take' } as never
   for (const refuse of [() => retries.checkIsNew(take), () => retries.firstOutcome(1, take)]) {
     node.onCommand = (exchange) => {

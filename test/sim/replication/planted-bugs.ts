@@ -50,7 +50,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a coordinator trusts its local copy while the token is still syncing',
     seed: 14,
     file: '/replication/commands/routing.js',
-    find: 'if (pending.isFetched || sync.isSynced(pending.token))',
+    find: 'if (pending.isFetched || !this.#completeness.isSyncing(pending.token))',
     replace: 'if (true)',
   },
   {
@@ -182,7 +182,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a new coordinator does not import the deduplication entries of the tokens that it claims',
     seed: 67,
     file: '/replication/ownership/claims.js',
-    find: 'this.#context.dedup.importEntries(reply.outcomes ?? []);',
+    find: 'this.#dedup.importEntries(reply.outcomes ?? []);',
     replace: 'void 0;',
   },
   {
@@ -216,8 +216,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a lease stays valid after its key is deleted',
     seed: 3,
-    file: '/replication/context.js',
-    find: 'this.leases.changed(place);',
+    file: '/replication/commands/writes.js',
+    find: 'this.#leases.changed(location);',
     replace: '',
   },
   {
@@ -293,9 +293,9 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a replica gets a permit for tokens that it has not received yet',
     seed: 1,
-    file: '/replication/anti-entropy/repair.js',
-    find: 'this.#current.confirmedAmong(ownership.coordinated, replica)',
-    replace: 'ownership.coordinatedSet',
+    file: '/replication/replica-progress.js',
+    find: 'this.#isPermitted.setAmong(this.#ownership.coordinated, replica)',
+    replace: 'this.#ownership.coordinatedSet',
   },
   {
     name: 'a coordinator serves again after a stall without asking its replicas',

@@ -4,17 +4,18 @@
  * `awake`, and append to `effects`.
  */
 import type { AwakeClock, Member } from '@ringhold/sdk/membership'
-import type { Suspicion } from './detector.ts'
-import { LocalHealth } from './detector.ts'
-import { BroadcastQueue, PeerOrder } from './dissemination.ts'
+import { BroadcastQueue } from './broadcast-queue.ts'
 import type { MembershipEffect } from './effect.ts'
 import { type ExchangeOutcome, Exchanges } from './exchanges.ts'
 import { FalseDeathNotices } from './false-deaths.ts'
 import { Heartbeats } from './heartbeats.ts'
+import { LocalHealth } from './local-health.ts'
 import { MemberList } from './member-list.ts'
 import type { PeerMessage } from './messages/message.ts'
 import { PartitionTracker } from './partition.ts'
+import { PeerOrder } from './peer-order.ts'
 import type { MembershipSettings } from './settings.ts'
+import type { Suspicion } from './suspicion.ts'
 
 /** Counters of failure detector events. They only increase, and they stay constant in a healthy fleet. */
 export interface DetectorCounts {

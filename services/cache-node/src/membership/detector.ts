@@ -10,12 +10,11 @@
  */
 import { isGone, type Member, type Status } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
-import { sample } from './dissemination.ts'
-import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
+import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import { accusersMax } from './messages/message.ts'
-import { type ProbeFailure, ProbeRound, type ProbeStep } from './probe.ts'
-import type { MembershipSettings } from './settings.ts'
+import { sample } from './peer-order.ts'
+import { ProbeRound, type ProbeStep } from './probe.ts'
+import { Suspicion, suspicionMs } from './suspicion.ts'
 
 /** How many heartbeats are checked for staleness per tick. Larger fleets are checked round-robin over several ticks. */
 const heartbeatsPerTick = 32
@@ -293,90 +292,4 @@ export class Detector {
 
 function isReplyOf(outcome: ExchangeOutcome, name: string): boolean {
   return outcome.type === 'reply' && outcome.message.from.name === name
-}
-
-export type SuspicionSettings = Pick<MembershipSettings, 'suspicionMinMs' | 'suspicionMaxMs' | 'suspicionConfirmations'>
-
-/**
- * Returns how long a suspect has to refute before it is declared dead. `members` counts the live members, including the
- * suspect.
- *
- * Confirmations by other nodes shorten the timeout. A single accuser has to wait longest, because the fault may be its
- * own. This is Lifeguard's dynamic suspicion timeout, with the formula from hashicorp/memberlist:
- *
- *    timeout   max ┤■                 max = suspicionMaxMs × max(1, log10 N)
- *                  │   ■              min = suspicionMinMs
- *                  │       ■          max − (max − min) × log(c + 1) / log(k + 1)
- *              min ┤           ■
- *                  └┬───┬───┬───┬─    c confirmations, of k expected
- *                   0   1   2   3
- */
-export function suspicionMs(settings: SuspicionSettings, accusers: number, members: number): number {
-  const { suspicionMinMs: min } = settings
-  const max = Math.max(min, settings.suspicionMaxMs * Math.max(1, Math.log10(members)))
-  // The suspect and the first accuser cannot confirm the suspicion, which leaves `members - 2` nodes that can.
-  const expected = Math.min(settings.suspicionConfirmations, accusersMax - 1, members - 2)
-  if (expected < 1) return min
-  const confirmations = Math.min(Math.max(0, accusers - 1), expected)
-  return Math.round(max - ((max - min) * Math.log(confirmations + 1)) / Math.log(expected + 1))
-}
-
-/** The state of a suspicion against one incarnation of a member: when it began and which nodes share it. */
-export class Suspicion {
-  readonly incarnation: number
-  /**
-   * When the suspicion began, on the clock that excludes pauses of this process. It is reset whenever the suspect shows
-   * a sign of life.
-   */
-  since: number
-  readonly #accusers: string[] = []
-
-  constructor(incarnation: number, since: number) {
-    this.incarnation = incarnation
-    this.since = since
-  }
-
-  get accusers(): readonly string[] {
-    return this.#accusers
-  }
-
-  /** Adds an accuser. Returns false if that node is already listed or the list is full. */
-  accuse(accuser: string): boolean {
-    if (this.#accusers.length >= accusersMax || this.#accusers.includes(accuser)) return false
-    this.#accusers.push(accuser)
-    return true
-  }
-}
-
-/**
- * Tracks whether this node is healthy enough to judge its peers (Lifeguard's local health multiplier, Dadgar et al.,
- * arXiv 1707.00788).
- *
- * Signs of a local problem raise the score: late ticks, unanswered requests for indirect probes, and being falsely
- * suspected. Each gossip round without such a sign lowers it. Probe and suspicion timeouts are multiplied by 1 + score.
- */
-export class LocalHealth {
-  readonly #scoreMax: number
-  #score = 0
-  #wasDegraded = false
-
-  constructor(scoreMax: number) {
-    this.#scoreMax = scoreMax
-  }
-
-  /** The multiplier for probe and suspicion timeouts. It is 1 while this node is healthy. */
-  get multiplier(): number {
-    return 1 + this.#score
-  }
-
-  degrade(): void {
-    this.#score = Math.min(this.#scoreMax, this.#score + 1)
-    this.#wasDegraded = true
-  }
-
-  /** Lowers the score unless a local problem occurred since the last call. Called once per gossip round. */
-  round(): void {
-    if (!this.#wasDegraded) this.#score = Math.max(0, this.#score - 1)
-    this.#wasDegraded = false
-  }
 }

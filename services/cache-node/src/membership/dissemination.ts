@@ -5,9 +5,9 @@
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
-import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
+import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
-import type { ProbeFailure } from './probe.ts'
+import { sample } from './peer-order.ts'
 
 /** With at most this many peers, an urgent broadcast goes to all of them directly. */
 const fewPeers = 8
@@ -101,114 +101,4 @@ export class Disseminator {
     }
     this.#events.missed(name, probeFailureOf(outcome))
   }
-}
-
-/**
- * The queue of member updates that this node is still broadcasting, like memberlist's TransmitLimitedQueue. Updates
- * with the fewest transmissions go first, and the newest wins a tie. An update is dropped at its retransmit limit. By
- * then it has very likely reached all nodes, and digest comparison finds any node that missed it.
- */
-export class BroadcastQueue {
-  /** The number of transmissions for each queued member name, in insertion order. */
-  readonly #sent = new Map<string, number>()
-
-  get size(): number {
-    return this.#sent.size
-  }
-
-  /** Queues a broadcast of the member's record. If one is already queued, its transmission count is reset. */
-  add(name: string): void {
-    this.#sent.delete(name)
-    this.#sent.set(name, 0)
-  }
-
-  drop(name: string): void {
-    this.#sent.delete(name)
-  }
-
-  /** Returns the queued member names in the order in which they should be added to a message. */
-  next(): string[] {
-    const newestFirst = [...this.#sent].reverse()
-    return newestFirst.sort(([, sentA], [, sentB]) => sentA - sentB).map(([name]) => name)
-  }
-
-  /** Counts one transmission of a broadcast, and removes it from the queue when it reaches the retransmit limit. */
-  sent(name: string, limit: number): void {
-    const sent = this.#sent.get(name)
-    if (sent === undefined) return
-    if (sent + 1 >= limit) this.#sent.delete(name)
-    else this.#sent.set(name, sent + 1)
-  }
-}
-
-/**
- * Selects gossip targets round-robin from a list that is reshuffled after each pass. Every peer is contacted once per
- * pass, which bounds the time to detect a failure. Purely random selection has no such bound (SWIM, Das et al. 2002,
- * §4.3).
- */
-export class PeerOrder {
-  readonly #random: () => number
-  #round: string[] = []
-
-  constructor(random: () => number) {
-    this.#random = random
-  }
-
-  /** Inserts a new member at a random position in the current pass. */
-  add(name: string): void {
-    const at = Math.floor(this.#random() * (this.#round.length + 1))
-    const displaced = this.#round[at]
-    this.#round[at] = name
-    if (displaced !== undefined) this.#round.push(displaced)
-  }
-
-  /**
-   * Returns the next peers, up to `count`, that satisfy `accept`. The predicate must reject members that have left
-   * since the shuffle.
-   */
-  next(count: number, peers: Iterable<string>, accept: (name: string) => boolean): string[] {
-    const chosen = new Set<string>()
-    this.#take(count, chosen, accept)
-    if (chosen.size < count) {
-      this.#round = shuffle([...peers], this.#random)
-      this.#take(count, chosen, accept)
-    }
-    return [...chosen]
-  }
-
-  #take(count: number, chosen: Set<string>, accept: (name: string) => boolean): void {
-    while (chosen.size < count) {
-      const name = this.#round.pop()
-      if (name === undefined) return
-      if (accept(name)) chosen.add(name)
-    }
-  }
-}
-
-/** Shuffles the list in place with the Fisher–Yates algorithm, and returns it. */
-export function shuffle<T>(list: T[], random: () => number): T[] {
-  for (let last = list.length - 1; last > 0; last--) {
-    const other = Math.floor(random() * (last + 1))
-    const kept = list[last] as T
-    list[last] = list[other] as T
-    list[other] = kept
-  }
-  return list
-}
-
-/** Returns up to `count` distinct random elements that satisfy `accept`. Partially shuffles the list in place. */
-export function sample<T>(
-  list: T[],
-  count: number,
-  options: { random: () => number; accept: (one: T) => boolean },
-): T[] {
-  const chosen: T[] = []
-  for (let last = list.length - 1; last >= 0 && chosen.length < count; last--) {
-    const other = Math.floor(options.random() * (last + 1))
-    const drawn = list[other] as T
-    list[other] = list[last] as T
-    list[last] = drawn
-    if (options.accept(drawn)) chosen.push(drawn)
-  }
-  return chosen
 }

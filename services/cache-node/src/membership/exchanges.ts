@@ -5,7 +5,8 @@
  */
 import type { ExchangeResult, MembershipEffect } from './effect.ts'
 import type { Gossip, PeerMessage, Probed, Refusal } from './messages/message.ts'
-import type { ProbeFailure } from './probe.ts'
+
+export type ProbeFailure = 'refused' | 'silent'
 
 /**
  * The result that the sender of a request receives. 'foreign' means that the reply did not come from a node of this

@@ -7,14 +7,22 @@
  * member then reacts as if the record had arrived in time.
  */
 import type { Member } from '@ringhold/sdk/membership'
-import type { MembershipCore } from './core.ts'
 import type { MemberUpdate } from './messages/message.ts'
+import type { PartitionTracker } from './partition.ts'
+import type { MembershipSettings } from './settings.ts'
+
+/** The fields of `MembershipCore` that the notices read. */
+interface NoticeContext {
+  readonly awake: number
+  readonly settings: MembershipSettings
+  readonly partition: PartitionTracker
+}
 
 export class FalseDeathNotices {
-  readonly #core: MembershipCore
+  readonly #core: NoticeContext
   readonly #records = new Map<string, { update: MemberUpdate; until: number }>()
 
-  constructor(core: MembershipCore) {
+  constructor(core: NoticeContext) {
     this.#core = core
   }
 

@@ -5,9 +5,9 @@
  */
 import { isGone, type Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
-import { sample } from './dissemination.ts'
 import type { ExchangeOutcome } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
+import { sample } from './peer-order.ts'
 
 /** How many rounds of probes must go unanswered before this node takes over a conflicting name. */
 const attemptsMax = 2

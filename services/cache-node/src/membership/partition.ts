@@ -18,7 +18,8 @@
  * Each node decides by itself. A crash at the time of the partition can therefore make both sides consider themselves
  * the smaller side.
  */
-import type { MembershipCore } from './core.ts'
+import type { MemberList } from './member-list.ts'
+import type { MembershipSettings } from './settings.ts'
 
 /** For this long after this node's pause or partition has ended, incoming gossip is still attributed to that outage. */
 const healingWindowMs = 60_000
@@ -31,8 +32,17 @@ export interface Outage {
   readonly isOutdated: boolean
 }
 
+/** The fields of `MembershipCore` that the tracker reads. */
+interface PartitionContext {
+  readonly now: number
+  readonly awake: number
+  readonly sender: string
+  readonly settings: MembershipSettings
+  readonly memberList: MemberList
+}
+
 export class PartitionTracker {
-  readonly #core: MembershipCore
+  readonly #core: PartitionContext
   /** When this node marked each dead member as dead, regardless of the times that other nodes report. */
   readonly #markedDeadAt = new Map<string, number>()
   /** For each member that recently came back from the dead state, when it was marked dead and when it came back. */
@@ -50,7 +60,7 @@ export class PartitionTracker {
   #possibleSuspend: { readonly ms: number; reportedMs: number | undefined } | undefined
   #declaredDeadAt: number | undefined
 
-  constructor(core: MembershipCore) {
+  constructor(core: PartitionContext) {
     this.#core = core
   }
 

@@ -1,8 +1,3 @@
-import type { MembershipCore } from './core.ts'
-import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
-import type { MessageBuilder } from './message-builder.ts'
-import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
-
 /**
  * Both sides of SWIM probing. `ProbeRound` decides which probes to send to a member that may have failed, and
  * `IndirectProber` probes a member on behalf of another node.
@@ -16,7 +11,10 @@ import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
  * The result is 'suspect', or immediately 'dead' if the member's address refuses connections from both this node and
  * another one.
  */
-export type ProbeFailure = 'refused' | 'silent'
+import type { MembershipCore } from './core.ts'
+import { type ExchangeOutcome, type ProbeFailure, probeFailureOf } from './exchanges.ts'
+import type { MessageBuilder } from './message-builder.ts'
+import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
 
 /** The action that the failure detector takes next in a probe round. */
 export type ProbeStep = 'wait' | 'probe' | 'probe-and-ask-relays' | 'suspect' | 'dead'

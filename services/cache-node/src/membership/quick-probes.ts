@@ -7,10 +7,10 @@
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
-import { sample } from './dissemination.ts'
 import { type ExchangeOutcome, probeFailureOf } from './exchanges.ts'
 import type { MessageBuilder } from './message-builder.ts'
 import type { PeerMessage, ProbeOutcome } from './messages/message.ts'
+import { sample } from './peer-order.ts'
 
 interface QuickProbe {
   readonly name: string

@@ -9,8 +9,8 @@
  */
 import type { Member } from '@ringhold/sdk/membership'
 import type { MembershipCore } from './core.ts'
-import { shuffle } from './dissemination.ts'
 import type { Refusal } from './messages/message.ts'
+import { shuffle } from './peer-order.ts'
 import type { PushPull, PushPullResult } from './push-pull.ts'
 import { pushPullIntervalMs } from './settings.ts'
 

@@ -1,23 +1,14 @@
 /**
- * The state that all components of the replication engine share: the store, the hybrid logical clock, the ring, the
- * membership view, and requests to peers. The components do no I/O. They read the current time from `now` and append
- * their output to `effects`.
+ * The data that all components of the replication engine share: the store, the clocks, the ring and the membership view.
+ * The components do no I/O. They read the current time from `now`, and append their output to `effects`.
  */
-import { isGone, type View } from '@ringhold/sdk/membership'
+import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import { Ring } from '@ringhold/sdk/ring'
-import { Leases } from '../leases/leases.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import { type KeyLocation, type ReadTarget, type ReplicatedStore, rangeOf } from '../store/store.ts'
-import { Watches } from '../watches/watches.ts'
-import { AbsentMembers } from './absences.ts'
-import { PeerContacts } from './contacts.ts'
-import { DedupTable } from './dedup/dedup-table.ts'
-import { FloorExchange } from './floor-exchange.ts'
-import { OpenRounds } from './invalidation/open-rounds.ts'
-import { PeerRpc } from './rpc.ts'
 import type { ReplicationSettings } from './settings.ts'
-import type { PeerEnvelope, PeerReply, PeerRequest, RpcResult } from './wire/messages.ts'
+import type { PeerEnvelope, PeerReply, PeerRequest } from './wire/messages.ts'
 
 export interface ReplicationContextOptions {
   readonly self: string
@@ -47,14 +38,6 @@ export class ReplicationContext {
   readonly settings: ReplicationSettings
   readonly random: () => number
   readonly effects: ReplicationEffect[] = []
-  readonly rpc: PeerRpc
-  readonly contacts = new PeerContacts(this)
-  readonly absences = new AbsentMembers(this)
-  readonly floors = new FloorExchange(this)
-  readonly leases = new Leases()
-  readonly openRounds = new OpenRounds()
-  readonly watches: Watches
-  readonly dedup: DedupTable
   /**
    * The number of ring changes so far. A checksum is not enough to detect outdated replies, because an earlier ring can
    * recur.
@@ -79,9 +62,6 @@ export class ReplicationContext {
     this.random = random
     this.#ring = new Ring({ members: [], seed })
     this.previousRing = this.#ring
-    this.rpc = new PeerRpc(this)
-    this.dedup = new DedupTable(settings)
-    this.watches = new Watches(seed)
   }
 
   /** This node's ring, as of the last membership change. */
@@ -96,35 +76,8 @@ export class ReplicationContext {
     this.#ring = ring
   }
 
-  /**
-   * Removes and returns the queued effects, which are actions for the I/O layer to perform. The peer requests among
-   * them count as sent from now on.
-   */
-  takeEffects(): ReplicationEffect[] {
-    this.rpc.markSent()
-    return this.effects.splice(0)
-  }
-
   get envelope(): PeerEnvelope {
     return { from: this.self, incarnation: this.incarnation, clock: this.clock.last }
-  }
-
-  /**
-   * The names of the other members that may hold entries or coordinate ring tokens: every member that is not dead and
-   * has not left. Joining members are included because nodes that start together see each other as joining, and two of
-   * them could otherwise take ownership of the same token.
-   */
-  get peers(): string[] {
-    const names: string[] = []
-    for (const { name, status } of this.view.values()) {
-      if (name !== this.self && !isGone(status)) names.push(name)
-    }
-    return names
-  }
-
-  isAway(member: string): boolean {
-    const status = this.view.get(member)?.status
-    return status === undefined || status === 'dead' || status === 'left' || status === 'joining'
   }
 
   /** Advances the hybrid logical clock past a version or timestamp received from another node. */
@@ -139,15 +92,6 @@ export class ReplicationContext {
   get forwarder(): { readonly client: number; sequence: number } {
     this.#forwarder ??= { client: this.clock.next(this.wallMs), sequence: 0 }
     return this.#forwarder
-  }
-
-  /**
-   * Handles a write or delete of a key that this node coordinates: ends all loads of the key, and
-   * notifies the clients that may have the key in their near cache.
-   */
-  keyChanged(place: KeyLocation): void {
-    this.leases.changed(place)
-    this.watches.changed(place)
   }
 
   /**
@@ -173,11 +117,6 @@ export class ReplicationContext {
       store.lastInvalidatedVersion(place.cache),
       store.floors.dropped(place.token),
     )
-  }
-
-  /** Sends a request to a peer. `onResult` is called exactly once, with 'failed' if the request times out. */
-  sendRequest(to: string, request: PeerRequest, onResult: (outcome: RpcResult) => void, timeoutMs?: number): void {
-    this.rpc.send({ to, request, onResult, timeoutMs: timeoutMs ?? this.settings.requestTimeoutMs })
   }
 
   sendReply(requestId: number, reply: PeerReply): void {

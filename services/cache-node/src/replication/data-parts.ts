@@ -3,68 +3,56 @@
 import { Differences } from './anti-entropy/differences.ts'
 import { PeerRequestHandler } from './anti-entropy/peer-request-handler.ts'
 import { Repair } from './anti-entropy/repair.ts'
-import type { ReplicationContext } from './context.ts'
 import type { Ownership } from './ownership/ownership.ts'
 import { EvictionNotices } from './rebalance/evictions.ts'
 import { FetchedKeys, PullFilter } from './rebalance/pull-filter.ts'
 import { Pulls } from './rebalance/pulls.ts'
-import { RecordApplier, type RecordFilter } from './rebalance/record-applier.ts'
+import { RecordApplier } from './rebalance/record-applier.ts'
 import { Strays } from './rebalance/strays.ts'
 import { TokenSync } from './rebalance/sync.ts'
+import type { ReplicaProgress } from './replica-progress.ts'
+import type { SharedParts } from './shared-parts.ts'
 
 /**
  * The components that move and compare entries between nodes. Tests of token ownership and of writes replace them with
  * stubs.
  */
 export interface DataParts {
-  readonly sync: Omit<TokenSync, 'onClaimed' | 'formerOwnersOf' | 'pulled' | 'lost'>
-  readonly repair: Pick<
-    Repair,
-    | 'ringChanged'
-    | 'ownerMissed'
-    | 'dropped'
-    | 'tick'
-    | 'countUnderReplicated'
-    | 'bytesSent'
-    | 'currentChanges'
-    | 'currentTokens'
-  >
+  readonly sync: Omit<TokenSync, 'formerOwnersOf' | 'pulled' | 'lost'>
+  readonly repair: Pick<Repair, 'ringChanged' | 'ownerMissed' | 'dropped' | 'tick' | 'bytesSent'>
   readonly strays: Pick<Strays, 'tick' | 'tokens' | 'entries'>
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite' | 'tick' | 'isQuiet' | 'hasEvictedAsReplica'>
   readonly peerRequests: PeerRequestHandler
 }
 
-export type PartsFactory = (dependencies: { context: ReplicationContext; ownership: Ownership }) => DataParts
+export type PartsFactory = (
+  shared: SharedParts & { readonly ownership: Ownership; readonly progress: ReplicaProgress },
+) => DataParts
 
 /** Creates the rebalancing and anti-entropy components of one node. */
-export const dataParts: PartsFactory = ({ context, ownership }) => {
-  const applier = new RecordApplier(context)
-  const differences = new Differences(context)
-  const evictions = new EvictionNotices(context, ownership)
-  const fetched = new FetchedKeys({ ...context.settings, storeBytes: context.store.stats(context.now).bytesMax })
-  const pullFilter = new PullFilter({ context, ownership, differences, evictions, fetched })
+export const dataParts: PartsFactory = (shared) => {
+  const { settings, store, now } = shared.context
+  const applier = new RecordApplier({ ...shared, onNewerRecord: (token) => repair.receivedRecords(token) })
+  const differences = new Differences(shared)
+  const evictions = new EvictionNotices({ ...shared, formerOwnersOf: (token) => sync.formerOwnersOf(token) })
+  const fetched = new FetchedKeys({ ...settings, storeBytes: store.stats(now).bytesMax })
+  const pullFilter = new PullFilter({ ...shared, differences, evictions, fetched })
   const pulls = new Pulls({
-    context,
-    ownership,
+    ...shared,
     applier,
-    shouldFetch: (place, keyVersion, pull) => pullFilter.shouldFetch(place, keyVersion, pull),
-    accepts: (place, record, pull) => pullFilter.accepts(place, record, pull),
+    shouldFetch: (location, keyVersion, pull) => pullFilter.shouldFetch(location, keyVersion, pull),
+    accepts: (location, record, pull) => pullFilter.accepts(location, record, pull),
   })
-  const acceptsFetched: RecordFilter = (place, record) => pullFilter.acceptsFetched(place, record)
-  const sync = new TokenSync({ context, ownership, pulls, applier, fetched, acceptsFetched })
-  const repair = new Repair({ context, ownership, sync, pulls, differences })
-  sync.onClaimed = (tokens) => repair.claimed(tokens)
-  evictions.formerOwnersOf = (token) => sync.formerOwnersOf(token)
-  applier.onNewerRecord = (token) => repair.markServedPagesOutdated(token)
-  const strays = new Strays({ context, ownership, applier })
-  const peerRequests = new PeerRequestHandler({
-    context,
-    ownership,
-    sync,
+  const sync: TokenSync = new TokenSync({
+    ...shared,
     pulls,
-    repair,
-    differences,
-    pullFilter,
+    applier,
+    fetched,
+    acceptsFetched: (location, record) => pullFilter.acceptsFetched(location, record),
+    onClaimed: (tokens) => repair.claimed(tokens),
   })
+  const repair: Repair = new Repair({ ...shared, pulls, differences })
+  const strays = new Strays({ ...shared, applier })
+  const peerRequests = new PeerRequestHandler({ ...shared, pulls, repair, differences, pullFilter })
   return { sync, repair, strays, evictions, peerRequests }
 }

@@ -14,6 +14,7 @@
 import type { View } from '@ringhold/sdk/membership'
 import { type ByteCommand, CommandView, type Limits, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { Ring } from '@ringhold/sdk/ring'
+import type { Leases } from '../leases/leases.ts'
 import { type LocalScanRequest, Scan, type ScanPage, type ScanRequest } from '../scans/scan.ts'
 import type { HybridClock } from '../store/hybrid-clock.ts'
 import type { ReplicatedStore } from '../store/store.ts'
@@ -29,9 +30,10 @@ import { Routing } from './commands/routing.ts'
 import type { PendingCommand } from './commands/waiting.ts'
 import { newPendingCommand, WaitingCommands } from './commands/waiting.ts'
 import { Writes } from './commands/writes.ts'
-import type { ReplicationEffect } from './context.ts'
-import { ReplicationContext } from './context.ts'
+import type { Completeness } from './completeness.ts'
+import type { ReplicationContext, ReplicationEffect } from './context.ts'
 import { type DataParts, dataParts, type PartsFactory } from './data-parts.ts'
+import type { DedupTable } from './dedup/dedup-table.ts'
 import { HedgedForwards } from './hedging/hedged-forwards.ts'
 import { Permits } from './hedging/permits.ts'
 import { ReplicaReads } from './hedging/replica-reads.ts'
@@ -41,7 +43,11 @@ import { Claims } from './ownership/claims.ts'
 import type { Origin, Readiness } from './ownership/decide.ts'
 import { Failover } from './ownership/failover.ts'
 import { Ownership, type TokenState } from './ownership/ownership.ts'
+import type { PeerStates } from './peer-states.ts'
+import { ReplicaProgress } from './replica-progress.ts'
+import type { PeerRpc } from './rpc.ts'
 import { defaultReplicationSettings, type ReplicationSettings } from './settings.ts'
+import { sharedParts } from './shared-parts.ts'
 import { type ReplicationStatus, replicationStatus } from './status.ts'
 import type { TokenSet } from './token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest, RpcResult, TokenDigest } from './wire/messages.ts'
@@ -83,6 +89,13 @@ const bufferedRecordsMax = 64
 
 export class ReplicationEngine {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #completeness: Completeness
+  readonly #progress: ReplicaProgress
+  readonly #dedup: DedupTable
+  readonly #leases: Leases
+  readonly #watches: Watches
   readonly #readiness: (now: number) => Readiness
   readonly #check: CommandCheck
   readonly #ownership: Ownership
@@ -117,32 +130,38 @@ export class ReplicationEngine {
   constructor(options: ReplicationEngineOptions, parts: PartsFactory = dataParts) {
     const { self, fleet, store, clock, counters, random, readiness, limits, memory = heapMemory } = options
     const settings = { ...defaultReplicationSettings, ...options.settings }
-    const context = new ReplicationContext({ self, seed: fleet.seed, store, clock, settings, random })
-    const ownership = new Ownership(context)
-    const data = parts({ context, ownership })
+    const base = sharedParts({ self, seed: fleet.seed, store, clock, settings, random })
+    const { context } = base
+    const ownership = new Ownership(base)
+    const shared = { ...base, ownership, progress: new ReplicaProgress({ context, ownership }), counters, readiness }
+    const data = parts(shared)
     const { sync, repair, evictions } = data
-    const waiting = new WaitingCommands(context)
-    const invalidator = new Invalidator(context)
-    const claims = new Claims({ context, ownership, sync, invalidator, readiness: readiness })
-    const hints = new HintedHandoff({ context, repair, onMissed: (replica) => this.#permits.missed(replica) })
+    const waiting = new WaitingCommands(shared)
+    const invalidator = new Invalidator(shared)
+    const claims = new Claims({ ...shared, sync, invalidator, readiness: readiness })
+    const hints = new HintedHandoff({ ...shared, repair, onMissed: (replica) => this.#permits.missed(replica) })
     const permits = new Permits({
-      context,
-      repair,
-      hasHints: (replica) => hints.has(replica),
+      ...shared,
       onFenceLifted: (takenOver) => this.#fenceLifted(takenOver),
     })
-    const replicas = new ReplicaLogs({ context, hints, memory })
+    const replicas = new ReplicaLogs({ ...shared, hints, memory })
     const resume = (pending: PendingCommand) => this.#routing.resume(pending)
-    const writes = new Writes({ context, ownership, replicas, evictions, permits, counters, readiness, resume })
+    const writes = new Writes({ ...shared, replicas, evictions, permits, resume })
     const execution = new LocalExecution({
-      context,
+      ...shared,
       writes,
-      retries: new Retries({ context, replicas }),
+      retries: new Retries({ ...shared, replicas }),
       waiting,
-      counters,
     })
-    const replicaReads = new ReplicaReads({ context, ownership, execution, evictions, counters, readiness })
+    const replicaReads = new ReplicaReads({ ...shared, execution, evictions })
     this.#context = context
+    this.#rpc = shared.rpc
+    this.#peers = shared.peers
+    this.#completeness = shared.completeness
+    this.#progress = shared.progress
+    this.#dedup = shared.dedup
+    this.#leases = shared.leases
+    this.#watches = shared.watches
     this.#writes = writes
     this.#permits = permits
     this.#replicaReads = replicaReads
@@ -154,14 +173,13 @@ export class ReplicationEngine {
     this.#invalidator = invalidator
     this.#hints = hints
     this.#replicas = replicas
-    this.#replicaWrites = new ReplicaWrites({ context, ownership, claims, limits })
+    this.#replicaWrites = new ReplicaWrites({ ...shared, claims, limits })
     this.#waiting = waiting
     this.#execution = execution
     this.#failovers = new Failover(context)
-    this.#scan = new Scan({ context, isReady: (token) => this.#isReady(token) })
+    this.#scan = new Scan({ ...shared, isReady: (token) => this.#isReady(token) })
     this.#routing = new Routing({
-      context,
-      ownership,
+      ...shared,
       claims,
       sync,
       waiting,
@@ -169,15 +187,13 @@ export class ReplicationEngine {
       failovers: this.#failovers,
       permits,
       replicaReads,
-      hedges: new HedgedForwards({ context, waiting, replicaReads, counters }),
-      counters,
-      readiness,
+      hedges: new HedgedForwards({ ...shared, waiting, replicaReads }),
     })
   }
 
   /** The subscriptions to changes of the keys that this node coordinates. */
   get watches(): Watches {
-    return this.#context.watches
+    return this.#watches
   }
 
   /** The number of tokens that the ring assigns to this node as their coordinator. */
@@ -219,7 +235,9 @@ export class ReplicationEngine {
     if (origin === 'hedge' && !this.#ownership.holds(token)) return this.#readAsReplica(command, done)
     const kept = command.isBorrowed ? command.kept() : command
     const { dueAt } = command
-    return this.#routing.start(newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context))
+    return this.#routing.start(
+      newPendingCommand({ command: kept, token, origin, done, dueAt }, this.#context, this.#rpc.roundTrips),
+    )
   }
 
   /**
@@ -254,8 +272,7 @@ export class ReplicationEngine {
   receive(requestId: number, envelope: PeerEnvelope, request: PeerRequest, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
     this.#context.observeVersion(envelope.clock)
-    // The sender is evidently reachable again, so its tokens must not fail over because of an earlier connection error.
-    this.#routing.noteContact(envelope.from)
+    this.#peers.received(envelope.from, 'request')
     this.#serve(requestId, envelope, request)
     return this.#end()
   }
@@ -270,15 +287,15 @@ export class ReplicationEngine {
   /** Handles a client's report that a member does not respond. */
   reportSilent(member: string, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    this.#context.contacts.probe(member)
+    this.#peers.probe(member)
     return this.#end()
   }
 
   /** Handles the failure of the probes that were sent to a member at the time `since`. Its commands then fail over. */
   unresponsive(member: string, since: number, moment: Moment): ReplicationEffect[] {
     this.#begin(moment)
-    if (this.#context.contacts.probesFailed(member, since)) {
-      this.#context.rpc.abandonCommands(member)
+    if (this.#peers.probesFailed(member, since)) {
+      this.#rpc.abandonCommands(member)
       this.#resumesAll = true
     }
     return this.#end()
@@ -291,19 +308,19 @@ export class ReplicationEngine {
     this.#begin(moment)
     if (outcome.envelope !== undefined) {
       this.#context.observeVersion(outcome.envelope.clock)
-      this.#routing.noteContact(outcome.envelope.from)
-      this.#replicas.noteReply(outcome.envelope.from)
+      this.#peers.received(outcome.envelope.from, 'reply')
+      this.#hints.replay(outcome.envelope.from)
     }
-    this.#context.rpc.complete(id, outcome, outcome.envelope?.incarnation)
+    this.#rpc.complete(id, outcome, outcome.envelope?.incarnation)
     return this.#end()
   }
 
   /** Whether the engine has no work in progress. While it is idle, one tick per `idleTickIntervalMs` is enough. */
   get isIdle(): boolean {
-    const { sync, evictions } = this.#data
-    const hasNoRequests = this.#context.rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
-    const hasNoLeases = this.#context.leases.size === 0
-    const isSettled = !this.#areRolesStale && !this.#ownership.isClaiming && sync.syncingTokens === 0
+    const { evictions } = this.#data
+    const hasNoRequests = this.#rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
+    const hasNoLeases = this.#leases.size === 0
+    const isSettled = !this.#areRolesStale && !this.#ownership.isClaiming && this.#completeness.syncingTokens === 0
     return hasNoRequests && hasNoLeases && isSettled && evictions.isQuiet && this.#invalidator.isQuiet
   }
 
@@ -316,11 +333,10 @@ export class ReplicationEngine {
     this.#tickedAt = moment.now
     this.#context.clock.advance(moment.now, moment.wallMs)
     const { sync, repair, strays, evictions } = this.#data
-    for (const part of [this.#context.rpc, this.#context.contacts, this.#claims, this.#hints, this.#invalidator])
-      part.tick()
+    for (const part of [this.#rpc, this.#claims, this.#hints, this.#invalidator]) part.tick()
     this.#replicas.flush()
-    this.#context.leases.tick(moment.now)
-    this.#context.dedup.tick(moment.now)
+    this.#leases.tick(moment.now)
+    this.#dedup.tick(moment.now)
     if (this.#areRolesStale) this.#updateStoreRoles()
     for (const part of [sync, repair, strays, evictions, this.#permits]) part.tick()
     return this.#end()
@@ -338,19 +354,21 @@ export class ReplicationEngine {
     context.ring = ring
     context.incarnation = incarnation
     this.#resumesAll = true
-    context.floors.viewChanged({ view: viewBefore, ring: before }, context.absences.viewChanged())
+    // The peers' states come first, because the other components ask which peers have crashed or returned.
+    const hasMemberReturned = this.#peers.viewChanged(viewBefore)
+    this.#completeness.viewChanged(before, hasMemberReturned)
     this.#invalidator.viewChanged()
     this.#replicas.ringChanged()
     this.#failovers.ringChanged()
     this.#replicaReads.viewChanged()
-    context.contacts.viewChanged()
+    // Permits are withdrawn before any token changes hands, and tokens are released before new claims begin.
     if (hasRingChanged) this.#permits.ringChanged()
     // A higher incarnation means that peers may have declared this node dead and taken over its tokens.
     if (isRefuted) this.#releaseAll()
     if (hasRingChanged) this.#releaseProvisional(before)
     if (hasRingChanged || isRefuted) this.#claims.restart()
     else this.#claims.peersChanged()
-
+    // Rebalancing and repair come last, because they work on the tokens that this node holds now.
     this.#data.sync.ringChanged()
     if (hasRingChanged) {
       this.#data.repair.ringChanged()
@@ -404,7 +422,7 @@ export class ReplicationEngine {
    */
   takeEffects(): ReplicationEffect[] {
     this.#replicas.flush()
-    return this.#context.takeEffects()
+    return this.#rpc.takeEffects()
   }
 
   /** Returns this node's ownership state for a ring token. */
@@ -420,6 +438,8 @@ export class ReplicationEngine {
     return replicationStatus({
       context: this.#context,
       ownership: this.#ownership,
+      completeness: this.#completeness,
+      progress: this.#progress,
       data: this.#data,
       hints: this.#hints,
       waiting: this.#waiting,
@@ -433,7 +453,7 @@ export class ReplicationEngine {
    */
   #isReady(token: number): boolean {
     const isCoordinator = this.#ownership.holds(token) && !this.#permits.isFenced(token)
-    return isCoordinator && this.#data.sync.isSynced(token) && this.#readiness(this.#context.now) === 'yes'
+    return isCoordinator && !this.#completeness.isSyncing(token) && this.#readiness(this.#context.now) === 'yes'
   }
 
   #begin({ now, wallMs }: Moment): void {
@@ -476,10 +496,10 @@ export class ReplicationEngine {
       const hasChanged = this.#resumesAll || ownership.changed.size > 0
       if (hasChanged) {
         this.#areRolesStale = true
-        this.#context.leases.retainTokens((token) => ownership.holds(token))
+        this.#leases.retainTokens((token) => ownership.holds(token))
         for (const token of ownership.changed) {
           if (ownership.holds(token)) continue
-          this.#context.watches.lost()
+          this.#watches.lost()
           break
         }
       }
@@ -489,7 +509,7 @@ export class ReplicationEngine {
       if (resumable.length === 0) break
       for (const pending of resumable) this.#routing.resume(pending)
     }
-    return this.#replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#context.takeEffects()
+    return this.#replicas.buffered > this.#bufferedBefore ? this.takeEffects() : this.#rpc.takeEffects()
   }
 
   #serve(requestId: number, envelope: PeerEnvelope, request: PeerRequest): void {

@@ -13,12 +13,12 @@
  * A node adopts a peer's floor only when it has every entry that the peer has: after a pull, or when their digests
  * match.
  */
-import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
-import type { Ring } from '@ringhold/sdk/ring'
 import type { Digest, KeyLocation } from '../store/store.ts'
+import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'
-import { TokenSet } from './token-set.ts'
+import type { PeerStates } from './peer-states.ts'
+import type { TokenSet } from './token-set.ts'
 import type { ReplicatedRecord, TokenDigest, TokenFloor } from './wire/messages.ts'
 import type { RecordView } from './wire/records.ts'
 
@@ -28,16 +28,21 @@ import type { RecordView } from './wire/records.ts'
  */
 export const lowestFloor = 1
 
+export interface FloorExchangeOptions {
+  readonly context: ReplicationContext
+  readonly peers: PeerStates
+  readonly completeness: Completeness
+}
+
 export class FloorExchange {
   readonly #context: ReplicationContext
-  /**
-   * The ring tokens that this node is about to take over with an incomplete copy. Their coordinator crashed before this
-   * node had received all of their entries.
-   */
-  readonly #orphans = new TokenSet()
+  readonly #peers: PeerStates
+  readonly #completeness: Completeness
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, peers, completeness }: FloorExchangeOptions) {
     this.#context = context
+    this.#peers = peers
+    this.#completeness = completeness
   }
 
   /**
@@ -69,7 +74,7 @@ export class FloorExchange {
    * Tombstones are always sent just after a network partition. The threshold would otherwise also delete entries that
    * only the other side holds.
    */
-  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#context.absences.isMerging
+  readonly omitsTombstones = (token: number): boolean => this.isInUse(token) && !this.#peers.isMerging
 
   /**
    * Returns the version floors of these ring tokens, to send with the last page of entries that a peer pulls. Each
@@ -118,7 +123,7 @@ export class FloorExchange {
    */
   merge(floor: TokenFloor): void {
     this.adopt(floor)
-    this.#context.store.floors.raiseCeiling(floor.token, floor.version)
+    this.#completeness.markCompleteUpTo(floor.token, floor.version)
   }
 
   /**
@@ -157,36 +162,6 @@ export class FloorExchange {
   }
 
   /**
-   * Decides after a membership change whether this replica must itself reject recently deleted entries. Normally only
-   * the coordinator rejects them, because a replica may have missed a write. The replica takes on that job if the
-   * coordinator has crashed, or if a different coordinator may return from a healed partition. It then lets its version
-   * floors, the thresholds that replace dropped tombstones, rise to cover the recent deletes.
-   */
-  viewChanged(before: { readonly view: View; readonly ring: Ring }, hasMemberReturned: boolean): void {
-    const { view, ring, self, store } = this.#context
-    const { members, table, ownersPerToken } = before.ring
-    const own = members.findIndex(({ name }) => name === self)
-    const isLost = members.map(({ name }) => {
-      const member = view.get(name)
-      return member?.status === 'dead' || member?.instance !== before.view.get(name)?.instance
-    })
-    if (own < 0 || (!hasMemberReturned && !isLost.includes(true))) return
-    for (let at = table.indexOf(own); at >= 0; at = table.indexOf(own, at + 1)) {
-      const rank = at % ownersPerToken
-      const token = (at - rank) / ownersPerToken
-      if (rank === 0 || store.floors.isOpen(token)) continue
-      const isOrphaned = isLost[table[at - rank] as number] === true
-      if (store.floors.wasComplete(token)) {
-        if (isOrphaned || hasMemberReturned) store.floors.fixCeiling(token)
-      } else if (isOrphaned && ring.coordinator(token) === self) {
-        store.floors.startEmpty(token)
-        store.floors.fixCeiling(token)
-        this.#orphans.add(token)
-      }
-    }
-  }
-
-  /**
    * Handles the peers' digests of a ring token that this node has just taken over. A crash may have left no complete
    * copy of the token. A peer with a partial copy may then be the only node that saw some deletes.
    *
@@ -194,8 +169,7 @@ export class FloorExchange {
    * former owners could resurrect the deleted entries.
    */
   claimed(token: number, digests: readonly TokenDigest[]): void {
-    if (!this.#orphans.has(token)) return
-    this.#orphans.delete(token)
+    if (!this.#completeness.takeOrphan(token)) return
     for (const { floor } of digests) if (floor?.version === 0) this.merge({ ...floor, version: floor.dropped })
   }
 
@@ -207,7 +181,7 @@ export class FloorExchange {
     // Tombstones up to version `atLeast` are not sent to the peer. The version floor replaces them, so it must be at
     // least that high. Just after a partition the floor is not raised, because it would delete entries that only the
     // other side holds.
-    const version = store.floors.floorCovering(token, this.#context.absences.isMerging ? 0 : atLeast)
+    const version = store.floors.floorCovering(token, this.#peers.isMerging ? 0 : atLeast)
     return { token, version, dropped: Math.max(dropped, atLeast), ttlMs }
   }
 }

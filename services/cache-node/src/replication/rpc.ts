@@ -8,8 +8,10 @@
  * A read of a peer's data fails if the reply's SWIM incarnation number differs from the membership view. The peer may
  * have restarted and be empty.
  */
-import type { ReplicationContext } from './context.ts'
+
+import type { ReplicationContext, ReplicationEffect } from './context.ts'
 import { OpenRequests } from './open-requests.ts'
+import type { PeerStates } from './peer-states.ts'
 import type { PeerRequest, RpcResult } from './wire/messages.ts'
 
 /** The request types that only read a peer's data, and are therefore safe to retry. */
@@ -42,21 +44,33 @@ interface OpenCall {
 
 const failed: RpcResult = { type: 'failed' }
 
+export interface PeerRpcOptions {
+  readonly context: ReplicationContext
+  readonly peers: PeerStates
+}
+
 export class PeerRpc {
   readonly roundTrips = new RoundTrips()
   readonly #context: ReplicationContext
+  readonly #peers: PeerStates
   readonly #open = new OpenRequests<OpenCall>()
   /** The send times of the most recent timed-out requests, by request id. */
   readonly #overdue = new Map<number, number>()
   #lastId = 0
   #lastSentId = 0
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, peers }: PeerRpcOptions) {
     this.#context = context
+    this.#peers = peers
   }
 
   get size(): number {
     return this.#open.size
+  }
+
+  /** Sends a request to a peer. `onResult` is called exactly once, with 'failed' if the request times out. */
+  request(to: string, request: PeerRequest, onResult: (outcome: RpcResult) => void, timeoutMs?: number): void {
+    this.send({ to, request, onResult, timeoutMs: timeoutMs ?? this.#context.settings.requestTimeoutMs })
   }
 
   send(call: RpcCall): void {
@@ -86,7 +100,7 @@ export class PeerRpc {
       if (outcome.reply.type === 'applied') this.roundTrips.noteWrite(tookMs)
       if (tookMs > ask.timeoutMs) this.roundTrips.noteLate(tookMs, now)
     }
-    const known = this.#context.view.get(ask.to)?.incarnation
+    const known = this.#peers.incarnationOf(ask.to)
     const isOtherIncarnation = incarnation !== undefined && known !== undefined && incarnation !== known
     const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'copies' && this.#hasDroppedSince(open)
     ask.onResult((isOtherIncarnation || isOutdated) && dataReads.has(ask.request.type) ? failed : outcome)
@@ -101,14 +115,10 @@ export class PeerRpc {
     return store.floors.droppedUntil - settings.tombstoneGraceMs > sentAt
   }
 
-  /** Records that all requests so far have been handed to the I/O layer, and so may time out. */
-  markSent(): void {
+  /** Removes and returns the queued effects. The requests among them count as sent, and may time out from now on. */
+  takeEffects(): ReplicationEffect[] {
     this.#lastSentId = this.#lastId
-  }
-
-  /** Returns the requests in flight that were sent up to the given time. */
-  sentBefore(time: number): OpenCall[] {
-    return this.#open.numbers(({ sentAt }) => sentAt <= time).map((id) => this.#open.get(id) as OpenCall)
+    return this.#context.effects.splice(0)
   }
 
   /** Fails the commands that were forwarded to a member, without waiting for their timeouts. */
@@ -118,8 +128,24 @@ export class PeerRpc {
       this.#open.take(id)?.call.onResult(failed)
   }
 
-  /** Fails the requests whose timeout has passed. */
+  /** Fails the requests whose timeout has passed, and reports those that are slow. */
   tick(): void {
+    this.#failOverdue()
+    this.#reportSlow()
+  }
+
+  #reportSlow(): void {
+    const { now, settings } = this.#context
+    this.#peers.clearSilent()
+    if (settings.hedgeAfterMs === 0) return
+    const ids = this.#open.numbers(({ sentAt }) => sentAt <= now - settings.hedgeAfterMs)
+    for (const { call, sentAt } of ids.map((id) => this.#open.get(id) as OpenCall)) {
+      call.onSlow?.()
+      if (expectsPromptReply(call.request)) this.#peers.requestIsSlow(call.to, sentAt)
+    }
+  }
+
+  #failOverdue(): void {
     const due = this.#open.numbers(({ dueAt }, id) => id <= this.#lastSentId && dueAt <= this.#context.now)
     for (const id of due) {
       const open = this.#open.take(id)
@@ -132,6 +158,11 @@ export class PeerRpc {
       open.call.onResult(failed)
     }
   }
+}
+
+/** Returns whether a healthy peer replies to a request at once. A lease request can wait for another client. */
+function expectsPromptReply(request: PeerRequest): boolean {
+  return request.type === 'apply' || (request.type === 'command' && request.command.type !== 'lease')
 }
 
 /**

@@ -4,9 +4,11 @@ import { tokenCount } from '@ringhold/sdk/ring'
 import type { HintedHandoff } from './commands/hinted-handoff.ts'
 import type { ReplicaLogs } from './commands/replica-logs.ts'
 import type { WaitingCommands } from './commands/waiting.ts'
+import type { Completeness } from './completeness.ts'
 import type { ReplicationContext } from './context.ts'
 import type { DataParts } from './data-parts.ts'
 import type { Ownership } from './ownership/ownership.ts'
+import type { ReplicaProgress } from './replica-progress.ts'
 
 /** A node's replication statistics. They appear in /v1/stats, and tell a leaving node when it may shut down. */
 export interface ReplicationStatus {
@@ -37,6 +39,8 @@ export interface ReplicationStatus {
 interface StatusSources {
   readonly context: ReplicationContext
   readonly ownership: Ownership
+  readonly completeness: Completeness
+  readonly progress: ReplicaProgress
   readonly data: DataParts
   readonly hints: HintedHandoff
   readonly waiting: WaitingCommands
@@ -45,7 +49,7 @@ interface StatusSources {
 
 /** Collects the statistics. Fields that require a pass over all tokens are computed on access. */
 export function replicationStatus(sources: StatusSources): ReplicationStatus {
-  const { ownership, hints, waiting, replicas } = sources
+  const { ownership, completeness, progress, hints, waiting, replicas } = sources
   const { sync, repair, strays } = sources.data
   return {
     tokens: {
@@ -54,9 +58,9 @@ export function replicationStatus(sources: StatusSources): ReplicationStatus {
       provisional: ownership.count('provisional'),
     },
     get underReplicatedTokens() {
-      return repair.countUnderReplicated(hints.tokens)
+      return progress.countUnderReplicated(hints.tokens)
     },
-    syncingTokens: sync.syncingTokens,
+    syncingTokens: completeness.syncingTokens,
     get strayTokens() {
       return strays.tokens
     },

@@ -13,7 +13,9 @@
  */
 import type { RingholdError } from '@ringhold/sdk/protocol'
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { Leases } from '../leases/leases.ts'
 import type { ReplicationContext } from '../replication/context.ts'
+import type { PeerRpc } from '../replication/rpc.ts'
 import type { PeerReply, PeerRequest, RpcResult, ScanPosition } from '../replication/wire/messages.ts'
 import { compareBytes } from '../store/pages.ts'
 import type { TokenKeysRequest } from '../store/store.ts'
@@ -52,6 +54,8 @@ export interface ScanPage {
 
 export interface ScanOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly leases: Leases
   /** Returns whether this node currently coordinates the token and has all of its entries. */
   readonly isReady: (token: number) => boolean
 }
@@ -104,7 +108,7 @@ export class Scan {
         if (shares.length === names.length) done(error ?? pageOf(ring, shares, { from, keysMax }))
       }
       if (name === self) onResult({ type: 'reply', reply: this.serve(request) })
-      else context.sendRequest(name, request, onResult)
+      else this.#options.rpc.request(name, request, onResult)
     }
   }
 
@@ -113,7 +117,8 @@ export class Scan {
    * listed in order to delete them, all tokens.
    */
   serve(request: ShareRequest): PeerReply {
-    const { ring, leases } = this.#options.context
+    const { context, leases } = this.#options
+    const { ring } = context
     if (request.ring !== ring.checksum) return { type: 'other-ring', ring: ring.checksum }
     const loadingByToken = request.isClearing ? leases.loadingKeys(request.cache, request.prefix) : undefined
     return this.#collect({ ...request, end: tokenCount }, loadingByToken)

@@ -29,8 +29,6 @@ import { tagRecordBytes } from './tag-log.ts'
  */
 export const cacheFloorsMax = 1_024
 
-const unlimited = Number.POSITIVE_INFINITY
-
 export class VersionFloors {
   /**
    * The time at which all version floors end, on the monotonic clock. The floors stand in for deletion records (such as
@@ -125,11 +123,14 @@ export class VersionFloors {
     return this.isActive && version < this.#allInvalidations.get(cache)
   }
 
-  /**
-   * Returns whether this node's copy of a ring token is known to have held all of the token's entries at some point.
-   */
-  wasComplete(token: number): boolean {
-    return (this.#ceilings[token] as number) > 0
+  /** Returns the version up to which the local copy of a ring token is known to have missed no write. */
+  ceiling(token: number): Version {
+    return this.#ceilings[token] as number
+  }
+
+  /** Sets a ring token's ceiling. Only replication/completeness.ts calls this method. */
+  setCeiling(token: number, version: Version): void {
+    this.#ceilings[token] = version
   }
 
   noteDelete(token: number, version: Version): void {
@@ -181,14 +182,6 @@ export class VersionFloors {
   }
 
   /**
-   * Marks the local copy of a ring token as complete for all versions, because this node executes all of the token's
-   * writes and has all of its entries. The token's version floor then has no upper limit (ceiling).
-   */
-  removeCeiling(token: number): void {
-    this.#ceilings[token] = unlimited
-  }
-
-  /**
    * Records that this node starts to coordinate a ring token without any of the token's data. This happens on the
    * minority side of a network partition. The token's owners on the other side still hold its entries, and
    * invalidations from before the partition must not delete them.
@@ -197,33 +190,16 @@ export class VersionFloors {
     this.#exemptUpTo[token] = this.#lastMergedInvalidation
   }
 
-  /**
-   * Records that the local copy of a ring token is complete now, but may miss later writes. The copy then counts as
-   * complete up to the version of the last known deletion. That version is called the token's ceiling.
-   */
-  fixCeiling(token: number): void {
+  /** Returns the version of the latest delete in a ring token, or of the latest missed tag invalidation if higher. */
+  lastDeletion(token: number): Version {
     const deleted = Math.max(this.#dropped[token] as number, this.#lastDelete[token] as number)
     const isExempt = this.#lastMissedInvalidation <= (this.#exemptUpTo[token] as number)
-    this.#ceilings[token] = Math.max(1, deleted, isExempt ? 0 : this.#lastMissedInvalidation)
+    return Math.max(deleted, isExempt ? 0 : this.#lastMissedInvalidation)
   }
 
-  /** Records that the local copy of a ring token has missed no write up to at least this version. */
-  raiseCeiling(token: number, version: Version): void {
-    if (version > (this.#ceilings[token] as number)) this.#ceilings[token] = version
-  }
-
-  /**
-   * Returns whether the local copy of a ring token counts as complete for all versions, as it does on a coordinator
-   * that has all of the token's entries.
-   */
-  isOpen(token: number): boolean {
-    return this.#ceilings[token] === unlimited
-  }
-
-  /** Records that the local copy of a ring token lacks entries that still exist on other nodes. */
-  markIncomplete(token: number): void {
+  /** Stores the current result of `dropped` for a ring token, so that lowering the token's ceiling does not lower it. */
+  keepDropped(token: number): void {
     this.#dropped[token] = this.dropped(token)
-    this.#ceilings[token] = 0
   }
 
   /**

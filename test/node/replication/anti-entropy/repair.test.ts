@@ -11,7 +11,7 @@ const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`)
 const crowded = keysOfTokens(30, 60)
 const underReplicated = (peers: Peers): number => {
   let count = 0
-  for (const { parts } of peers.nodes.values()) count += parts.repair.countUnderReplicated()
+  for (const { parts } of peers.nodes.values()) count += parts.progress.countUnderReplicated()
   return count
 }
 const isRepaired = (peers: Peers) => () => underReplicated(peers) === 0
@@ -221,7 +221,7 @@ test('a restarted owner is refilled, and a dead one no longer counts as a missin
   peers.node('b').isCutOff = true
   peers.status('b', 'dead')
   peers.ring(['a'])
-  t.equal(peers.node('a').parts.repair.countUnderReplicated(), 0, 'a single node has no peer to replicate to')
+  t.equal(peers.node('a').parts.progress.countUnderReplicated(), 0, 'a single node has no peer to replicate to')
 })
 
 test('an entry that a replica cannot store is not offered to it repeatedly', async (t) => {

@@ -10,7 +10,7 @@ const place = (peers: Peers, key: string): string => {
   return core.ring.coordinator(peers.place(key).token) as string
 }
 const isRepaired = (peers: Peers) => () =>
-  [...peers.nodes.values()].every(({ parts }) => parts.repair.countUnderReplicated() === 0)
+  [...peers.nodes.values()].every(({ parts }) => parts.progress.countUnderReplicated() === 0)
 
 function write(peers: Peers, key: string, version: number): void {
   const coordinator = place(peers, key)

@@ -8,7 +8,8 @@ import { TokenSet } from '#node/replication/token-set.js'
 import { Peers } from '../peers.ts'
 
 const keys = Array.from({ length: 400 }, (_, index) => `key-${index}`)
-const isSynced = (peers: Peers) => () => [...peers.nodes.values()].every(({ parts }) => parts.sync.syncingTokens === 0)
+const isSynced = (peers: Peers) => () =>
+  [...peers.nodes.values()].every(({ parts }) => parts.completeness.syncingTokens === 0)
 
 test('a new coordinator pulls the entries of the previous one, each key once', async (t) => {
   const peers = new Peers({ names: ['a'], copies: 1 })
@@ -20,7 +21,7 @@ test('a new coordinator pulls the entries of the previous one, each key once', a
   const b = peers.node('b')
   const mine = keys.filter((key) => b.core.ring.coordinator(peers.place(key).token) === 'b')
   t.ok(mine.length > 100, 'the ring assigns keys to the new node')
-  t.equal(b.parts.sync.syncingTokens, new Set(mine.map((key) => peers.place(key).token)).size)
+  t.equal(b.parts.completeness.syncingTokens, new Set(mine.map((key) => peers.place(key).token)).size)
   t.ok(b.parts.sync.entriesLeft >= mine.length)
   t.ok(peers.runUntil(isSynced(peers), 1_000), 'the sync completes within a second')
   for (const key of mine) t.equal(peers.version('b', key), keys.indexOf(key) + 1)
@@ -37,15 +38,15 @@ test('during a sync, a key is fetched on demand from every source whose digest d
   const key = keys.find((name) => peers.node('c').core.ring.coordinator(peers.place(name).token) === 'c') as string
   peers.put('a', key, { version: 5 })
   peers.put('b', key, { version: 9 })
-  peers.node('c').parts.sync.isSynced(peers.place(key).token)
+  !peers.node('c').parts.completeness.isSyncing(peers.place(key).token)
   // Add enough other keys to exhaust the rebalancing rate limit, so that the background transfer does not deliver the
   // test key.
   for (const name of keys) peers.put('a', `other-${name}`, { version: 1 })
   peers.claim()
   peers.run(3)
-  const { sync } = peers.node('c').parts
+  const { sync, completeness } = peers.node('c').parts
   let isFetched: boolean | undefined
-  if (sync.isSynced(peers.place(key).token)) t.fail('the token has already synced')
+  if (!completeness.isSyncing(peers.place(key).token)) t.fail('the token has already synced')
   sync.fetchKey(peers.place(key), (answered) => {
     isFetched = answered
   })
@@ -236,7 +237,7 @@ test('a sync completes when its only source is declared dead', async (t) => {
   peers.claim()
   peers.run(100)
   peers.node('a').isCutOff = true
-  const unsettled = keys.find((key) => !peers.node('b').parts.sync.isSynced(peers.place(key).token)) as string
+  const unsettled = keys.find((key) => peers.node('b').parts.completeness.isSyncing(peers.place(key).token)) as string
   let isFetched: boolean | undefined
   peers.node('b').parts.sync.fetchKey(peers.place(unsettled), (answered) => {
     isFetched = answered
@@ -272,11 +273,11 @@ test('releasing a token cancels its sync', async (t) => {
   peers.claim()
   peers.run(50)
   const { parts, holder } = peers.node('b')
-  t.ok(parts.sync.syncingTokens > 0)
+  t.ok(parts.completeness.syncingTokens > 0)
   const tokens = TokenSet.of(holder.tokens)
   holder.tokens.clear()
   parts.sync.released(tokens)
-  t.equal(parts.sync.syncingTokens, 0)
+  t.equal(parts.completeness.syncingTokens, 0)
   peers.ring(['a'])
   t.equal(parts.sync.entriesLeft, 0)
   const sent = peers.copiesSent

@@ -18,12 +18,6 @@ export class Comparison {
   backoffMs = 0
   isInFlight = false
   /**
-   * The value of the `Confirmations.revocations` counter when the replica was found to be in sync for all ring tokens.
-   * It is undefined if the replica was not in sync. While the counter is unchanged, the tokens need not be checked one
-   * by one.
-   */
-  confirmedAt: number | undefined
-  /**
    * The ring tokens to compare with the replica again, for example because their digests differed while a write was in
    * flight.
    */
@@ -34,8 +28,6 @@ export class Comparison {
   readonly #agreed = new TokenSet()
   readonly #agreedOn = new Uint32Array(tokenCount)
   #comparisons = 0
-  readonly #begun = new TokenSet()
-  readonly #served = new TokenSet()
 
   constructor(now: number) {
     this.dueAt = now
@@ -61,44 +53,9 @@ export class Comparison {
     return this.#agreed.has(token) && this.#agreedOn[token] === low
   }
 
-  /**
-   * Tracks the progress of a replica that is pulling the entries of these ring tokens. Records when the coordinator
-   * sends the first page and the last page.
-   */
-  serve(tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
-    if (!page.isFirst && !page.isLast) return
-    for (const token of tokens) {
-      if (page.isFirst) this.#begun.add(token)
-      if (page.isLast && this.#begun.delete(token)) this.#served.add(token)
-    }
-  }
-
-  /**
-   * Marks the replica's pull of this ring token as outdated. The pages sent so far no longer contain all of the token's
-   * entries.
-   */
-  markServedPagesOutdated(token: number): void {
-    this.#begun.delete(token)
-    this.#served.delete(token)
-  }
-
-  /** Marks the replica's pulls of all ring tokens as outdated, except for the tokens that `isKept` selects. */
-  retainServed(isKept: (token: number) => boolean): void {
-    for (const token of [...this.#begun, ...this.#served]) if (!isKept(token)) this.markServedPagesOutdated(token)
-  }
-
-  /**
-   * Returns whether the replica has pulled all entries of the ring token and has missed no write since, and resets that
-   * flag.
-   */
-  takeServed(token: number): boolean {
-    return this.#served.delete(token)
-  }
-
   miss(token: number): void {
     this.missed.add(token)
     this.#agreed.delete(token)
-    this.markServedPagesOutdated(token)
   }
 
   /** Schedules the next digest comparison with the replica for no later than `at`, and resets the retry backoff. */

@@ -8,7 +8,9 @@
  *      equal ─► new ─► again: pull ─► listed ─► known, while the difference stays exactly the same
  *        ^────────────── equal ───────────────────┘                                 otherwise again
  */
+
 import type { ReplicationContext } from '../context.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
 import type { TokenDigest } from '../wire/messages.ts'
 
 export type DifferenceStatus = 'equal' | 'new' | 'again' | 'known'
@@ -33,18 +35,24 @@ interface Difference {
  */
 const comparisonsPerRecheck = 64
 
+export interface DifferencesOptions {
+  readonly context: ReplicationContext
+  readonly floorExchange: FloorExchange
+}
+
 export class Differences {
   readonly #context: ReplicationContext
+  readonly #floorExchange: FloorExchange
   readonly #byPeer = new Map<string, Map<number, Difference>>()
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, floorExchange }: DifferencesOptions) {
     this.#context = context
+    this.#floorExchange = floorExchange
   }
 
   classify(peer: string, theirs: TokenDigest): DifferenceStatus {
     const { token } = theirs
-    const { floors } = this.#context
-    const mine = floors.counterpart(theirs)
+    const mine = this.#floorExchange.counterpart(theirs)
     const entries = mine.entries - theirs.entries
     const low = (mine.low - theirs.low) | 0
     const high = (mine.high - theirs.high) | 0
@@ -54,8 +62,8 @@ export class Differences {
     // Adopt the peer's version floor, which stands in for its dropped tombstones, only if this node has all of the
     // peer's entries. Otherwise the floor could reject entries that have yet to be pulled. A peer without entries poses
     // no such risk.
-    if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) floors.adopt(theirs.floor)
-    else floors.follow(theirs)
+    if (theirs.floor !== undefined && (isEqual || theirs.entries === 0)) this.#floorExchange.adopt(theirs.floor)
+    else this.#floorExchange.follow(theirs)
     if (isEqual) {
       known?.delete(token)
       return 'equal'

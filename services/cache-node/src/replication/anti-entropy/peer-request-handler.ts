@@ -6,13 +6,13 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
-import { isWorthPulling } from '../floor-exchange.ts'
+import { type FloorExchange, isWorthPulling } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { PullFilter } from '../rebalance/pull-filter.ts'
 import type { Pulls } from '../rebalance/pulls.ts'
 import { expiryMarginMs } from '../rebalance/record-applier.ts'
-import type { TokenSync } from '../rebalance/sync.ts'
 import { keyReferenceBytes, recordBytes, recordOf } from '../record.ts'
 import { pulledPageFactor } from '../settings.ts'
 import type { TokenSet } from '../token-set.ts'
@@ -44,8 +44,9 @@ const digestBytes = 14
 
 export interface PeerRequestHandlerOptions {
   readonly context: ReplicationContext
+  readonly completeness: Completeness
+  readonly floorExchange: FloorExchange
   readonly ownership: Ownership
-  readonly sync: Pick<TokenSync, 'isSynced'>
   readonly pulls: Pulls
   readonly repair: Repair
   readonly differences: Differences
@@ -60,10 +61,14 @@ type PageOfTokensRequest = Extract<DataRequest, { type: 'list' | 'pull' }>
 export class PeerRequestHandler {
   readonly #options: PeerRequestHandlerOptions
   readonly #context: ReplicationContext
+  readonly #completeness: Completeness
+  readonly #floorExchange: FloorExchange
 
   constructor(options: PeerRequestHandlerOptions) {
     this.#options = options
     this.#context = options.context
+    this.#completeness = options.completeness
+    this.#floorExchange = options.floorExchange
   }
 
   serve(request: DataRequest, from: string): PeerReply {
@@ -82,7 +87,7 @@ export class PeerRequestHandler {
   }
 
   #compare(digests: readonly TokenDigest[], from: string): PeerReply {
-    const { ownership, differences, pulls, sync, pullFilter } = this.#options
+    const { ownership, differences, pulls, pullFilter } = this.#options
     if (!digests.every(({ token }) => ownership.isOwner(token)))
       return { type: 'refused', error: this.#notOwnerError() }
     const differing: TokenDigest[] = []
@@ -95,7 +100,7 @@ export class PeerRequestHandler {
         if (isFromCoordinator) this.#confirmComplete(token)
         continue
       }
-      const mine = this.#context.floors.digest(token)
+      const mine = this.#floorExchange.digest(token)
       // An earlier pull did not resolve this digest mismatch, so this node does not pull again. It still reports its
       // own digest, because the peer may lack entries that this node has.
       if (status === 'known') {
@@ -111,7 +116,7 @@ export class PeerRequestHandler {
         !isPulled ||
         !mayPullFromPeer ||
         !(ownership.holds(token) ? isWorthPulling(theirs) : theirs.entries > 0) ||
-        !sync.isSynced(token)
+        this.#completeness.isSyncing(token)
       )
         continue
       pulls.enqueue({ source: from, digest: theirs, purpose: 'repair', by: pullFilter.pullMethod(token) })
@@ -123,11 +128,11 @@ export class PeerRequestHandler {
 
   /** Records that this replica has the same entries for a token as the coordinator. */
   #confirmComplete(token: number): void {
-    if (this.#options.ownership.state(token) === 'none') this.#context.store.floors.fixCeiling(token)
+    if (this.#options.ownership.state(token) === 'none') this.#completeness.markCompleteNow(token)
   }
 
   #pageEnd(tokens: TokenSet, cursor: number | undefined): PageEnd {
-    const floors = cursor === undefined ? this.#context.floors.floorsOf(tokens) : []
+    const floors = cursor === undefined ? this.#floorExchange.floorsOf(tokens) : []
     return floors.length === 0 ? { cursor } : { cursor, floors }
   }
 
@@ -140,7 +145,7 @@ export class PeerRequestHandler {
   #list({ tokens, cursor, bytesMax }: PageOfTokensRequest, from: string): PeerReply {
     const { store, now } = this.#context
     const selected = (token: number): boolean => tokens.has(token)
-    const { omitsTombstones } = this.#context.floors
+    const { omitsTombstones } = this.#floorExchange
     const aliveAt = now + expiryMarginMs
     const page = store.list(
       { tokens: selected, cursor, changesMax: keysPerList, bytesMax, aliveAt, omitsTombstones },
@@ -158,7 +163,7 @@ export class PeerRequestHandler {
 
   #pull({ tokens, cursor, bytesMax }: PageOfTokensRequest, from: string): PeerReply {
     const { store, now } = this.#context
-    const { omitsTombstones } = this.#context.floors
+    const { omitsTombstones } = this.#floorExchange
     const page = store.page(
       { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
       now,
@@ -184,7 +189,7 @@ export class PeerRequestHandler {
       const change = store.change(location, now)
       bytes += this.#add(
         copies,
-        change === undefined ? this.#context.floors.tombstoneFor(location) : recordOf(location, change, now),
+        change === undefined ? this.#floorExchange.tombstoneFor(location) : recordOf(location, change, now),
       )
     }
     return { type: 'copies', copies, cursor: undefined }

@@ -7,26 +7,25 @@
  *      token digests             ── compare ──►            pulls tokens that are empty or differ twice
  *      lists tokens that differ twice ◄── differing ──
  *
- * A token counts as under-replicated until every replica is confirmed to be in sync. An equal digest normally confirms
- * a replica, but constant writes can keep digests unequal. A replica is therefore also confirmed once it has pulled all
- * of the token's entries. Such a pull counts only if, since it began, the replica has missed no write and the
- * coordinator has pulled no newer records.
+ * Repair reports what it learns about each replica to `ReplicaProgress`.
  *
  * A brief digest mismatch causes no data transfer. A permanent mismatch does not cause the token's keys to be listed
  * repeatedly.
  */
 import type { View } from '@ringhold/sdk/membership'
-import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { Ring } from '@ringhold/sdk/ring'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
-import { isWorthPulling } from '../floor-exchange.ts'
+import { type FloorExchange, isWorthPulling } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import { type PeerStates, RestartWatcher } from '../peer-states.ts'
 import type { Pull } from '../rebalance/pull-queue.ts'
 import type { PullListener, Pulls } from '../rebalance/pulls.ts'
-import type { TokenSync } from '../rebalance/sync.ts'
+import type { PagePosition, ReplicaProgress } from '../replica-progress.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { RpcResult, TokenDigest } from '../wire/messages.ts'
 import { Comparison } from './comparison.ts'
-import { Confirmations } from './confirmations.ts'
 import type { Differences } from './differences.ts'
 
 /**
@@ -51,8 +50,12 @@ const jitter = 0.1
 
 export interface RepairOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly completeness: Completeness
+  readonly progress: ReplicaProgress
+  readonly floorExchange: FloorExchange
   readonly ownership: Ownership
-  readonly sync: Pick<TokenSync, 'isSynced'>
   readonly pulls: Pulls
   readonly differences: Differences
 }
@@ -67,22 +70,20 @@ interface RepairRound {
    * The number of ring tokens for which the replica was not known to be in sync when this round of digest comparisons
    * started.
    */
-  readonly unconfirmed: number
+  readonly lacking: number
 }
 
 export class Repair implements PullListener {
   bytesSent = 0
   readonly #options: RepairOptions
   readonly #context: ReplicationContext
-  readonly #confirmations: Confirmations
-  /**
-   * The replicas whose digest was once equal to this node's, and that have missed no write since. Only they may answer
-   * hedged reads. Unlike `#confirmations`, this ignores digests that differ later, because under constant writes they
-   * differ all the time. It is not enough that a replica was sent all pages, because it may not have applied them yet.
-   */
-  readonly #current: Confirmations
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #completeness: Completeness
+  readonly #progress: ReplicaProgress
+  readonly #floorExchange: FloorExchange
   readonly #comparisons = new Map<string, Comparison>()
-  readonly #incarnations = new Map<string, number>()
+  readonly #restarts: RestartWatcher
   /** Tokens that have received newer records from a pull that is still running. */
   readonly #updatedByPull = new TokenSet()
   #view: View
@@ -91,41 +92,15 @@ export class Repair implements PullListener {
   constructor(options: RepairOptions) {
     this.#options = options
     this.#context = options.context
+    this.#rpc = options.rpc
+    this.#peers = options.peers
+    this.#completeness = options.completeness
+    this.#progress = options.progress
+    this.#floorExchange = options.floorExchange
     this.#view = options.context.view
     this.#ring = options.context.ring
-    this.#confirmations = new Confirmations(options.context.ring)
-    this.#current = new Confirmations(options.context.ring)
+    this.#restarts = new RestartWatcher(options.peers)
     options.pulls.addListener(this)
-  }
-
-  /**
-   * Counts the ring tokens coordinated here that may have fewer copies than the replication factor. `hinted` are the
-   * tokens with writes that are still waiting for hinted handoff.
-   */
-  countUnderReplicated(hinted?: TokenSet): number {
-    const { ownership } = this.#options
-    let count = 0
-    for (let token = 0; token < tokenCount; token++) {
-      if (!ownership.holds(token)) continue
-      // After a failover, the token's regular coordinator is unreachable and receives none of the token's writes, so
-      // one copy is missing.
-      const isLacking = ownership.state(token) === 'provisional' || hinted?.has(token)
-      if (isLacking || (ownership.rank(token) === 0 && this.#confirmations.unconfirmedReplicas(token) > 0)) count++
-    }
-    return count
-  }
-
-  /** A counter that increases whenever the result of `currentTokens` may have changed. */
-  get currentChanges(): number {
-    return this.#current.gains + this.#current.revocations
-  }
-
-  /** Returns the ring tokens coordinated here of which a replica has missed no write, except for pending hints. */
-  currentTokens(replica: string): TokenSet {
-    const { ownership } = this.#options
-    const tokens = this.#current.confirmedAmong(ownership.coordinated, replica)
-    // A token's bits are cleared when it is acquired. Until then, they may be left over from an earlier ring.
-    return tokens.without(ownership.tokensInState('claiming'))
   }
 
   /**
@@ -134,9 +109,8 @@ export class Repair implements PullListener {
    */
   claimed(tokens: TokenSet): void {
     for (const token of tokens) {
-      this.#confirmations.clear(token)
-      this.#current.clear(token)
-      this.markServedPagesOutdated(token)
+      this.#progress.claimed(token)
+      this.receivedRecords(token)
     }
     this.#scheduleAll()
   }
@@ -146,10 +120,10 @@ export class Repair implements PullListener {
    * view has changed.
    */
   ringChanged(): void {
-    const { view, ring, peers } = this.#context
+    const { view, ring } = this.#context
     if (view === this.#view && ring === this.#ring) return
-    const hasRingChanged = ring !== this.#ring
-    if (hasRingChanged) {
+    if (ring !== this.#ring) {
+      this.#progress.ringChanged()
       this.#scheduleAll()
       // Recheck the digest mismatches that repair had given up on. This node may have dropped a token's entries under
       // the previous ring, and may own that token again under the new ring.
@@ -157,34 +131,23 @@ export class Repair implements PullListener {
     }
     this.#view = view
     this.#ring = ring
-    this.#confirmations.setRing(ring)
-    this.#current.setRing(ring)
-    // A peer receives no writes of a token that it does not own, so the pages that it has pulled become outdated.
-    for (const [peer, comparison] of hasRingChanged ? this.#comparisons : []) {
-      comparison.retainServed((token) => this.#confirmations.isOwner(token, peer))
-    }
-    for (const peer of peers) {
-      const incarnation = view.get(peer)?.incarnation as number
-      const before = this.#incarnations.get(peer)
-      this.#incarnations.set(peer, incarnation)
-      if (before === undefined || before === incarnation) continue
-      // A peer with a new incarnation may have restarted and lost entries.
-      this.#revokeAll(peer)
+    const peers = this.#peers.live
+    for (const peer of this.#restarts.takeRestarted(peers)) {
+      this.#progress.lost(peer)
       this.#options.differences.forget(peer)
-      this.#comparisonWith(peer).retainServed(() => false)
       this.#comparisonWith(peer).scheduleBy(this.#context.now + ringChangeDelayMs)
     }
     for (const peer of this.#comparisons.keys()) {
       if (peers.includes(peer)) continue
       this.#comparisons.delete(peer)
-      this.#revokeAll(peer)
+      this.#progress.lost(peer)
     }
     this.#options.differences.retain(peers)
   }
 
   /** Schedules anti-entropy repair for a replica that missed a write which hinted handoff will not deliver. */
   ownerMissed(token: number, member: string): void {
-    this.#revoke(token, member)
+    this.#progress.missedWrite(token, member)
     const comparison = this.#comparisonWith(member)
     comparison.miss(token)
     comparison.scheduleBy(this.#context.now + this.#recheckMs)
@@ -198,8 +161,8 @@ export class Repair implements PullListener {
    * Records the progress of a peer's pull of these ring tokens: whether this node has just sent the first page or the
    * last page.
    */
-  served(peer: string, tokens: TokenSet, page: { readonly isFirst: boolean; readonly isLast: boolean }): void {
-    this.#comparisons.get(peer)?.serve(tokens, page)
+  served(peer: string, tokens: TokenSet, page: PagePosition): void {
+    if (this.#comparisons.has(peer)) this.#progress.pageSent(peer, tokens, page)
   }
 
   pulled({ source, purpose, startedAt }: Pull & { readonly startedAt: number }, token: number): void {
@@ -209,7 +172,7 @@ export class Repair implements PullListener {
     // The other replicas may lack the entries that this coordinator has just pulled from one peer.
     for (const owner of this.#context.ring.owners(token)) {
       if (owner === source || owner === this.#context.self) continue
-      if (wasUpdated) this.#revoke(token, owner)
+      if (wasUpdated) this.#progress.fellBehind(token, owner)
       const comparison = this.#comparisonWith(owner)
       comparison.toRecheck.add(token)
       comparison.scheduleBy(this.#context.now + this.#recheckMs)
@@ -222,17 +185,17 @@ export class Repair implements PullListener {
    * Records that a ring token has received newer records, so the entries that replicas pulled from this node earlier
    * are incomplete.
    */
-  markServedPagesOutdated(token: number): void {
+  receivedRecords(token: number): void {
     this.#updatedByPull.add(token)
     this.#options.differences.reopenToken(token)
-    for (const comparison of this.#comparisons.values()) comparison.markServedPagesOutdated(token)
+    this.#progress.receivedRecords(token)
   }
 
   tick(): void {
     this.ringChanged()
     const { now, ring, self } = this.#context
     for (const { name } of ring.members) {
-      if (name === self || this.#context.isAway(name)) continue
+      if (name === self || this.#peers.isAway(name)) continue
       const comparison = this.#comparisonWith(name)
       if (comparison.isInFlight || comparison.dueAt > now) continue
       // Start at most one digest comparison per tick, to leave time for client commands. Each one scans all ring
@@ -245,23 +208,6 @@ export class Repair implements PullListener {
   /** The time after which a write in flight has either completed or failed. */
   get #recheckMs(): number {
     return this.#context.settings.replicaTimeoutMs + 2 * this.#context.settings.tickIntervalMs
-  }
-
-  /** Records that a replica's digest of a ring token equals this node's. */
-  #confirmEqual(token: number, replica: string): void {
-    this.#confirmations.confirm(token, replica)
-    this.#current.confirm(token, replica)
-  }
-
-  /** Records that a replica lacks some of a ring token's records. */
-  #revoke(token: number, replica: string): void {
-    this.#confirmations.revoke(token, replica)
-    this.#current.revoke(token, replica)
-  }
-
-  #revokeAll(replica: string): void {
-    this.#confirmations.revokeAll(replica)
-    this.#current.revokeAll(replica)
   }
 
   #isMine(token: number): boolean {
@@ -282,30 +228,33 @@ export class Repair implements PullListener {
   }
 
   #begin(peer: string, comparison: Comparison): void {
-    const { now, settings, random, ring, store, floors } = this.#context
-    const { ownership, sync } = this.#options
+    const { now, settings, random, ring, store } = this.#context
+    const { ownership } = this.#options
     const isPeriodic = comparison.periodicAt <= now
     if (isPeriodic) comparison.beginPeriodic(now + settings.compareIntervalMs * (1 + jitter * (2 * random() - 1)))
     const tokens: number[] = []
-    let unconfirmed = 0
+    let lacking = 0
     // Between periodic comparisons, a replica that is known to be in sync for all ring tokens is asked only about the
     // tokens whose digests differed last time.
-    const candidates = isPeriodic || !this.#isConfirmed(comparison) ? ownership.coordinated : [...comparison.toRecheck]
+    const candidates =
+      isPeriodic || !this.#progress.isKnownToLackNothing(peer) ? ownership.coordinated : [...comparison.toRecheck]
     for (const token of candidates) {
       // The peer rejects the whole request if it includes a token that the peer does not own.
-      if (!this.#confirmations.isOwner(token, peer) || !this.#isMine(token) || !sync.isSynced(token)) continue
-      const isUnconfirmed = this.#confirmations.isUnconfirmed(token, peer)
-      if (isUnconfirmed) unconfirmed++
-      const needsDigest = isUnconfirmed || comparison.toRecheck.has(token)
-      const isChanged = isPeriodic && (floors.isInUse(token) || !comparison.hasAgreed(token, store.digest(token).low))
+      if (this.#progress.stateOf(token, peer) === undefined) continue
+      if (!this.#isMine(token) || this.#completeness.isSyncing(token)) continue
+      const isLacking = this.#progress.isLacking(token, peer)
+      if (isLacking) lacking++
+      const needsDigest = isLacking || comparison.toRecheck.has(token)
+      const isChanged =
+        isPeriodic && (this.#floorExchange.isInUse(token) || !comparison.hasAgreed(token, store.digest(token).low))
       if (needsDigest || isChanged) tokens.push(token)
     }
     comparison.toRecheck.clear()
     comparison.missed.clear()
     // The ring tokens with the fewest replicas known to be in sync are compared first.
-    const lacking = (token: number): number => this.#confirmations.unconfirmedReplicas(token)
-    if (ring.ownersPerToken > 2) tokens.sort((a, b) => lacking(b) - lacking(a))
-    this.#compare({ peer, comparison, tokens, ring: ring.checksum, unconfirmed }, 0)
+    const lackingOf = (token: number): number => this.#progress.lackingReplicas(token)
+    if (ring.ownersPerToken > 2) tokens.sort((a, b) => lackingOf(b) - lackingOf(a))
+    this.#compare({ peer, comparison, tokens, ring: ring.checksum, lacking }, 0)
   }
 
   /**
@@ -321,15 +270,13 @@ export class Repair implements PullListener {
       this.#end(round)
       return
     }
-    const digests = batch.map((token) =>
-      this.#context.floors.digest(token, this.#confirmations.isUnconfirmed(token, peer)),
-    )
+    const digests = batch.map((token) => this.#floorExchange.digest(token, this.#progress.isLacking(token, peer)))
     this.bytesSent += requestBytes + digestBytes * digests.length
-    this.#context.sendRequest(peer, { type: 'compare', digests }, (result) => {
+    this.#rpc.request(peer, { type: 'compare', digests }, (result) => {
       comparison.isInFlight = false
       const isCompared = result.type === 'reply' && result.reply.type === 'compared'
       if (isCompared && ring === this.#context.ring.checksum) {
-        const isQuick = this.#context.rpc.roundTrips.isQuick(this.#context.now - requestedAt)
+        const isQuick = this.#rpc.roundTrips.isQuick(this.#context.now - requestedAt)
         this.#handleCompared(round, digests, result)
         this.#compare(round, at + batch.length, isQuick ? Math.min(digestsMax, 2 * size) : digestsMin)
       } else this.#retry(comparison)
@@ -350,9 +297,9 @@ export class Repair implements PullListener {
       }
       const rest = known.get(token)
       if (rest === undefined) {
-        this.#confirmEqual(token, peer)
+        this.#progress.digestsMatched(token, peer)
         this.#options.differences.equal(peer, [token])
-      } else this.#confirmations.confirm(token, peer)
+      } else this.#progress.filled(token, peer)
       if (rest === undefined || this.#isKnown(peer, rest)) comparison.agree(token, digest.low)
       else comparison.toRecheck.add(token)
     }
@@ -370,19 +317,17 @@ export class Repair implements PullListener {
     // A replica applies a write before the coordinator does. Under constant writes the digest in the request is
     // therefore outdated, but the digest in the replica's reply can match the coordinator's current one.
     if (status === 'equal') {
-      this.#confirmEqual(token, peer)
+      this.#progress.digestsMatched(token, peer)
       return
     }
     comparison.toRecheck.add(token)
     if (status === 'new') return
-    const isServed = comparison.takeServed(token)
-    if (status === 'again' && isWorthPulling(theirs) && (isServed || !this.#isAwaitingPull(peer, theirs))) {
+    const wasAwaitingPull = this.#isAwaitingPull(peer, theirs)
+    const hasPulled = this.#progress.digestsDiffered(token, peer)
+    if (status === 'again' && isWorthPulling(theirs) && (hasPulled || !wasAwaitingPull)) {
       this.#options.pulls.enqueue({ source: peer, digest: theirs, purpose: 'repair', by: 'keys' })
     }
-    if (isServed) {
-      this.#confirmations.confirm(token, peer)
-      comparison.toRecheck.delete(token)
-    } else this.#confirmations.revoke(token, peer)
+    if (hasPulled) comparison.toRecheck.delete(token)
   }
 
   /**
@@ -391,9 +336,8 @@ export class Repair implements PullListener {
    * pull.
    */
   #isAwaitingPull(peer: string, theirs: TokenDigest): boolean {
-    const { floors, absences } = this.#context
-    const isBehind = theirs.entries < floors.counterpart(theirs).entries
-    return isBehind && this.#confirmations.isUnconfirmed(theirs.token, peer) && !absences.isMerging
+    const isBehind = theirs.entries < this.#floorExchange.counterpart(theirs).entries
+    return isBehind && this.#progress.isLacking(theirs.token, peer) && !this.#peers.isMerging
   }
 
   /**
@@ -410,30 +354,11 @@ export class Repair implements PullListener {
     return status === 'equal' || status === 'known'
   }
 
-  #end({ peer, comparison, unconfirmed }: RepairRound): void {
-    const left = comparison.toRecheck.size + this.#countUnconfirmed(peer, comparison)
-    if (left < unconfirmed || left === 0) comparison.backoffMs = 0
+  #end({ peer, comparison, lacking }: RepairRound): void {
+    const left = comparison.toRecheck.size + this.#progress.countLackingTokens(peer)
+    if (left < lacking || left === 0) comparison.backoffMs = 0
     if (left === 0) comparison.dueAt = comparison.periodicAt
     else this.#retry(comparison)
-  }
-
-  /** Returns the number of ring tokens coordinated here for which the replica is not yet known to be in sync. */
-  #countUnconfirmed(peer: string, comparison: Comparison): number {
-    if (this.#isConfirmed(comparison)) return 0
-    let unconfirmed = 0
-    for (const token of this.#options.ownership.coordinated) {
-      if (this.#options.ownership.holds(token) && this.#confirmations.isUnconfirmed(token, peer)) unconfirmed++
-    }
-    comparison.confirmedAt = unconfirmed === 0 ? this.#confirmations.revocations : undefined
-    return unconfirmed
-  }
-
-  /**
-   * Returns whether the replica is still known to be in sync for all ring tokens. The cached result expires as soon as
-   * any replica loses its in-sync status for any token.
-   */
-  #isConfirmed({ confirmedAt }: Comparison): boolean {
-    return confirmedAt === this.#confirmations.revocations
   }
 
   #retry(comparison: Comparison): void {

@@ -11,7 +11,11 @@ import type { Change, KeyLocation } from '../../store/store.ts'
 import type { Repair } from '../anti-entropy/repair.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { IdempotencyKey } from '../dedup/dedup-table.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
+import type { PeerStates } from '../peer-states.ts'
 import { recordOf } from '../record.ts'
+import type { ReplicaProgress } from '../replica-progress.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { ReplicatedRecord, RpcResult } from '../wire/messages.ts'
 import { encodeRecords } from '../wire/records.ts'
@@ -43,6 +47,10 @@ interface HintBacklog {
 
 export interface HintedHandoffOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly progress: ReplicaProgress
+  readonly floorExchange: FloorExchange
   readonly repair: Pick<Repair, 'ownerMissed'>
   /** Called whenever an owner has missed a write. */
   readonly onMissed: (owner: string) => void
@@ -63,25 +71,28 @@ export function idempotencyKeyIn(
 
 export class HintedHandoff {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #progress: ReplicaProgress
+  readonly #floorExchange: FloorExchange
   readonly #repair: Pick<Repair, 'ownerMissed'>
   readonly #onMissed: HintedHandoffOptions['onMissed']
   readonly #backlogs = new Map<string, HintBacklog>()
   #size = 0
   #retryAt = 0
 
-  constructor({ context, repair, onMissed }: HintedHandoffOptions) {
+  constructor({ context, rpc, peers, progress, floorExchange, repair, onMissed }: HintedHandoffOptions) {
     this.#onMissed = onMissed
     this.#context = context
+    this.#rpc = rpc
+    this.#peers = peers
+    this.#progress = progress
+    this.#floorExchange = floorExchange
     this.#repair = repair
   }
 
   get size(): number {
     return this.#size
-  }
-
-  /** Returns whether an owner has undelivered hints. */
-  has(owner: string): boolean {
-    return (this.#backlogs.get(owner)?.hints.length ?? 0) > 0
   }
 
   /** The ring tokens that have undelivered hints. A hint counts only if its target node still owns the token. */
@@ -117,6 +128,7 @@ export class HintedHandoff {
     backlog.hints.push({ place, version: write.change.version, idempotencyKey, at: this.#context.now })
     backlog.bytes += bytes
     this.#size++
+    this.#progress.setHasHints(owner, true)
     this.#onMissed(owner)
   }
 
@@ -129,7 +141,7 @@ export class HintedHandoff {
   /** Sends an owner its next batch of hints, unless a batch is already in flight. */
   replay(owner: string): void {
     const backlog = this.#backlogs.get(owner)
-    if (backlog === undefined || backlog.inFlight > 0 || this.#context.isAway(owner)) return
+    if (backlog === undefined || backlog.inFlight > 0 || this.#peers.isAway(owner)) return
     const records: ReplicatedRecord[] = []
     const places: KeyLocation[] = []
     let bytes = 0
@@ -149,11 +161,12 @@ export class HintedHandoff {
     }
     const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
     const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { places, outcome })
-    this.#context.sendRequest(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
+    this.#rpc.request(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
   }
 
   /** Discards all hints. Called when the store is emptied. */
   clear(): void {
+    for (const owner of this.#backlogs.keys()) this.#progress.setHasHints(owner, false)
     this.#backlogs.clear()
     this.#size = 0
   }
@@ -203,7 +216,9 @@ export class HintedHandoff {
   #drop(owner: string, backlog: HintBacklog, count: number): void {
     for (const { place } of backlog.hints.splice(0, count)) backlog.bytes -= place.key.length + overheadBytes
     this.#size -= count
-    if (backlog.hints.length === 0) this.#backlogs.delete(owner)
+    if (backlog.hints.length > 0) return
+    this.#backlogs.delete(owner)
+    this.#progress.setHasHints(owner, false)
   }
 
   #recordFor({ place, version, idempotencyKey }: Hint): ReplicatedRecord | undefined {
@@ -211,7 +226,7 @@ export class HintedHandoff {
     const change = store.change(place, now)
     // The key was deleted, expired or evicted here after the hint was stored. Send a tombstone, because the replica may
     // still hold an older version.
-    if (change === undefined) return this.#context.floors.tombstoneFor(place)
+    if (change === undefined) return this.#floorExchange.tombstoneFor(place)
     return recordOf(place, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
   }
 

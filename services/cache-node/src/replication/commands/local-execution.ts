@@ -15,9 +15,10 @@ import {
   tagsIn,
   ttlMsMax,
 } from '@ringhold/sdk/protocol'
-import type { LeaseResult } from '../../leases/leases.ts'
+import type { LeaseResult, Leases } from '../../leases/leases.ts'
 import type { AbsenceReason } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { DedupTable } from '../dedup/dedup-table.ts'
 import { type HitSink, ttlMsLeft } from '../hit-sink.ts'
 import { type CommandCallback, type CommandResult, HIT_IN_SINK } from './command-result.ts'
 import { isDeduplicated } from './derive.ts'
@@ -27,6 +28,8 @@ import type { Writes } from './writes.ts'
 
 export interface LocalExecutionOptions {
   readonly context: ReplicationContext
+  readonly dedup: DedupTable
+  readonly leases: Leases
   readonly writes: Writes
   readonly retries: Retries
   readonly waiting: WaitingCommands
@@ -49,14 +52,18 @@ const noBytes = new Uint8Array(0)
 
 export class LocalExecution {
   readonly #context: ReplicationContext
+  readonly #dedup: DedupTable
+  readonly #leases: Leases
   readonly #writes: Writes
   readonly #retries: Retries
   readonly #waiting: WaitingCommands
   readonly #counters: Counters
   readonly #copyingSink = new CopyingSink()
 
-  constructor({ context, writes, retries, waiting, counters }: LocalExecutionOptions) {
+  constructor({ context, dedup, leases, writes, retries, waiting, counters }: LocalExecutionOptions) {
     this.#context = context
+    this.#dedup = dedup
+    this.#leases = leases
     this.#writes = writes
     this.#retries = retries
     this.#waiting = waiting
@@ -74,7 +81,7 @@ export class LocalExecution {
   ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
     if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
     const hasKey = isDeduplicated(command)
-    const number = hasKey ? this.#context.dedup.find(command) : 0
+    const number = hasKey ? this.#dedup.find(command) : 0
     if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
     const known = number === 0 ? undefined : this.#retries.firstOutcome(number, command)
     if (known !== undefined) {
@@ -107,17 +114,17 @@ export class LocalExecution {
   }
 
   #lease(command: CommandView, done: CommandCallback): CommandResult | undefined {
-    const { leases, now, self: by } = this.#context
+    const { now, self: by } = this.#context
     const { lease, ttlMs, waitMs, loadMs, client } = command
     const failed = this.#writes.checkCondition(command)
     if (failed !== undefined) return { outcome: failed, by }
     if (ttlMs === undefined) {
-      if (loadMs === undefined) leases.release(command, lease, now)
-      else leases.register(command, { lease, loadMs, now, client })
+      if (loadMs === undefined) this.#leases.release(command, lease, now)
+      else this.#leases.register(command, { lease, loadMs, now, client })
       return { outcome: leaseOutcomes.given, by }
     }
     const onResult = (result: LeaseResult) => done.succeed({ outcome: leaseOutcomes[result], by })
-    const result = leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
+    const result = this.#leases.request(command, { lease, ttlMs, waitMs, loadMs, now, client }, onResult)
     return result === undefined ? undefined : { outcome: leaseOutcomes[result], by }
   }
 

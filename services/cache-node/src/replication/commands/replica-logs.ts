@@ -9,15 +9,15 @@
  * and are garbage-collected with the last write that refers to them. A large record is sent on its own, from a pooled
  * buffer.
  *
- * An unresponsive replica causes one timeout rather than one per write. After that it is skipped, except for one
- * attempt every `replicaTimeoutMs`, until it replies to any request. The writes that it misses are kept for hinted
- * handoff.
+ * A replica that does not reply is skipped (see `PeerStates.admitsWrite`), and gets hints for the writes that it misses.
  */
 import { FrameWriter, type WriterMemory } from '@ringhold/sdk/protocol'
 import { tokenCount } from '@ringhold/sdk/ring'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { Peer, PeerStates } from '../peer-states.ts'
 import { ttlMsOf } from '../record.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { RpcResult } from '../wire/messages.ts'
 import { encodedBytes, writeRecord } from '../wire/records.ts'
@@ -39,25 +39,29 @@ export const heapMemory: RecordMemory = { take: (bytes) => new Uint8Array(bytes)
 /** One peer that receives replicated writes. */
 export class Replica {
   readonly name: string
+  readonly peer: Peer
   /** The encoded records that have not been sent yet. `writes` lists their writes in the same order. */
   readonly log = new FrameWriter(0)
   writes: Write[] = []
-  /** When to try this unresponsive replica again, or undefined if it is responding. */
-  retryAt: number | undefined = undefined
 
-  constructor(name: string) {
+  constructor(name: string, peer: Peer) {
+    this.peer = peer
     this.name = name
   }
 }
 
 export interface ReplicasOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
   readonly hints: HintedHandoff
   readonly memory: RecordMemory
 }
 
 export class ReplicaLogs {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
   readonly #hints: HintedHandoff
   readonly #memory: RecordMemory
   readonly #largeWriter: FrameWriter
@@ -80,8 +84,10 @@ export class ReplicaLogs {
   /** The total bytes of keys and values sent to replicas. */
   bytesSent = 0
 
-  constructor({ context, hints, memory }: ReplicasOptions) {
+  constructor({ context, rpc, peers, hints, memory }: ReplicasOptions) {
     this.#context = context
+    this.#rpc = rpc
+    this.#peers = peers
     this.#hints = hints
     this.#memory = memory
     const take = (bytes: number) => memory.take(bytes)
@@ -115,7 +121,7 @@ export class ReplicaLogs {
     if (ttlMs !== undefined && ttlMs <= 0) return
     const bytes = encodedBytes(place, change, identity)
     for (const replica of replicas) {
-      if (this.#isSkipped(replica)) {
+      if (!this.#peers.admitsWrite(replica.peer)) {
         this.#hints.add(replica.name, write)
         continue
       }
@@ -135,16 +141,9 @@ export class ReplicaLogs {
     for (const replica of pending) this.#flush(replica)
   }
 
-  /** Marks a member as responsive again, and sends it the writes that it missed (hinted handoff). */
-  noteReply(member: string): void {
-    const replica = this.#replicas.get(member)
-    if (replica !== undefined) replica.retryAt = undefined
-    this.#hints.replay(member)
-  }
-
   #numberOf(token: number): number {
     const { ring, self } = this.#context
-    const names = ring.owners(token).filter((name) => name !== self && !this.#context.isAway(name))
+    const names = ring.owners(token).filter((name) => name !== self && !this.#peers.isAway(name))
     const key = JSON.stringify(names)
     const known = this.#numbers.get(key)
     if (known !== undefined) return known
@@ -156,19 +155,10 @@ export class ReplicaLogs {
   #replicaNamed(name: string): Replica {
     let replica = this.#replicas.get(name)
     if (replica === undefined) {
-      replica = new Replica(name)
+      replica = new Replica(name, this.#peers.get(name))
       this.#replicas.set(name, replica)
     }
     return replica
-  }
-
-  #isSkipped(replica: Replica): boolean {
-    const { now, settings, contacts } = this.#context
-    if (contacts.isUnresponsive(replica.name)) return true
-    if (replica.retryAt === undefined) return false
-    if (now < replica.retryAt) return true
-    replica.retryAt = now + settings.replicaTimeoutMs
-    return false
   }
 
   #append(replica: Replica, write: Write, bytes: number, ttlMs: number | undefined): void {
@@ -201,17 +191,12 @@ export class ReplicaLogs {
 
   #request(replica: Replica, records: Uint8Array, writes: readonly Write[]): void {
     const onResult = (outcome: RpcResult) => this.#batchCompleted(replica, writes, outcome)
-    this.#context.sendRequest(
-      replica.name,
-      { type: 'apply', records },
-      onResult,
-      this.#context.settings.replicaTimeoutMs,
-    )
+    this.#rpc.request(replica.name, { type: 'apply', records }, onResult, this.#context.settings.replicaTimeoutMs)
   }
 
   #batchCompleted(replica: Replica, writes: readonly Write[], outcome: RpcResult): void {
     const results = outcome.type === 'reply' && outcome.reply.type === 'applied' ? outcome.reply.results : undefined
-    if (outcome.type !== 'reply') replica.retryAt = this.#context.now + this.#context.settings.replicaTimeoutMs
+    if (outcome.type !== 'reply') this.#peers.writeFailed(replica.peer)
     for (let at = 0; at < writes.length; at++) {
       if (at % keysAheadMax === 0) this.#prefetch(writes, at)
       const write = writes[at] as Write

@@ -3,10 +3,13 @@
  * key. The records are decoded into a few reused views, so that the store can prefetch their keys.
  */
 import type { Limits } from '@ringhold/sdk/protocol'
+import type { Leases } from '../../leases/leases.ts'
 import { keysAheadMax } from '../../store/prefetcher.ts'
 import type { ApplyResult, WriteResult } from '../../store/store.ts'
+import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
-import type { OutcomeType } from '../dedup/dedup-table.ts'
+import type { DedupTable, OutcomeType } from '../dedup/dedup-table.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { changeOf } from '../record.ts'
@@ -18,6 +21,10 @@ type RecordResult = (typeof applyResults)[number]
 
 export interface ReplicaWritesOptions {
   readonly context: ReplicationContext
+  readonly floorExchange: FloorExchange
+  readonly dedup: DedupTable
+  readonly leases: Leases
+  readonly watches: Watches
   readonly ownership: Pick<Ownership, 'state'>
   readonly claims: Pick<Claims, 'handleReclaim'>
   readonly limits: Limits
@@ -26,6 +33,10 @@ export interface ReplicaWritesOptions {
 export class ReplicaWrites {
   readonly #options: ReplicaWritesOptions
   readonly #context: ReplicationContext
+  readonly #floorExchange: FloorExchange
+  readonly #dedup: DedupTable
+  readonly #leases: Leases
+  readonly #watches: Watches
   readonly #reader: RecordReader
   readonly #views = Array.from({ length: keysAheadMax }, () => new RecordView())
   /** The ring tokens that this node coordinates, and for which the current request has brought newer records. */
@@ -34,6 +45,10 @@ export class ReplicaWrites {
   constructor(options: ReplicaWritesOptions) {
     this.#options = options
     this.#context = options.context
+    this.#floorExchange = options.floorExchange
+    this.#dedup = options.dedup
+    this.#leases = options.leases
+    this.#watches = options.watches
     this.#reader = new RecordReader(options.limits, 'RINGHOLD_BAD_REQUEST')
   }
 
@@ -80,7 +95,7 @@ export class ReplicaWrites {
     context.observeVersion(version)
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
-    if (context.floors.isTooLate(place, record)) return 'full'
+    if (this.#floorExchange.isTooLate(place, record)) return 'full'
     const change = changeOf(record, context.now)
     let type: OutcomeType = 'replaced'
     let applied: ApplyResult | WriteResult
@@ -96,10 +111,11 @@ export class ReplicaWrites {
     // full.
     if (applied === 'caches') return 'full'
     // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
-    const isNew = record.hasIdentity && (applied !== 'stale' || context.dedup.find(record) === 0)
-    if (isNew) context.dedup.add(record, token, version, type)
+    const isNew = record.hasIdentity && (applied !== 'stale' || this.#dedup.find(record) === 0)
+    if (isNew) this.#dedup.add(record, token, version, type)
     if (applied !== 'stale' && this.#options.ownership.state(token) === 'held') {
-      context.keyChanged(place)
+      this.#leases.changed(place)
+      this.#watches.changed(place)
       this.#contested ??= new TokenSet()
       this.#contested.add(token)
     }

@@ -8,18 +8,27 @@
  */
 import { type CommandView, type Outcome, RingholdError, type Version } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import type { DedupTable } from '../dedup/dedup-table.ts'
 import { ttlMsLeft } from '../hit-sink.ts'
 import type { CommandCallback } from './command-result.ts'
 import { idempotencyKeyIn } from './hinted-handoff.ts'
 import { Write } from './in-flight-write.ts'
 import type { ReplicaLogs } from './replica-logs.ts'
 
+export interface RetriesOptions {
+  readonly context: ReplicationContext
+  readonly replicas: ReplicaLogs
+  readonly dedup: DedupTable
+}
+
 export class Retries {
   readonly #context: ReplicationContext
+  readonly #dedup: DedupTable
   readonly #replicas: ReplicaLogs
 
-  constructor({ context, replicas }: { context: ReplicationContext; replicas: ReplicaLogs }) {
+  constructor({ context, dedup, replicas }: RetriesOptions) {
     this.#context = context
+    this.#dedup = dedup
     this.#replicas = replicas
   }
 
@@ -28,7 +37,7 @@ export class Retries {
    * been evicted. Lease requests are exempt, because the table never records them.
    */
   checkIsNew(command: CommandView): void {
-    if (command.type === 'lease' || !this.#context.dedup.mayBeForgotten(command)) return
+    if (command.type === 'lease' || !this.#dedup.mayBeForgotten(command)) return
     throw this.#unknown('the write is older than the deduplication window, and may have been executed already')
   }
 
@@ -37,12 +46,11 @@ export class Retries {
    * table. Returns undefined if no outcome is recorded yet.
    */
   firstOutcome(number: number, command: CommandView): Outcome | undefined {
-    const { dedup } = this.#context
-    const type = dedup.typeOf(number)
+    const type = this.#dedup.typeOf(number)
     if (type === 'in-flight' || type === 'floor') return undefined
     if (command.ack === 'none') return { type: 'accepted' }
-    const version = dedup.versionOf(number)
-    const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : dedup.savedReplyOf(number)
+    const version = this.#dedup.versionOf(number)
+    const reply = command.type === 'get-and-touch' ? this.#touched(command, version) : this.#dedup.savedReplyOf(number)
     if (reply?.type === 'hit' && command.reportsCopies) return { ...reply, copies: 1 }
     if (reply !== undefined) return reply
     if (command.type !== 'take' && command.type !== 'get-and-touch') return { type, version, copies: 1 }

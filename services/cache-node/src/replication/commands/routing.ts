@@ -12,6 +12,7 @@
  * replies to no probe.
  */
 import { type CommandView, type ErrorCode, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { HedgedForwards } from '../hedging/hedged-forwards.ts'
 import type { Permits } from '../hedging/permits.ts'
@@ -20,7 +21,9 @@ import type { Claims } from '../ownership/claims.ts'
 import { type Decision, decide, type Readiness } from '../ownership/decide.ts'
 import type { Failover } from '../ownership/failover.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
+import type { PeerRpc } from '../rpc.ts'
 import type { RpcResult } from '../wire/messages.ts'
 import type { CommandResult } from './command-result.ts'
 import { isDerived } from './derive.ts'
@@ -28,8 +31,6 @@ import type { Counters, LocalExecution } from './local-execution.ts'
 import { attemptTimeoutMs, type PendingCommand, type WaitingCommands } from './waiting.ts'
 
 const retryAfterMs = 1_000
-/** How long routing skips a member after a forwarded command found that member unreachable. */
-const unreachableMs = 250
 /**
  * While this node takes over a ring token, it can forward commands to the token's previous coordinator. A client's
  * commands on one key are forwarded one at a time. If more than this many are queued, waiting for the takeover is
@@ -45,9 +46,12 @@ const transientCodes = new Set<ErrorCode>(['RINGHOLD_WRONG_OWNER', 'RINGHOLD_NOT
 
 export interface RoutingOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly completeness: Completeness
   readonly ownership: Ownership
   readonly claims: Pick<Claims, 'holderOf' | 'sendQueuedNow'>
-  readonly sync: Pick<TokenSync, 'isSynced' | 'fetchKey'>
+  readonly sync: Pick<TokenSync, 'fetchKey'>
   readonly waiting: WaitingCommands
   readonly execution: LocalExecution
   readonly failovers: Failover
@@ -61,18 +65,16 @@ export interface RoutingOptions {
 export class Routing {
   readonly #options: RoutingOptions
   readonly #context: ReplicationContext
-  /** The time when each member was last found unreachable. An entry is removed when the member is heard from again. */
-  readonly #unreachableAt = new Map<string, number>()
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #completeness: Completeness
 
   constructor(options: RoutingOptions) {
     this.#options = options
     this.#context = options.context
-  }
-
-  /** Records that a message arrived from a member, which is therefore reachable. */
-  noteContact(member: string): void {
-    this.#unreachableAt.delete(member)
-    this.#context.contacts.record(member)
+    this.#rpc = options.rpc
+    this.#peers = options.peers
+    this.#completeness = options.completeness
   }
 
   /**
@@ -128,7 +130,7 @@ export class Routing {
     const isForwarded = origin === 'forwarded' || origin === 'failover'
     const isCrowded = (pending.queue?.behind.length ?? 0) > behindMax
     const holder = isForwarded || isCrowded || pending.isSentToPreviousHolder ? undefined : claims.holderOf(token)
-    if (holder !== undefined && !this.#isUnreachable(holder)) {
+    if (holder !== undefined && !this.#peers.isUnreachable(holder)) {
       pending.isSentToPreviousHolder = true
       this.#sendTo(pending, holder)
       return
@@ -166,7 +168,7 @@ export class Routing {
    */
   #fetch(pending: PendingCommand): boolean {
     const { sync, waiting } = this.#options
-    if (pending.isFetched || sync.isSynced(pending.token)) return true
+    if (pending.isFetched || !this.#completeness.isSyncing(pending.token)) return true
     waiting.admit(pending)
     const { token, command } = pending
     let isReturned = false
@@ -188,7 +190,7 @@ export class Routing {
 
   #forward(pending: PendingCommand, owners: readonly string[]): CommandResult | undefined {
     const { failovers, hedges } = this.#options
-    const { self, ring, now, contacts } = this.#context
+    const { self, ring, now } = this.#context
     if (pending.rankedUnder !== ring.checksum) {
       pending.rankedUnder = ring.checksum
       pending.rank = 0
@@ -196,16 +198,17 @@ export class Routing {
     const coordinator = owners[0] as string
     if (pending.rank === 0) pending.firstTriedAt = now
     // The sender has turned to this replica because it could not reach the coordinator.
-    if (pending.origin !== 'plain' || contacts.isUnresponsive(coordinator)) contacts.probe(coordinator)
+    if (pending.origin !== 'plain' || this.#peers.stateOf(coordinator) === 'unresponsive')
+      this.#peers.probe(coordinator)
     if (!pending.command.isWrite && hedges.tryFirst(pending, coordinator, () => this.resume(pending))) return undefined
     for (let rank = pending.rank; rank < owners.length; rank++) {
       const owner = owners[rank] as string
       if (owner === self) {
-        const isBack = owners.slice(0, rank).some((before) => contacts.hasContactSince(before, pending.firstTriedAt))
+        const isBack = owners.slice(0, rank).some((before) => this.#peers.hasContactSince(before, pending.firstTriedAt))
         if (!isBack && failovers.mayFailOver(pending.token)) return this.#failOver(pending)
         break
       }
-      if (this.#context.isAway(owner) || this.#isUnreachable(owner)) continue
+      if (this.#peers.isAway(owner) || this.#peers.isUnreachable(owner)) continue
       if (rank === 0 && this.#mayFailOverQuickly(pending.token, owners)) continue
       pending.rank = rank
       this.#sendTo(pending, owner)
@@ -223,7 +226,7 @@ export class Routing {
    * with a permit, because the coordinator then asks it before serving again (see hedging/permits.ts).
    */
   #mayFailOverQuickly(token: number, [coordinator = '', replica]: readonly string[]): boolean {
-    if (replica === undefined || !this.#context.contacts.isUnresponsive(coordinator)) return false
+    if (replica === undefined || this.#peers.stateOf(coordinator) !== 'unresponsive') return false
     return replica !== this.#context.self || this.#options.replicaReads.hasPermit(token)
   }
 
@@ -243,8 +246,11 @@ export class Routing {
     waiting.admit(pending)
     counters.forwarded++
     const { command, rank, origin } = pending
-    const isSuspect = this.#isSuspect(owner)
-    const leftMs = Math.max(1, Math.min(pending.dueAt - now, attemptTimeoutMs(command, this.#context)))
+    const isSuspect = this.#peers.isSuspect(owner)
+    const leftMs = Math.max(
+      1,
+      Math.min(pending.dueAt - now, attemptTimeoutMs(command, this.#context, this.#rpc.roundTrips)),
+    )
     const timeoutMs = isSuspect ? Math.min(leftMs, settings.suspectTimeoutMs) : this.#replyTimeoutMs(pending, leftMs)
     // A forwarded command gets the failover flag when it skips an unreachable coordinator. A command that arrived with
     // this flag is forwarded without it, so at most two nodes forward any command.
@@ -255,7 +261,7 @@ export class Routing {
       : ({ type: 'command', command } as const)
     const onResult = (outcome: RpcResult) => this.#forwardCompleted(pending, { owner, sentAt: now }, outcome)
     const onSlow = command.isWrite ? undefined : () => this.#options.hedges.slow(pending, owner)
-    this.#context.rpc.send({ to: owner, request, onResult, timeoutMs, onSlow })
+    this.#rpc.send({ to: owner, request, onResult, timeoutMs, onSlow })
   }
 
   /**
@@ -265,8 +271,8 @@ export class Routing {
    */
   #replyTimeoutMs({ command, origin, dueAt }: PendingCommand, leftMs: number): number {
     if (origin !== 'plain' || !command.isWrite) return leftMs
-    const { now, settings, rpc } = this.#context
-    const marginMs = rpc.roundTrips.stretched(settings.replicaTimeoutMs, replyMarginFactor, now)
+    const { now, settings } = this.#context
+    const marginMs = this.#rpc.roundTrips.stretched(settings.replicaTimeoutMs, replyMarginFactor, now)
     return Math.max(leftMs, Math.min(dueAt - now, leftMs + marginMs))
   }
 
@@ -324,16 +330,16 @@ export class Routing {
     const { now } = this.#context
     // If a message from the owner arrived after the request was sent, the owner has restarted. Only the owner's
     // previous process failed to reply.
-    const isBack = this.#context.contacts.hasContactSince(owner, sentAt)
+    const isBack = this.#peers.hasContactSince(owner, sentAt)
     const isLost = type === 'failed' && (isUnsafeToRepeat(pending) || pending.dueAt <= now)
     if (type === 'failed') markInDoubt(pending)
     pending.waitReason = `${owner} did not reply`
     if (isLost) {
       const detail = `${owner} did not reply to the forwarded command in time`
       this.#fail(pending, new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: owner }))
-    } else if (isBack || (type === 'failed' && !this.#isSuspect(owner))) this.#retry(pending)
+    } else if (isBack || (type === 'failed' && !this.#peers.isSuspect(owner))) this.#retry(pending)
     else {
-      this.#unreachableAt.set(owner, now)
+      this.#peers.forwardFailed(owner)
       pending.rank++
       this.resume(pending)
     }
@@ -346,15 +352,6 @@ export class Routing {
     } catch (error) {
       this.#fail(pending, error as RingholdError)
     }
-  }
-
-  #isSuspect(member: string): boolean {
-    return this.#context.view.get(member)?.status === 'suspect'
-  }
-
-  #isUnreachable(member: string): boolean {
-    const at = this.#unreachableAt.get(member)
-    return at !== undefined && this.#context.now - at < unreachableMs
   }
 
   #refusal({ code, detail, owner }: Decision & { type: 'refuse' }): RingholdError {

@@ -7,6 +7,7 @@ import { type CommandView, type ErrorCode, RingholdError, type Version } from '@
 import type { ReplicationContext } from '../context.ts'
 import type { Origin } from '../ownership/decide.ts'
 import { isSameKey } from '../record.ts'
+import type { PeerRpc, RoundTrips } from '../rpc.ts'
 import type { TokenSet } from '../token-set.ts'
 import type { KeyReference } from '../wire/messages.ts'
 import type { CommandCallback } from './command-result.ts'
@@ -26,17 +27,24 @@ interface ParkedCommand {
   readonly until: number | undefined
 }
 
+export interface WaitingCommandsOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+}
+
 export class WaitingCommands {
   readonly order = new ClientOrder()
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
   #parked: ParkedCommand[] = []
   #admitted = 0
   #bytes = 0
   /** How many of the waiting commands are unconditional deletes. */
   #deletes = 0
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, rpc }: WaitingCommandsOptions) {
     this.#context = context
+    this.#rpc = rpc
   }
 
   /** The number of pending commands. */
@@ -88,7 +96,10 @@ export class WaitingCommands {
   #restartTimeout(pending: PendingCommand): void {
     const { command, origin, dueAt } = pending
     if (origin !== 'direct' || dueAt === failedAt || command.dueAt === Number.POSITIVE_INFINITY) return
-    pending.dueAt = Math.min(command.dueAt, this.#context.now + attemptTimeoutMs(command, this.#context))
+    pending.dueAt = Math.min(
+      command.dueAt,
+      this.#context.now + attemptTimeoutMs(command, this.#context, this.#rpc.roundTrips),
+    )
   }
 
   /**
@@ -141,7 +152,7 @@ export class WaitingCommands {
   }
 }
 
-type TimeoutContext = Pick<ReplicationContext, 'now' | 'settings' | 'rpc'>
+type TimeoutContext = Pick<ReplicationContext, 'now' | 'settings'>
 
 /**
  * The largest factors by which a command's timeout grows while peers are replying late: for one attempt, and for all
@@ -155,18 +166,22 @@ const plainTimeoutFactor = 3
  * overloaded fleet every attempt would otherwise time out just before it succeeds, and its retry would add more load.
  * A write without a deadline keeps the short timeout, which bounds how late that write can take effect.
  */
-export function attemptTimeoutMs(command: CommandView, { now, settings, rpc }: TimeoutContext): number {
+export function attemptTimeoutMs(
+  command: CommandView,
+  { now, settings }: TimeoutContext,
+  roundTrips: RoundTrips,
+): number {
   const isUnbounded = command.isWrite && command.dueAt === Number.POSITIVE_INFINITY
-  return rpc.roundTrips.stretched(settings.commandTimeoutMs, isUnbounded ? 1 : commandTimeoutFactor, now)
+  return roundTrips.stretched(settings.commandTimeoutMs, isUnbounded ? 1 : commandTimeoutFactor, now)
 }
 
 /**
  * Returns how long a plain HTTP client's command may take, including the node's own retries. Like the timeout of one
  * attempt, it grows while peers are replying late.
  */
-function plainTimeoutMs({ now, settings, rpc }: TimeoutContext): number {
+function plainTimeoutMs({ now, settings }: TimeoutContext, roundTrips: RoundTrips): number {
   const { commandTimeoutMs } = settings
-  const growth = rpc.roundTrips.stretched(commandTimeoutMs, plainTimeoutFactor, now) / commandTimeoutMs
+  const growth = roundTrips.stretched(commandTimeoutMs, plainTimeoutFactor, now) / commandTimeoutMs
   return settings.plainTimeoutMs * growth
 }
 
@@ -177,6 +192,7 @@ function plainTimeoutMs({ now, settings, rpc }: TimeoutContext): number {
 export function newPendingCommand(
   { command, token, origin, done, dueAt }: Pick<PendingCommand, 'command' | 'token' | 'origin' | 'done' | 'dueAt'>,
   context: TimeoutContext,
+  roundTrips: RoundTrips,
 ): PendingCommand {
   const { now, settings } = context
   return {
@@ -184,7 +200,10 @@ export function newPendingCommand(
     token,
     origin,
     done,
-    dueAt: Math.min(dueAt, now + (origin === 'plain' ? plainTimeoutMs(context) : attemptTimeoutMs(command, context))),
+    dueAt: Math.min(
+      dueAt,
+      now + (origin === 'plain' ? plainTimeoutMs(context, roundTrips) : attemptTimeoutMs(command, context, roundTrips)),
+    ),
     isAdmitted: false,
     queue: undefined,
     rank: 0,

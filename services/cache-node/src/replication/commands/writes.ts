@@ -14,9 +14,13 @@
  */
 import { type CommandView, cachesMax, type Outcome, RingholdError, withUnknownOutcome } from '@ringhold/sdk/protocol'
 import { type ByteRange, hash32Range } from '@ringhold/sdk/ring'
+import type { Leases } from '../../leases/leases.ts'
 import type { Change, Entry, KeyLocation, KeyRange, WriteRefusal, WriteResult } from '../../store/store.ts'
+import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { DedupTable } from '../dedup/dedup-table.ts'
 import type { Permits } from '../hedging/permits.ts'
+import type { OpenRounds } from '../invalidation/open-rounds.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
@@ -40,6 +44,10 @@ const absent: Outcome = { type: 'absent' }
 
 export interface WritesOptions {
   readonly context: ReplicationContext
+  readonly dedup: DedupTable
+  readonly openRounds: OpenRounds
+  readonly leases: Leases
+  readonly watches: Watches
   readonly ownership: Ownership
   readonly replicas: ReplicaLogs
   readonly evictions: Pick<EvictionNotices, 'notifyOverwrite'>
@@ -53,6 +61,10 @@ export interface WritesOptions {
 export class Writes {
   readonly #options: WritesOptions
   readonly #context: ReplicationContext
+  readonly #dedup: DedupTable
+  readonly #openRounds: OpenRounds
+  readonly #leases: Leases
+  readonly #watches: Watches
   /** The number of in-flight writes for each 16-bit key hash (slot). */
   readonly #inFlight = new Uint32Array(slots)
   readonly #queues = new Map<number, PendingCommand[]>()
@@ -74,6 +86,10 @@ export class Writes {
   constructor(options: WritesOptions) {
     this.#options = options
     this.#context = options.context
+    this.#dedup = options.dedup
+    this.#openRounds = options.openRounds
+    this.#leases = options.leases
+    this.#watches = options.watches
   }
 
   /**
@@ -176,11 +192,11 @@ export class Writes {
    * about to delete counts as absent, because a new version would let the entry survive (see open-rounds.ts).
    */
   #entryToModify(command: CommandView): Entry | undefined {
-    const { store, openRounds, now } = this.#context
+    const { store, now } = this.#context
     const entry = store.read(command, now)
     if (entry === undefined || command.type === 'take') return entry
     const inheritedUpTo = this.#options.ownership.inheritedUpTo(command.token)
-    return openRounds.coversInherited(command.cache, entry, inheritedUpTo) ? undefined : entry
+    return this.#openRounds.coversInherited(command.cache, entry, inheritedUpTo) ? undefined : entry
   }
 
   /**
@@ -217,8 +233,8 @@ export class Writes {
       change.type === 'entry' ? this.#put(command.token, command, change) : this.#writeTombstone(command, change)
     const savedReply = savedReplyOf(derived, version)
     const { client, sequence, token } = command
-    if (isDeduplicated(command)) this.#context.dedup.add({ client, sequence, savedReply }, token, version, type)
-    this.#context.keyChanged(command)
+    if (isDeduplicated(command)) this.#dedup.add({ client, sequence, savedReply }, token, version, type)
+    this.#keyChanged(command)
     this.#options.evictions.notifyOverwrite(command, version)
     return command.ack === 'none'
       ? accepted
@@ -235,10 +251,10 @@ export class Writes {
     const present = this.#context.currentVersion(command, condition?.type === 'version' ? 'kept' : 'fresh')
     if (type === 'delete' && present === undefined) return absent
     if (needsEntry(type) && present === undefined) return undefined
-    const { leases, now } = this.#context
+    const { now } = this.#context
     // Command objects are reused, so a command that takes no tags may still hold the tags of an earlier command.
     const tags = type === 'set' || type === 'lease' ? command.tags : undefined
-    const isHeld = condition?.type === 'lease' && leases.isHeld(command, condition.versions[0], now, tags)
+    const isHeld = condition?.type === 'lease' && this.#leases.isHeld(command, condition.versions[0], now, tags)
     if (condition === undefined || isHeld || conditionHolds(condition, present)) return undefined
     return { type: 'condition-failed', version: present }
   }
@@ -252,7 +268,7 @@ export class Writes {
     if (isDeduplicated(command)) {
       write.sequence = command.sequence
       write.savedReply = savedReplyOf(derived, change.version)
-      write.dedupNumber = this.#context.dedup.add(write, command.token, change.version, 'in-flight')
+      write.dedupNumber = this.#dedup.add(write, command.token, change.version, 'in-flight')
     }
     return write
   }
@@ -351,10 +367,10 @@ export class Writes {
       write.error =
         write.isTracked && error instanceof RingholdError ? withUnknownOutcome(error) : (error as RingholdError)
     }
-    this.#context.dedup.complete(write.dedupNumber, write.applied)
+    this.#dedup.complete(write.dedupNumber, write.applied)
     if (write.isTracked && write.client !== 0) this.#resumeClientReads(write)
     if (write.error !== undefined) return
-    this.#context.keyChanged(place)
+    this.#keyChanged(place)
     this.#noteApplied(write)
   }
 
@@ -417,6 +433,12 @@ export class Writes {
     if (applied !== 'applied' && applied !== 'stale') throw refusal(applied)
     if (type === 'deleted') this.#options.counters.deletes++
     return type
+  }
+
+  /** Ends all loads of a key that was written or deleted, and notifies the near caches that may hold it. */
+  #keyChanged(location: KeyLocation): void {
+    this.#leases.changed(location)
+    this.#watches.changed(location)
   }
 
   #resultOf(outcome: Outcome): CommandResult {

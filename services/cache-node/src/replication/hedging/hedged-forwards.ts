@@ -8,11 +8,15 @@ import type { CommandResult } from '../commands/command-result.ts'
 import type { Counters } from '../commands/local-execution.ts'
 import type { PendingCommand, WaitingCommands } from '../commands/waiting.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { PeerRpc } from '../rpc.ts'
 import type { RpcResult } from '../wire/messages.ts'
 import type { ReplicaReads } from './replica-reads.ts'
 
 export interface HedgedForwardsOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
   readonly waiting: WaitingCommands
   readonly replicaReads: ReplicaReads
   readonly counters: Counters
@@ -27,11 +31,15 @@ interface HedgeListener {
 export class HedgedForwards {
   readonly #options: HedgedForwardsOptions
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
   readonly #budget = new HedgeBudget()
 
   constructor(options: HedgedForwardsOptions) {
     this.#options = options
     this.#context = options.context
+    this.#rpc = options.rpc
+    this.#peers = options.peers
   }
 
   /**
@@ -39,7 +47,7 @@ export class HedgedForwards {
    * be forwarded as usual. `fallBack` is called once if the replica declines or is slow too.
    */
   tryFirst(pending: PendingCommand, coordinator: string, fallBack: () => void): boolean {
-    const replica = this.#context.contacts.isSilent(coordinator) ? this.#replicaFor(pending) : undefined
+    const replica = this.#isSilent(coordinator) ? this.#replicaFor(pending) : undefined
     if (replica === undefined) return false
     this.#options.waiting.admit(pending)
     let hasFallenBack = false
@@ -61,7 +69,7 @@ export class HedgedForwards {
   slow(pending: PendingCommand, coordinator: string): void {
     const replica = pending.isAdmitted ? this.#replicaFor(pending) : undefined
     if (replica === undefined) return
-    const isSilent = this.#context.contacts.isSilent(coordinator)
+    const isSilent = this.#isSilent(coordinator)
     if (!isSilent) this.#budget.spend()
     const onResult = (isAnswered: boolean): void => {
       if (isSilent && !isAnswered) this.#budget.spend()
@@ -73,15 +81,19 @@ export class HedgedForwards {
   #replicaFor({ command, origin, token, isHedged }: PendingCommand): string | undefined {
     if (isHedged || command.type !== 'get' || origin !== 'plain') return undefined
     if (!this.#budget.allows(this.#options.counters.forwarded)) return undefined
-    const { ring, self, contacts } = this.#context
+    const { ring, self } = this.#context
     const replicas = ring.owners(token).slice(1)
     if (replicas.includes(self) && this.#options.replicaReads.mayAnswer(token)) return self
-    return replicas.find((name) => name !== self && !contacts.isSilent(name))
+    return replicas.find((name) => name !== self && !this.#isSilent(name))
+  }
+
+  #isSilent(member: string): boolean {
+    return this.#peers.stateOf(member) !== 'responding'
   }
 
   #send(pending: PendingCommand, replica: string, listener: HedgeListener): void {
     const { waiting, replicaReads, counters } = this.#options
-    const { self, settings, rpc } = this.#context
+    const { self, settings } = this.#context
     const { command } = pending
     pending.isHedged = true
     counters.hedgedReads++
@@ -96,7 +108,7 @@ export class HedgedForwards {
     else {
       const request = { type: 'command', command, hedge: true } as const
       const onResult = (result: RpcResult) => done(answerIn(result, replica))
-      rpc.send({ to: replica, request, onResult, timeoutMs: settings.commandTimeoutMs, onSlow: listener.onSlow })
+      this.#rpc.send({ to: replica, request, onResult, timeoutMs: settings.commandTimeoutMs, onSlow: listener.onSlow })
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The coordinator's side of hedged reads and quick failover. A permit lists the ring tokens of which a replica has
  * missed no write. With it, the replica may answer hedged reads of those tokens (replica-reads.ts), and may take them
- * over as soon as the coordinator is unresponsive (contacts.ts).
+ * over as soon as the coordinator is unresponsive (../peer-states.ts).
  *
  * The coordinator withdraws a permit by sending an empty one, and grants a new one later:
  *
@@ -13,8 +13,10 @@
  *                                     taken them over; its reply says so
  */
 import type { Ring } from '@ringhold/sdk/ring'
-import type { Repair } from '../anti-entropy/repair.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { ReplicaProgress } from '../replica-progress.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { RpcResult } from '../wire/messages.ts'
 
@@ -34,7 +36,7 @@ class Grant {
   nextAt = 0
   renewAt = 0
   /**
-   * The value of `Repair.currentChanges` for which the last permit was computed, or -1 if it must be computed again.
+   * The value of `ReplicaProgress.permitChanges` for which the last permit was computed, or -1 if it must be computed again.
    */
   changes = -1
 }
@@ -48,9 +50,9 @@ interface Barrier {
 
 export interface PermitsOptions {
   readonly context: ReplicationContext
-  readonly repair: Pick<Repair, 'currentChanges' | 'currentTokens'>
-  /** Returns whether a replica has missed writes that are waiting for hinted handoff. */
-  readonly hasHints: (replica: string) => boolean
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly progress: ReplicaProgress
   /** Called when a fence is lifted, with the tokens that the replica took over during the stall. */
   readonly onFenceLifted: (takenOver: TokenSet | undefined) => void
 }
@@ -58,6 +60,9 @@ export interface PermitsOptions {
 export class Permits {
   readonly #options: PermitsOptions
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #progress: ReplicaProgress
   readonly #grants = new Map<string, Grant>()
   readonly #barriers = new Set<Barrier>()
   #waiting: (() => void)[] = []
@@ -66,6 +71,9 @@ export class Permits {
   constructor(options: PermitsOptions) {
     this.#options = options
     this.#context = options.context
+    this.#rpc = options.rpc
+    this.#peers = options.peers
+    this.#progress = options.progress
   }
 
   /** Returns whether commands for a token must wait, because a replica may have taken it over during a stall. */
@@ -105,7 +113,7 @@ export class Permits {
     const { ring, view } = this.#context
     for (const [replica, grant] of this.#grants) {
       // A member that has left the ring on its own, or was declared dead, cannot be waited for.
-      if (this.#context.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
+      if (this.#peers.isAway(replica) || view.get(replica)?.status === 'leaving') this.#grants.delete(replica)
       else if (grant.held.size > 0) {
         const lost = notOwnedBy(replica, grant.held, ring)
         this.#withdraw(replica, grant, lost.size > 0 ? { tokens: lost, isFence: false } : undefined)
@@ -123,17 +131,16 @@ export class Permits {
   /** Grants, updates or renews at most one permit, because computing one takes a pass over the ring tokens. */
   tick(): void {
     const { now, ring, self, settings } = this.#context
-    const { repair, hasHints } = this.#options
     if (settings.hedgeAfterMs === 0 || ring.ownersPerToken < 2) return
     for (const { name } of ring.members) {
       if (name === self) continue
       const grant = this.#grants.get(name) ?? this.#newGrant(name)
-      const isDue = grant.changes !== repair.currentChanges || now >= grant.renewAt
+      const isDue = grant.changes !== this.#progress.permitChanges || now >= grant.renewAt
       if (!isDue || grant.isInFlight || now < grant.nextAt) continue
-      const isBehind = hasHints(name)
-      const tokens = isBehind ? new TokenSet() : repair.currentTokens(name)
+      const permitted = this.#progress.permittedTokens(name)
+      const tokens = permitted ?? new TokenSet()
       const isUnchanged = tokens.size === 0 ? grant.held.size === 0 : now < grant.renewAt && isEqual(tokens, grant.sent)
-      grant.changes = isBehind ? -1 : repair.currentChanges
+      grant.changes = permitted === undefined ? -1 : this.#progress.permitChanges
       grant.nextAt = now + grantGapMs
       if (tokens.size === 0 || !isUnchanged) grant.renewAt = now + settings.permitMs / 2
       if (!isUnchanged) this.#send(name, grant, tokens)
@@ -154,19 +161,19 @@ export class Permits {
   }
 
   #send(replica: string, grant: Grant, tokens: TokenSet, barrier?: Barrier): void {
-    const { ring, view, settings } = this.#context
+    const { ring, settings } = this.#context
     const number = ++this.#lastNumber
     grant.held.addAll(tokens)
     grant.sent = tokens
     grant.number = number
     grant.isInFlight = true
-    const incarnation = view.get(replica)?.incarnation ?? 0
+    const incarnation = this.#peers.incarnationOf(replica) ?? 0
     const onResult = (result: RpcResult) => {
       if (grant.number === number) this.#completed(grant, tokens, result)
       if (barrier !== undefined) this.#lift(barrier, result)
     }
     const request = { type: 'permit', ring: ring.checksum, incarnation, number, tokens } as const
-    this.#context.sendRequest(replica, request, onResult, settings.replicaTimeoutMs)
+    this.#rpc.request(replica, request, onResult, settings.replicaTimeoutMs)
   }
 
   #completed(grant: Grant, tokens: TokenSet, result: RpcResult): void {

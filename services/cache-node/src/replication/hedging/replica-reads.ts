@@ -12,6 +12,7 @@ import type { Counters, LocalExecution } from '../commands/local-execution.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Readiness } from '../ownership/decide.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
 import type { EvictionNotices } from '../rebalance/evictions.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerEnvelope, PeerReply, PeerRequest } from '../wire/messages.ts'
@@ -42,6 +43,7 @@ interface WaitingRead {
 
 export interface ReplicaReadsOptions {
   readonly context: ReplicationContext
+  readonly peers: PeerStates
   readonly ownership: Ownership
   readonly execution: Pick<LocalExecution, 'readCopy'>
   readonly evictions: Pick<EvictionNotices, 'hasEvictedAsReplica'>
@@ -52,6 +54,7 @@ export interface ReplicaReadsOptions {
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions
   readonly #context: ReplicationContext
+  readonly #peers: PeerStates
   readonly #permits = new Map<string, Permit>()
   /** A read target without a buffer, which finds a value's length without copying the value. */
   readonly #lengthOnly: ReadTarget = {
@@ -71,6 +74,7 @@ export class ReplicaReads {
   constructor(options: ReplicaReadsOptions) {
     this.#options = options
     this.#context = options.context
+    this.#peers = options.peers
   }
 
   /** Stores a coordinator's permit in place of its earlier one, and reports which of its tokens were taken over. */
@@ -98,14 +102,14 @@ export class ReplicaReads {
 
   /** Returns whether this node holds a valid permit for a token. */
   hasPermit(token: number): boolean {
-    const { ring, view, ringChanges, incarnation, now, settings } = this.#context
+    const { ring, ringChanges, incarnation, now, settings } = this.#context
     const coordinator = ring.coordinator(token) ?? ''
     const permit = this.#permits.get(coordinator)
     if (permit === undefined || settings.hedgeAfterMs === 0 || !permit.tokens.has(token)) return false
     const isSameFleet =
       permit.ringChanges === ringChanges &&
       permit.ownIncarnation === incarnation &&
-      permit.incarnation === view.get(coordinator)?.incarnation
+      !this.#peers.hasRestarted(coordinator, permit.incarnation)
     return isSameFleet && now < permit.until && now >= this.#suspendedUntil
   }
 

@@ -4,6 +4,8 @@
  */
 import { RingholdError } from '@ringhold/sdk/protocol'
 import type { ReplicationContext } from '../context.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { PeerRpc } from '../rpc.ts'
 import type { ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
 /**
@@ -28,12 +30,22 @@ interface Broadcast {
 /** The timeout of an invalidation broadcast, which is long enough for an unresponsive member to be declared dead. */
 export const broadcastMsMax = 10_000
 
+export interface BroadcastsOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+}
+
 export class Broadcasts {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
   readonly #open = new Set<Broadcast>()
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, rpc, peers }: BroadcastsOptions) {
     this.#context = context
+    this.#rpc = rpc
+    this.#peers = peers
   }
 
   get size(): number {
@@ -46,7 +58,8 @@ export class Broadcasts {
    * node that the broadcast would miss.
    */
   toAll(invalidations: readonly ReplicatedInvalidation[], done: BroadcastDone): void {
-    const { now, peers } = this.#context
+    const { now } = this.#context
+    const peers = this.#peers.live
     const dueAt = now + broadcastMsMax
     const broadcast: Broadcast = {
       invalidations,
@@ -64,7 +77,7 @@ export class Broadcasts {
   tick(): void {
     if (this.#open.size === 0) return
     const { now } = this.#context
-    const peers = new Set(this.#context.peers)
+    const peers = new Set(this.#peers.live)
     for (const broadcast of [...this.#open]) {
       for (const [name, retryAt] of broadcast.pending) {
         if (!peers.has(name)) {
@@ -88,7 +101,7 @@ export class Broadcasts {
     // A joining member's acknowledgement counts even if its ring differs from this node's. Such a member has handed no
     // entries to other nodes, and may not know the whole ring yet.
     const checked = view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
-    this.#context.sendRequest(name, { type: 'cut', cuts: broadcast.invalidations, ...checked }, (outcome) =>
+    this.#rpc.request(name, { type: 'cut', cuts: broadcast.invalidations, ...checked }, (outcome) =>
       this.#answered(broadcast, name, outcome),
     )
   }
@@ -108,7 +121,7 @@ export class Broadcasts {
   }
 
   #endIfConfirmed(broadcast: Broadcast): void {
-    for (const name of this.#context.peers) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
+    for (const name of this.#peers.live) if (!broadcast.addressed.has(name)) this.#send(broadcast, name)
     if (broadcast.pending.size === 0) this.#end(broadcast)
   }
 

@@ -10,6 +10,8 @@
  */
 import { tokenCount } from '@ringhold/sdk/ring'
 import type { ReplicationContext } from '../context.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { PeerRpc } from '../rpc.ts'
 import type { PeerReply, PeerRequest, ReplicatedInvalidation, RpcResult } from '../wire/messages.ts'
 
 /** The number of tag invalidations that a peer reads from this node's log in one request, about 120 KB. */
@@ -30,19 +32,28 @@ interface LogReader {
   waiters: { readonly end: number; readonly done: () => void }[]
 }
 
+export interface CatchUpOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly apply: (invalidations: readonly ReplicatedInvalidation[]) => void
+}
+
 export class CatchUp {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
   readonly #apply: (invalidations: readonly ReplicatedInvalidation[]) => void
   readonly #readers = new Map<string, LogReader>()
   /** Whether the next tick must check for peer logs with unread invalidations. */
   #isDue = false
-  /** The process id of each member in the previous membership view. */
-  #instances = new Map<string, string>()
   /** The read progress for each newly seen peer whose whole tag invalidation log must be read, by member name. */
   readonly #wholeLogs = new Map<string, Pick<LogReader, 'position' | 'retryAt'>>()
 
-  constructor(context: ReplicationContext, apply: (invalidations: readonly ReplicatedInvalidation[]) => void) {
+  constructor({ context, rpc, peers, apply }: CatchUpOptions) {
     this.#context = context
+    this.#rpc = rpc
+    this.#peers = peers
     this.#apply = apply
   }
 
@@ -63,21 +74,20 @@ export class CatchUp {
   viewChanged(): void {
     const { view, self } = this.#context
     this.#isDue = true
-    const members = [...view.values()]
-    const unknown = members.filter(({ name, instance }) => name !== self && this.#instances.get(name) !== instance)
-    this.#instances = new Map(members.map(({ name, instance }) => [name, instance]))
+    const unknown = [...view.keys()].filter((name) => name !== self && this.#peers.hasProcessChanged(name))
     if (unknown.length === 0 || !this.#hasEntries()) return
-    for (const { name } of unknown) this.#wholeLogs.set(name, { position: 0, retryAt: 0 })
+    for (const name of unknown) this.#wholeLogs.set(name, { position: 0, retryAt: 0 })
   }
 
   tick(): void {
     if (this.#wholeLogs.size > 0) this.#readWholeLogs()
     if (!this.#isDue) return
     this.#isDue = false
-    const { peers, now } = this.#context
+    const { now } = this.#context
+    const peers = this.#peers.live
     for (const name of this.#readers.keys()) if (!peers.includes(name)) this.#readers.delete(name)
     for (const name of peers) {
-      if (this.#context.isAway(name)) continue
+      if (this.#peers.isAway(name)) continue
       const reader = this.#readerOf(name)
       if (reader.readUnder === this.#incarnations(name) && reader.waiters.length === 0) continue
       this.#isDue = true
@@ -105,10 +115,9 @@ export class CatchUp {
   #readWholeLogs(): void {
     for (const [peer, reader] of this.#wholeLogs) {
       if (!this.#context.view.has(peer)) this.#wholeLogs.delete(peer)
-      if (reader.retryAt > this.#context.now || !this.#context.peers.includes(peer) || this.#context.isAway(peer))
-        continue
+      if (reader.retryAt > this.#context.now || !this.#peers.live.includes(peer) || this.#peers.isAway(peer)) continue
       reader.retryAt = Number.POSITIVE_INFINITY
-      this.#context.sendRequest(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: true }, (outcome) => {
+      this.#rpc.request(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: true }, (outcome) => {
         if (this.#wholeLogs.get(peer) !== reader) return
         const reply = outcome.type === 'reply' ? outcome.reply : undefined
         reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
@@ -123,7 +132,7 @@ export class CatchUp {
   }
 
   #readerOf(peer: string): LogReader {
-    const instance = this.#context.view.get(peer)?.instance
+    const instance = this.#peers.processOf(peer)
     let reader = this.#readers.get(peer)
     if (reader === undefined || reader.instance !== instance) {
       reader = { instance, position: 0, readUnder: '', isInFlight: false, retryAt: 0, waiters: [] }
@@ -133,14 +142,14 @@ export class CatchUp {
   }
 
   #incarnations(peer: string): string {
-    return `${this.#context.view.get(peer)?.incarnation} ${this.#context.incarnation}`
+    return `${this.#peers.incarnationOf(peer)} ${this.#context.incarnation}`
   }
 
   #read(peer: string, reader: LogReader): void {
     if (reader.isInFlight) return
     reader.isInFlight = true
     const under = this.#incarnations(peer)
-    this.#context.sendRequest(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: false }, (outcome) => {
+    this.#rpc.request(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: false }, (outcome) => {
       reader.isInFlight = false
       if (this.#readers.get(peer) === reader) this.#received(peer, reader, { outcome, under })
     })

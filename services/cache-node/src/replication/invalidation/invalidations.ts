@@ -15,11 +15,16 @@
  * refuses any entry from a peer that is older than that floor.
  */
 import { type CommandView, RingholdError, type Version } from '@ringhold/sdk/protocol'
+import type { Leases } from '../../leases/leases.ts'
 import { nodeIdsMax } from '../../store/hybrid-clock.ts'
+import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { PeerStates } from '../peer-states.ts'
+import type { PeerRpc } from '../rpc.ts'
 import type { PeerReply, PeerRequest, ReplicatedInvalidation } from '../wire/messages.ts'
 import { Broadcasts, broadcastMsMax } from './broadcasts.ts'
 import { CatchUp } from './catch-up.ts'
+import type { OpenRounds } from './open-rounds.ts'
 
 /** A request to delete all entries in a cache, or those that have any of the given tags. */
 export interface InvalidationRequest {
@@ -59,8 +64,22 @@ const invalidationsPerRound = 4_096
 /** How long a node keeps gossiping a cache clear after receiving it. */
 const gossipedMs = 60_000
 
+export interface InvalidatorOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly openRounds: OpenRounds
+  readonly leases: Leases
+  readonly watches: Watches
+}
+
 export class Invalidator {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #openRounds: OpenRounds
+  readonly #leases: Leases
+  readonly #watches: Watches
   readonly #clears = new Map<string, Clear>()
   readonly #broadcasts: Broadcasts
   readonly #catchUp: CatchUp
@@ -68,10 +87,15 @@ export class Invalidator {
   #rounds = 0
   #nextGossipAt = 0
 
-  constructor(context: ReplicationContext) {
-    this.#context = context
-    this.#broadcasts = new Broadcasts(context)
-    this.#catchUp = new CatchUp(context, (invalidations) => this.#applyMissed(invalidations))
+  constructor(options: InvalidatorOptions) {
+    this.#context = options.context
+    this.#rpc = options.rpc
+    this.#peers = options.peers
+    this.#openRounds = options.openRounds
+    this.#leases = options.leases
+    this.#watches = options.watches
+    this.#broadcasts = new Broadcasts(options)
+    this.#catchUp = new CatchUp({ ...options, apply: (invalidations) => this.#applyMissed(invalidations) })
   }
 
   /** Whether no invalidation broadcast is in flight. */
@@ -121,22 +145,23 @@ export class Invalidator {
   }
 
   tick(): void {
-    const { now, settings, store, absences } = this.#context
+    const { now, settings, store } = this.#context
     this.#broadcasts.tick()
     this.#catchUp.tick()
-    this.#context.openRounds.tick(now)
+    this.#openRounds.tick(now)
     if (this.#queue.length > 0) this.#dropAbandoned()
-    if (!absences.isAnyAbsent) store.floors.noteAllPresent()
+    if (!this.#peers.isAnyAbsent) store.floors.noteAllPresent()
     if (this.#clears.size === 0 || now < this.#nextGossipAt) return
     this.#nextGossipAt = now + settings.compareIntervalMs
     for (const [cache, { keptUntil, receivedAt }] of this.#clears) {
       if (keptUntil <= now && store.forgetClear(cache, receivedAt)) this.#clears.delete(cache)
     }
-    const { peers, random } = this.#context
+    const { random } = this.#context
+    const peers = this.#peers.live
     const invalidations = this.#clearsSince(now - gossipedMs)
     const peer = peers[Math.floor(random() * peers.length)]
     if (peer !== undefined && invalidations.length > 0)
-      this.#context.sendRequest(peer, { type: 'cut', cuts: invalidations }, () => {})
+      this.#rpc.request(peer, { type: 'cut', cuts: invalidations }, () => {})
   }
 
   #beginRounds(): void {
@@ -169,7 +194,7 @@ export class Invalidator {
     }
     this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
       if (error !== undefined) return end(error)
-      this.#runPhase(requests, { isDelivered: isComplete && !this.#context.absences.isAnyAbsent }, end)
+      this.#runPhase(requests, { isDelivered: isComplete && !this.#peers.isAnyAbsent }, end)
     })
   }
 
@@ -191,9 +216,9 @@ export class Invalidator {
 
   /** Applies one phase of a two-phase invalidation, and records whether the second phase is still to come. */
   #applyPhase(invalidations: readonly ReplicatedInvalidation[]): void {
-    const { openRounds, clock, now } = this.#context
+    const { clock, now } = this.#context
     const isLateDuplicate = invalidations.every((each) => each.isComing && this.#isFinished(each))
-    if (!isLateDuplicate) openRounds.note(invalidations, clock.last, now)
+    if (!isLateDuplicate) this.#openRounds.note(invalidations, clock.last, now)
     this.#apply(invalidations)
   }
 
@@ -205,13 +230,11 @@ export class Invalidator {
    * entries count as deleted. That must not happen before the other side's writes have arrived.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
-    this.#apply(
-      this.#context.absences.isMerging ? invalidations.map((cut) => ({ ...cut, isDelivered: true })) : invalidations,
-    )
+    this.#apply(this.#peers.isMerging ? invalidations.map((cut) => ({ ...cut, isDelivered: true })) : invalidations)
   }
 
   #apply(invalidations: readonly ReplicatedInvalidation[]): void {
-    const { store, leases, watches, clock, now, effects } = this.#context
+    const { store, clock, now, effects } = this.#context
     const clearedCaches = new Set<string>()
     const tagsByCache = new Map<string, number[]>()
     for (const invalidation of invalidations) {
@@ -233,14 +256,14 @@ export class Invalidator {
       }
       // Invalidate the loads that are in progress, because a client may have read its value from the backing
       // data source before the invalidation.
-      leases.invalidated(cache, tag)
+      this.#leases.invalidated(cache, tag)
       if (tag === undefined) clearedCaches.add(cache)
       else if (tagsByCache.has(cache)) tagsByCache.get(cache)?.push(tag)
       else tagsByCache.set(cache, [tag])
       if (!isComing) effects.push({ type: 'cut', cache, isOfTag: tag !== undefined })
     }
-    for (const cache of clearedCaches) watches.cleared(cache)
-    for (const [cache, tags] of tagsByCache) watches.cleared(cache, tags)
+    for (const cache of clearedCaches) this.#watches.cleared(cache)
+    for (const [cache, tags] of tagsByCache) this.#watches.cleared(cache, tags)
   }
 
   /**

@@ -32,9 +32,14 @@
  * the meantime, so only those owners must reply. If the node may have been declared dead, all peers must reply.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { DedupTable } from '../dedup/dedup-table.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
 import type { Invalidator } from '../invalidation/invalidations.ts'
+import type { PeerStates } from '../peer-states.ts'
 import type { TokenSync } from '../rebalance/sync.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { PeerReply, PeerRequest, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { Readiness } from './decide.ts'
@@ -95,14 +100,24 @@ interface Claim {
 
 export interface ClaimsOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly completeness: Completeness
+  readonly floorExchange: FloorExchange
+  readonly dedup: DedupTable
   readonly ownership: Ownership
-  readonly sync: Pick<TokenSync, 'claimed' | 'addFallbackSource' | 'released' | 'isSynced' | 'syncingTokens'>
+  readonly sync: Pick<TokenSync, 'claimed' | 'addFallbackSource' | 'released'>
   readonly invalidator: Pick<Invalidator, 'fromClaim' | 'forClaim'>
   readonly readiness: (now: number) => Readiness
 }
 
 export class Claims {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #completeness: Completeness
+  readonly #floorExchange: FloorExchange
+  readonly #dedup: DedupTable
   readonly #ownership: Ownership
   readonly #sync: ClaimsOptions['sync']
   readonly #invalidator: ClaimsOptions['invalidator']
@@ -120,10 +135,26 @@ export class Claims {
    */
   #idleScan: { readonly ring: Ring; readonly changes: number } | undefined
 
-  constructor({ context, ownership, sync, invalidator, readiness }: ClaimsOptions) {
+  constructor({
+    context,
+    rpc,
+    peers,
+    completeness,
+    floorExchange,
+    dedup,
+    ownership,
+    sync,
+    invalidator,
+    readiness,
+  }: ClaimsOptions) {
     this.#readiness = readiness
     this.#invalidator = invalidator
     this.#context = context
+    this.#rpc = rpc
+    this.#peers = peers
+    this.#completeness = completeness
+    this.#floorExchange = floorExchange
+    this.#dedup = dedup
     this.#ownership = ownership
     this.#sync = sync
   }
@@ -172,10 +203,10 @@ export class Claims {
    * unchanged.
    */
   peersChanged(): void {
-    const peers = new Set(this.#context.peers)
+    const peers = new Set(this.#peers.live)
     for (const claim of this.#open) {
       for (const [name, progress] of claim.progressByPeer) {
-        if (progress.incarnation !== this.#incarnation(name) || !peers.has(name)) claim.progressByPeer.delete(name)
+        if (this.#peers.hasRestarted(name, progress.incarnation) || !peers.has(name)) claim.progressByPeer.delete(name)
       }
       for (const name of peers) if (!claim.progressByPeer.has(name)) this.#send(claim, name)
       this.#completeIfReplied(claim)
@@ -262,8 +293,7 @@ export class Claims {
       tokensOf.set(coordinator, tokens)
     }
     this.#idleScan = tokensOf.size === 0 ? { ring, changes } : undefined
-    for (const [coordinator, tokens] of tokensOf)
-      this.#context.sendRequest(coordinator, { type: 'reclaim', tokens }, () => {})
+    for (const [coordinator, tokens] of tokensOf) this.#rpc.request(coordinator, { type: 'reclaim', tokens }, () => {})
   }
 
   /**
@@ -282,8 +312,8 @@ export class Claims {
     this.#ownership.release(claim.tokens, () => {
       // This node has released the ring tokens, and the deletes that were in flight at that time have now been applied.
       // Record that the local copy is complete up to the last of those deletes.
-      for (const token of held) if (!this.#ownership.holds(token)) this.#context.store.floors.fixCeiling(token)
-      const outcomes = this.#context.dedup.exportFor(claim.tokens)
+      for (const token of held) if (!this.#ownership.holds(token)) this.#completeness.markCompleteNow(token)
+      const outcomes = this.#dedup.exportFor(claim.tokens)
       reply({
         type: 'released',
         held,
@@ -301,14 +331,14 @@ export class Claims {
     const held = new TokenSet()
     if (this.#readiness(this.#context.now) === 'fenced') return held
     for (const token of tokens)
-      if (this.#ownership.state(token) === 'held' && this.#sync.isSynced(token)) held.add(token)
+      if (this.#ownership.state(token) === 'held' && !this.#completeness.isSyncing(token)) held.add(token)
     return held
   }
 
   #digests(tokens: TokenSet): TokenDigest[] {
     const digests: TokenDigest[] = []
     for (const token of tokens) {
-      const digest = this.#context.floors.digest(token, true)
+      const digest = this.#floorExchange.digest(token, true)
       if (digest.entries > 0 || digest.floor !== undefined) digests.push(digest)
     }
     return digests
@@ -327,7 +357,8 @@ export class Claims {
 
   #startQueuedBatches(): void {
     const { now, settings } = this.#context
-    const hasCapacity = () => this.#open.size < concurrentBatches && this.#sync.syncingTokens < settings.claimTokensMax
+    const hasCapacity = () =>
+      this.#open.size < concurrentBatches && this.#completeness.syncingTokens < settings.claimTokensMax
     while (this.#queued.size > 0 && (hasCapacity() || now - this.#startedAt >= nextBatchAfterMs)) this.#beginQueued(0)
   }
 
@@ -355,7 +386,7 @@ export class Claims {
     const all = [...tokens]
     for (const token of all) this.#ownership.set(token, 'claiming')
     // A node without peers has no replies to wait for, so it takes ownership of all ring tokens in one batch.
-    const batchSize = this.#context.peers.length === 0 ? tokenCount : this.#context.settings.claimTokensMax
+    const batchSize = this.#peers.live.length === 0 ? tokenCount : this.#context.settings.claimTokensMax
     for (let at = 0; at < all.length; at += batchSize) {
       this.#begin(TokenSet.of(all.slice(at, at + batchSize)), requiredReplies)
     }
@@ -364,13 +395,14 @@ export class Claims {
   #begin(tokens: TokenSet, requiredReplies: RequiredReplies): void {
     const claim: Claim = { tokens, requiredReplies, progressByPeer: new Map(), startedAt: this.#context.now }
     this.#open.add(claim)
-    for (const name of this.#context.peers) this.#send(claim, name)
+    for (const name of this.#peers.live) this.#send(claim, name)
     this.#completeIfReplied(claim)
   }
 
   #send(claim: Claim, name: string): void {
     const { now, settings, ring, ringChanges } = this.#context
-    const progress = claim.progressByPeer.get(name) ?? newPeerProgress(this.#incarnation(name), settings.claimRetryMs)
+    const progress =
+      claim.progressByPeer.get(name) ?? newPeerProgress(this.#peers.incarnationOf(name), settings.claimRetryMs)
     claim.progressByPeer.set(name, progress)
     const request = ++progress.requests
     progress.retryAt = now + settings.requestTimeoutMs
@@ -380,7 +412,8 @@ export class Claims {
     const isOpen = () => claim.progressByPeer.get(name) === progress && !progress.hasReplied
     const onReleased = (reply: PeerReply & { type: 'released' }) => {
       if (!isOpen()) return
-      const isUnchanged = ringChanges === this.#context.ringChanges && progress.incarnation === this.#incarnation(name)
+      const isUnchanged =
+        ringChanges === this.#context.ringChanges && !this.#peers.hasRestarted(name, progress.incarnation)
       if (isUnchanged) this.#sync.addFallbackSource(name, reply.digests)
       if (this.#open.has(claim)) this.#onReleased(claim, name, reply)
     }
@@ -388,7 +421,7 @@ export class Claims {
       if (!isOpen()) return
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
-        this.#context.dedup.importEntries(reply.outcomes ?? [])
+        this.#dedup.importEntries(reply.outcomes ?? [])
         // Apply the peer's cache and tag invalidations before this node coordinates any of the ring tokens that it is
         // taking over.
         this.#invalidator.fromClaim(name, reply, () => onReleased(reply))
@@ -396,7 +429,7 @@ export class Claims {
     }
     // The timeout is long so that the peer's first reply is not lost. The peer releases the tokens on the first
     // request, so its replies to retries no longer say which tokens it held.
-    this.#context.sendRequest(
+    this.#rpc.request(
       name,
       { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
       onResult,
@@ -472,18 +505,14 @@ export class Claims {
     const tokensOf = new Map<string, TokenSet>()
     for (const token of tokens) {
       for (const owner of ring.owners(token)) {
-        if (owner === self || this.#context.isAway(owner)) continue
+        if (owner === self || this.#peers.isAway(owner)) continue
         const announced = tokensOf.get(owner) ?? new TokenSet()
         announced.add(token)
         tokensOf.set(owner, announced)
       }
     }
     for (const [owner, announced] of tokensOf)
-      this.#context.sendRequest(owner, { type: 'reclaim', tokens: announced }, () => {})
-  }
-
-  #incarnation(name: string): number | undefined {
-    return this.#context.view.get(name)?.incarnation
+      this.#rpc.request(owner, { type: 'reclaim', tokens: announced }, () => {})
   }
 }
 

@@ -10,6 +10,7 @@
  * coordinator therefore sees all writes.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
 import { TokenSet } from '../token-set.ts'
 
@@ -32,8 +33,14 @@ interface Release {
   readonly done: () => void
 }
 
+export interface OwnershipOptions {
+  readonly context: ReplicationContext
+  readonly completeness: Completeness
+}
+
 export class Ownership {
   readonly #context: ReplicationContext
+  readonly #completeness: Completeness
   readonly #states = new Uint8Array(tokenCount)
   /**
    * The ring tokens that this node currently coordinates, including those taken over by failover. Every command checks
@@ -61,8 +68,9 @@ export class Ownership {
   /** The total number of times that the ownership state of a ring token has changed on this node. */
   changes = 0
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, completeness }: OwnershipOptions) {
     this.#context = context
+    this.#completeness = completeness
   }
 
   /**
@@ -157,25 +165,13 @@ export class Ownership {
     if (code >= heldCode) this.#holding.add(token)
     else this.#holding.delete(token)
     if (code >= heldCode) this.#inheritedUpTo[token] = this.#context.clock.last
-    this.#setCeiling(token, state)
+    if (state === 'provisional') this.#completeness.failedOver(token)
+    else this.#completeness.mayMissWrites(token)
     if (state === 'held') this.#heldSince[token] = this.#context.now
     if (before !== codes.none) this.#byState[states[before] as ActiveState].delete(token)
     if (state !== 'none') this.#byState[state].add(token)
     this.changed.add(token)
     this.changes++
-  }
-
-  /**
-   * Updates a ring token's ceiling after a change of ownership state. The ceiling is the version up to which the local
-   * copy is known to be complete. A newly acquired token keeps its ceiling until its entries have been pulled from the
-   * peers (see rebalance/sync.ts).
-   */
-  #setCeiling(token: number, state: TokenState): void {
-    const { floors } = this.#context.store
-    if (state === 'provisional') {
-      if (!floors.wasComplete(token)) floors.startEmpty(token)
-      floors.removeCeiling(token)
-    } else if (floors.isOpen(token)) floors.fixCeiling(token)
   }
 
   /** Returns the tokens that are in any of the given states. */

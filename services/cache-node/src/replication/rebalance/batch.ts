@@ -13,8 +13,11 @@
  */
 import type { KeyLocation } from '../../store/store.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
 import { keyReferenceBytes, keyReferenceText } from '../record.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { pulledPageFactor } from '../settings.ts'
 import { TokenSet } from '../token-set.ts'
 import type {
@@ -46,6 +49,9 @@ const listShare = 1 / 4
 
 export interface BatchHost {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly floorExchange: FloorExchange
   readonly ownership: Pick<Ownership, 'holds'>
   readonly applier: RecordApplier
   /** The rate limiter that all pull batches share, so that it limits the total bytes per second pulled from peers. */
@@ -107,7 +113,7 @@ export class PullBatch implements Pull {
     this.#host = host
     this.startedAt = host.context.now
     this.#startClock = host.context.clock.last
-    this.#incarnation = this.#sourceIncarnation()
+    this.#incarnation = this.#host.peers.incarnationOf(this.source)
     this.#bytesMax = host.pageBytes ?? Math.min(pageBytesMin, host.context.settings.pageBytesMax)
   }
 
@@ -117,13 +123,13 @@ export class PullBatch implements Pull {
 
   /** Sends the next request, unless one is in flight or the batch is backing off or throttled. */
   step(): void {
-    const { context, throttle } = this.#host
+    const { context, rpc, peers, throttle } = this.#host
     if (this.#hasEnded || this.#isInFlight || context.now < this.#resumeAt || !throttle.allows(context.now)) return
-    if (this.#incarnation !== this.#sourceIncarnation()) this.#restart()
+    if (peers.hasRestarted(this.source, this.#incarnation)) this.#restart()
     this.#isInFlight = true
     this.#requestedAt = context.now
     const { request, references } = this.#nextRequest()
-    context.sendRequest(this.source, request, (result) => this.#onResult(result, references))
+    rpc.request(this.source, request, (result) => this.#onResult(result, references))
   }
 
   /** Removes the tokens for which `keep` returns false, and ends the batch if none remain. */
@@ -139,12 +145,8 @@ export class PullBatch implements Pull {
     this.#hasEnded = true
   }
 
-  #sourceIncarnation(): number | undefined {
-    return this.#host.context.view.get(this.source)?.incarnation
-  }
-
   #restart(): void {
-    this.#incarnation = this.#sourceIncarnation()
+    this.#incarnation = this.#host.peers.incarnationOf(this.source)
     this.startedAt = this.#host.context.now
     this.#cursor = undefined
     this.#references = []
@@ -181,19 +183,19 @@ export class PullBatch implements Pull {
       this.step()
       return
     }
-    const { context, ownership } = this.#host
+    const { floorExchange, ownership } = this.#host
     for (const floor of this.#floors) {
       if (!this.#tokens.has(floor.token)) continue
-      if (ownership.holds(floor.token)) context.floors.merge(floor)
-      else context.floors.adopt(floor)
+      if (ownership.holds(floor.token)) floorExchange.merge(floor)
+      else floorExchange.adopt(floor)
     }
     this.#end('pulled')
   }
 
   #adjustPageSize(): void {
-    const { now, settings, rpc } = this.#host.context
+    const { now, settings } = this.#host.context
     const tookMs = now - this.#requestedAt
-    const isQuick = rpc.roundTrips.isQuick(tookMs)
+    const isQuick = this.#host.rpc.roundTrips.isQuick(tookMs)
     if (!isQuick) this.#resumeAt = now + tookMs
     const bytes = isQuick ? this.#bytesMax * 2 : Math.max(pageBytesMin, this.#bytesMax / 2)
     this.#bytesMax = Math.min(pulledPageFactor * settings.pageBytesMax, bytes)
@@ -244,7 +246,7 @@ export class PullBatch implements Pull {
     const checked = TokenSet.of(this.#floors.map(({ token }) => token).filter((token) => this.#tokens.has(token)))
     // Also check the unlisted keys of all ring tokens that this node coordinates. This node may have missed an
     // overwrite, and the new value may since have expired or been evicted on the peer.
-    if (this.purpose === 'sync' || context.absences.isMerging) {
+    if (this.purpose === 'sync' || this.#host.peers.isMerging) {
       for (const token of this.#tokens) if (ownership.holds(token)) checked.add(token)
     }
     if (checked.size === 0) return

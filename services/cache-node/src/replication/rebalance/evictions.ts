@@ -10,9 +10,12 @@
 import type { View } from '@ringhold/sdk/membership'
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
+import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
 import { changeOf, keyReferenceBytes } from '../record.ts'
+import type { PeerRpc } from '../rpc.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
 
 /**
@@ -29,6 +32,16 @@ interface Outbox {
   retryAt: number
 }
 
+export interface EvictionNoticesOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly watches: Watches
+  readonly ownership: Ownership
+  /** Returns the nodes that hold entries of a syncing token without owning it. */
+  readonly formerOwnersOf: (token: number) => readonly string[]
+}
+
 export class EvictionNotices {
   /**
    * `#highestAsReplica` is the highest version that this node has evicted as a replica. `#highest` is the highest
@@ -38,17 +51,23 @@ export class EvictionNotices {
   #highestAsReplica: Version = 0
   #highest: Version = 0
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #peers: PeerStates
+  readonly #watches: Watches
   readonly #ownership: Ownership
   readonly #outboxes = new Map<string, Outbox>()
   #isQuiet = true
   #leaving: readonly string[] = []
   /** The membership view from which the list of leaving nodes was computed. */
   #view: View | undefined
-  /** Returns the nodes that hold entries of a syncing token without owning it. */
-  formerOwnersOf: (token: number) => readonly string[] = () => []
+  readonly #formerOwnersOf: EvictionNoticesOptions['formerOwnersOf']
 
-  constructor(context: ReplicationContext, ownership: Ownership) {
+  constructor({ context, rpc, peers, watches, ownership, formerOwnersOf }: EvictionNoticesOptions) {
+    this.#formerOwnersOf = formerOwnersOf
     this.#context = context
+    this.#rpc = rpc
+    this.#peers = peers
+    this.#watches = watches
     this.#ownership = ownership
   }
 
@@ -72,7 +91,7 @@ export class EvictionNotices {
     // The eviction notice covers only older versions, because a replica that is leaving the fleet may hold the new
     // version too.
     const leaving = this.#leavingNodes()
-    const formerOwners = this.formerOwnersOf(location.token)
+    const formerOwners = this.#formerOwnersOf(location.token)
     for (const name of formerOwners.length === 0 ? leaving : new Set([...leaving, ...formerOwners]))
       this.queueNotice(name, { cache: location.cache, key: location.key, version: version - 1 })
   }
@@ -120,25 +139,25 @@ export class EvictionNotices {
   }
 
   #collect(): void {
-    const { store, self, ring, clock, watches } = this.#context
+    const { store, self, ring, clock } = this.#context
     const { evicted, unlisted } = store.takeEvicted()
     this.#isQuiet &&= evicted.length === 0 && unlisted === 0
     // The store evicted more entries than it could report individually, so the current hybrid logical clock is the only
     // upper bound on their versions.
     if (unlisted > 0) {
       this.#highest = clock.last
-      watches.lost()
+      this.#watches.lost()
     }
     for (const { location, version, role } of evicted) {
       // Tell the clients' near caches to drop the evicted entry too, because a later delete by key prefix would no
       // longer find the key on this node. Do so whether the store held the entry as coordinator or as replica, because
       // that role may be outdated just after a takeover.
-      watches.changed(location)
+      this.#watches.changed(location)
       this.#highest = Math.max(this.#highest, version)
       if (role === 'replica') this.#highestAsReplica = Math.max(this.#highestAsReplica, version)
       else if (this.#ownership.holds(location.token)) {
         for (const owner of [...ring.owners(location.token), ...this.#leavingNodes()]) {
-          if (owner !== self && !this.#context.isAway(owner)) this.queueNotice(owner, { ...location, version })
+          if (owner !== self && !this.#peers.isAway(owner)) this.queueNotice(owner, { ...location, version })
         }
       }
     }
@@ -156,12 +175,12 @@ export class EvictionNotices {
   }
 
   #send(peer: string, outbox: Outbox): void {
-    if (this.#context.isAway(peer)) outbox.keyVersions = []
+    if (this.#peers.isAway(peer)) outbox.keyVersions = []
     const isBackingOff = outbox.retryAt > this.#context.now
     while (!isBackingOff && outbox.keyVersions.length > 0 && outbox.inFlight < inFlightMax) {
       const keyVersions = outbox.keyVersions.splice(0, this.#countForOneRequest(outbox.keyVersions))
       outbox.inFlight++
-      this.#context.sendRequest(peer, { type: 'evict', keyVersions }, (result) => {
+      this.#rpc.request(peer, { type: 'evict', keyVersions }, (result) => {
         outbox.inFlight--
         if (result.type !== 'reply') this.#requeue(outbox, keyVersions)
         else if (result.reply.type === 'copies') this.#applyTombstones(result.reply.copies)
@@ -172,14 +191,14 @@ export class EvictionNotices {
 
   /** Applies the tombstones that a peer returned for keys that it was told to evict. */
   #applyTombstones(copies: readonly ReplicatedRecord[]): void {
-    const { store, watches, now, ring } = this.#context
+    const { store, now, ring } = this.#context
     for (const record of copies) {
       if (record.type !== 'tombstone') continue
       const { cache, key, version } = record
       this.#context.observeVersion(version)
       const location = { token: ring.tokenOfBytes(key), cache, key }
       store.apply(location, changeOf(record, now), now)
-      watches.changed(location)
+      this.#watches.changed(location)
     }
   }
 

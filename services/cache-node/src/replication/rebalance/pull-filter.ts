@@ -7,6 +7,7 @@ import { hash32, hash32Bytes, tokenCount } from '@ringhold/sdk/ring'
 import type { KeyLocation } from '../../store/store.ts'
 import type { Differences } from '../anti-entropy/differences.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
 import { keyReferenceText } from '../record.ts'
 import type { KeyVersion, ReplicatedRecord } from '../wire/messages.ts'
@@ -16,6 +17,7 @@ import { expiryMarginMs } from './record-applier.ts'
 
 export interface PullFilterOptions {
   readonly context: ReplicationContext
+  readonly floorExchange: FloorExchange
   readonly ownership: Ownership
   readonly differences: Differences
   readonly evictions: EvictionNotices
@@ -24,13 +26,15 @@ export interface PullFilterOptions {
 
 export class PullFilter {
   readonly #context: ReplicationContext
+  readonly #floorExchange: FloorExchange
   readonly #ownership: Ownership
   readonly #differences: Differences
   readonly #evictions: EvictionNotices
   readonly #fetched: FetchedKeys
 
-  constructor({ context, ownership, differences, evictions, fetched }: PullFilterOptions) {
+  constructor({ context, floorExchange, ownership, differences, evictions, fetched }: PullFilterOptions) {
     this.#context = context
+    this.#floorExchange = floorExchange
     this.#ownership = ownership
     this.#differences = differences
     this.#evictions = evictions
@@ -107,7 +111,7 @@ export class PullFilter {
    * ring token.
    */
   acceptsFetched(location: KeyLocation, record: ReplicatedRecord): boolean {
-    if (record.type === 'entry' && this.#context.floors.isBelowFloor(location, record.version)) return false
+    if (record.type === 'entry' && this.#floorExchange.isBelowFloor(location, record.version)) return false
     if (this.#fetched.has(location) || this.#isOverwritten(location, record)) return false
     if (record.type === 'tombstone' || !this.#fetched.mayHaveOverflowed(location)) return true
     // The Bloom filter of already fetched keys has false positives, so a match rejects the record only if the key is
@@ -121,8 +125,8 @@ export class PullFilter {
    * version floor) in place of the tombstones.
    */
   #requestEvictionIfDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): void {
-    const { floors, store, now } = this.#context
-    if (!this.#ownership.holds(location.token) || !floors.isInUse(location.token)) return
+    const { store, now } = this.#context
+    if (!this.#ownership.holds(location.token) || !this.#floorExchange.isInUse(location.token)) return
     if (store.missReason(location, now) === 'deleted') this.#requestEviction(source, location, keyVersion)
   }
 
@@ -131,7 +135,7 @@ export class PullFilter {
    * in for dropped tombstones. If so, a coordinator also tells the peer to drop the entry.
    */
   #isDeleted(source: string, location: KeyLocation, keyVersion: KeyVersion): boolean {
-    if (!this.#context.floors.isBelowFloor(location, keyVersion.version)) return false
+    if (!this.#floorExchange.isBelowFloor(location, keyVersion.version)) return false
     if (this.#ownership.holds(location.token)) this.#requestEviction(source, location, keyVersion)
     return true
   }
@@ -161,7 +165,7 @@ export class PullFilter {
     // Count local tombstones as entries, because a pull of all records would transfer those tombstones again. Do not
     // count them if some of the ring token's tombstones have been dropped. A pull of such a token carries a version
     // threshold (the version floor) instead of tombstones.
-    const { entries } = this.#context.floors.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
+    const { entries } = this.#floorExchange.isInUse(token) ? store.entriesDigest(token) : store.digest(token)
     return isBlank && entries === 0 ? 'pages' : 'keys'
   }
 }

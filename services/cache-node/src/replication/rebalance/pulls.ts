@@ -9,6 +9,7 @@
 
 import type { ReplicationContext } from '../context.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
 import { TokenSet } from '../token-set.ts'
 import { type BatchHost, PullBatch, Throttle } from './batch.ts'
 import { type Pull, PullQueue, type TokenPull } from './pull-queue.ts'
@@ -34,14 +35,16 @@ export interface PullListener {
   lost(pull: Pull, token: number): void
 }
 
-export interface PullsOptions extends Pick<BatchHost, 'applier' | 'accepts'> {
+export interface PullsOptions extends Pick<BatchHost, 'rpc' | 'floorExchange' | 'applier' | 'accepts'> {
   readonly context: ReplicationContext
+  readonly peers: PeerStates
   readonly shouldFetch: BatchHost['shouldFetch']
   readonly ownership: Pick<Ownership, 'isClaiming' | 'holds'>
 }
 
 export class Pulls {
   readonly #context: ReplicationContext
+  readonly #peers: PeerStates
   readonly #ownership: Pick<Ownership, 'isClaiming'>
   readonly #host: BatchHost
   readonly #listeners: PullListener[] = []
@@ -52,12 +55,16 @@ export class Pulls {
   /** When this node began to defer bulk transfers in favor of its unfinished ownership claims for ring tokens. */
   #claimsSince: number | undefined
 
-  constructor({ context, ownership, applier, shouldFetch, accepts }: PullsOptions) {
+  constructor({ context, peers, rpc, floorExchange, ownership, applier, shouldFetch, accepts }: PullsOptions) {
     this.#context = context
+    this.#peers = peers
     this.#ownership = ownership
     const throttle = new Throttle(context.settings.pullBytesPerSecond)
     this.#host = {
       context,
+      rpc,
+      peers,
+      floorExchange,
       ownership,
       applier,
       shouldFetch,
@@ -144,12 +151,12 @@ export class Pulls {
 
   #failUnavailableSources(): void {
     for (const [source, queue] of this.#queues) {
-      if (!this.#context.isAway(source)) continue
+      if (!this.#peers.isAway(source)) continue
       this.#queues.delete(source)
       for (const tokenPull of queue.remove(() => true)) this.#notifyLost(tokenPull, tokenPull.digest.token)
     }
     for (const batch of [...this.#batches]) {
-      if (!this.#context.isAway(batch.source)) continue
+      if (!this.#peers.isAway(batch.source)) continue
       batch.abandon()
       this.#ended(batch, 'lost')
     }

@@ -1,5 +1,6 @@
 /** Applies records pulled from peers to the local store, keeping the higher version of each key (last-write-wins). */
 import type { KeyLocation } from '../../store/store.ts'
+import type { Watches } from '../../watches/watches.ts'
 import type { ReplicationContext } from '../context.ts'
 import { changeOf, recordBytes } from '../record.ts'
 import type { KeyReference, ReplicatedRecord } from '../wire/messages.ts'
@@ -13,16 +14,25 @@ export const expiryMarginMs = 1_000
 /** Returns whether a received record may be applied if it is newer than the local one. */
 export type RecordFilter = (location: KeyLocation, record: ReplicatedRecord) => boolean
 
+export interface RecordApplierOptions {
+  readonly context: ReplicationContext
+  readonly watches: Watches
+  /** Called with the token of each received record that was newer than the local one. */
+  readonly onNewerRecord: (token: number) => void
+}
+
 export class RecordApplier {
   readonly #context: ReplicationContext
+  readonly #watches: Watches
   readonly #rate = new Rate()
   /** The number of records received, including those that the store already had. */
   entries = 0
-  /** Called with the token of each received record that was newer than the local one. */
-  onNewerRecord: (token: number) => void = () => {}
+  readonly #onNewerRecord: RecordApplierOptions['onNewerRecord']
 
-  constructor(context: ReplicationContext) {
+  constructor({ context, watches, onNewerRecord }: RecordApplierOptions) {
+    this.#onNewerRecord = onNewerRecord
     this.#context = context
+    this.#watches = watches
   }
 
   /** The bytes received during the last second. */
@@ -49,8 +59,8 @@ export class RecordApplier {
       const location = this.locationOf(record)
       if (!accepts(location, record)) continue
       if (store.apply(location, changeOf(record, now), now) !== 'applied') continue
-      this.#context.watches.changed(location)
-      this.onNewerRecord(location.token)
+      this.#watches.changed(location)
+      this.#onNewerRecord(location.token)
     }
     this.#context.observeVersion(highest)
     this.#rate.add(bytes, now)

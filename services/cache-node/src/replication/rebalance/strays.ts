@@ -10,9 +10,13 @@
  * earlier, B lists only the entries that it still has.
  */
 import { tokenCount } from '@ringhold/sdk/ring'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
+import type { FloorExchange } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import type { PeerStates } from '../peer-states.ts'
 import { keyReferenceText } from '../record.ts'
+import type { PeerRpc } from '../rpc.ts'
 import { TokenSet } from '../token-set.ts'
 import type { KeyVersion, PeerReply, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { RecordApplier } from './record-applier.ts'
@@ -46,16 +50,17 @@ interface StrayBatch {
   entries: number
 }
 
-export interface StraysOptions {
-  readonly context: ReplicationContext
+export interface StraysOptions extends Omit<StrayRoundOptions, 'tokens' | 'owners' | 'ended'> {
+  readonly peers: PeerStates
   readonly ownership: Ownership
-  readonly applier: RecordApplier
 }
 
 export class Strays {
   readonly #context: ReplicationContext
+  readonly #peers: PeerStates
+  readonly #floorExchange: FloorExchange
   readonly #ownership: Ownership
-  readonly #applier: RecordApplier
+  readonly #options: StraysOptions
   /**
    * The value of the ring change counter when the current cleanup of leftover entries started. Another ring change
    * restarts the cleanup.
@@ -68,10 +73,13 @@ export class Strays {
   #batches: StrayBatch[] = []
   #droppedInPass = 0
 
-  constructor({ context, ownership, applier }: StraysOptions) {
+  constructor(options: StraysOptions) {
+    const { context, ownership } = options
     this.#context = context
+    this.#peers = options.peers
+    this.#floorExchange = options.floorExchange
     this.#ownership = ownership
-    this.#applier = applier
+    this.#options = options
     this.#ringChanges = context.ringChanges
   }
 
@@ -118,7 +126,7 @@ export class Strays {
       this.#droppedInPass += dropped
       this.#nextRound()
     }
-    const round = new StrayRound({ context: this.#context, applier: this.#applier, owners, tokens, ended })
+    const round = new StrayRound({ ...this.#options, owners, tokens, ended })
     this.#currentRound = round
     round.begin()
   }
@@ -150,9 +158,9 @@ export class Strays {
     const open = new Map<string, StrayBatch>()
     for (let token = 0; token < tokenCount; token++) {
       if (!this.#isStray(token)) continue
-      const { entries } = this.#context.floors.digest(token)
+      const { entries } = this.#floorExchange.digest(token)
       const owners = ring.owners(token)
-      if (owners.length === 0 || owners.some((name) => this.#context.isAway(name))) continue
+      if (owners.length === 0 || owners.some((name) => this.#peers.isAway(name))) continue
       let batch = open.get(owners.join())
       if (batch === undefined || batch.tokens.length >= tokensMax || batch.entries >= entriesMax) {
         batch = { tokens: [], owners, entries: 0 }
@@ -201,6 +209,9 @@ interface Candidate {
 
 export interface StrayRoundOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly completeness: Completeness
+  readonly floorExchange: FloorExchange
   readonly applier: RecordApplier
   readonly tokens: readonly number[]
   readonly owners: readonly string[]
@@ -227,6 +238,9 @@ export interface StrayRoundOptions {
 export class StrayRound {
   readonly #options: StrayRoundOptions
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
+  readonly #completeness: Completeness
+  readonly #floorExchange: FloorExchange
   readonly #digests: TokenDigest[]
   readonly #differing = new TokenSet()
   /**
@@ -246,11 +260,14 @@ export class StrayRound {
   constructor(options: StrayRoundOptions) {
     this.#options = options
     this.#context = options.context
+    this.#rpc = options.rpc
+    this.#completeness = options.completeness
+    this.#floorExchange = options.floorExchange
     this.#ringChanges = options.context.ringChanges
     // Invalidated entries are never listed, so they would keep their tokens here until the next background sweep. That
     // can be a minute away, and a leaving node would wait for it.
     this.#context.store.freeInvalidated(options.tokens)
-    this.#digests = options.tokens.map((token) => this.#context.floors.digest(token, true))
+    this.#digests = options.tokens.map((token) => this.#floorExchange.digest(token, true))
   }
 
   begin(): void {
@@ -264,7 +281,7 @@ export class StrayRound {
       else this.#dropEqual()
       return
     }
-    this.#context.sendRequest(owner, { type: 'compare', digests: this.#digests }, (result) => {
+    this.#rpc.request(owner, { type: 'compare', digests: this.#digests }, (result) => {
       if (this.#context.ringChanges !== this.#ringChanges) {
         this.#options.ended(0)
         return
@@ -275,7 +292,7 @@ export class StrayRound {
       // entry that the owner could not store.
       for (const theirs of [...(reply?.differing ?? []), ...(reply?.known ?? [])]) {
         this.#differing.add(theirs.token)
-        this.#context.floors.follow(theirs)
+        this.#floorExchange.follow(theirs)
       }
       this.#compare(rank + 1)
     })
@@ -286,11 +303,11 @@ export class StrayRound {
    * they were compared.
    */
   #dropEqual(): void {
-    const { store, floors } = this.#context
+    const { store } = this.#context
     const equal: number[] = []
     let dropped = 0
     for (const digest of this.#digests) {
-      if (this.#differing.has(digest.token) || !floors.matches(digest)) continue
+      if (this.#differing.has(digest.token) || !this.#floorExchange.matches(digest)) continue
       equal.push(digest.token)
       dropped += digest.entries
     }
@@ -307,8 +324,8 @@ export class StrayRound {
    * key lists.
    */
   #collectCandidates(): void {
-    const { store, floors, now, settings } = this.#context
-    const omitsTombstones = (token: number): boolean => floors.isInUse(token)
+    const { store, now, settings } = this.#context
+    const omitsTombstones = (token: number): boolean => this.#floorExchange.isInUse(token)
     const bytesMax = settings.pageBytesMax * listShare
     let cursor: number | undefined
     do {
@@ -329,7 +346,7 @@ export class StrayRound {
       return
     }
     const bytesMax = this.#context.settings.pageBytesMax * listShare
-    this.#context.sendRequest(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (result) => {
+    this.#rpc.request(owner, { type: 'list', tokens: this.#differing, cursor, bytesMax }, (result) => {
       const reply = this.#replyOf(result, 'keyVersions')
       if (reply === undefined) return
       for (const keyVersion of reply.keyVersions) {
@@ -344,20 +361,21 @@ export class StrayRound {
 
   #dropCovered(droppedBefore: number): void {
     const { applier, owners } = this.#options
-    const { store, floors, now } = this.#context
+    const { store, now } = this.#context
     let dropped = droppedBefore
     for (const { keyVersion, covers } of this.#candidates.values()) {
       const location = applier.locationOf(keyVersion)
       if (covers < owners.length || this.#outdated.has(location.token)) continue
       if (!store.discard(location, keyVersion.version, now)) continue
-      store.floors.markIncomplete(location.token)
+      this.#completeness.entriesDropped(location.token)
       dropped++
     }
     const emptied = [...this.#differing].filter(
-      (token) => floors.isInUse(token) && !this.#outdated.has(token) && store.entriesDigest(token).entries === 0,
+      (token) =>
+        this.#floorExchange.isInUse(token) && !this.#outdated.has(token) && store.entriesDigest(token).entries === 0,
     )
-    for (const token of emptied) store.floors.markIncomplete(token)
-    const digests = emptied.map((token) => floors.digest(token, true))
+    for (const token of emptied) this.#completeness.entriesDropped(token)
+    const digests = emptied.map((token) => this.#floorExchange.digest(token, true))
     this.#handOverFloors(digests, 0, dropped)
   }
 
@@ -373,7 +391,7 @@ export class StrayRound {
       return
     }
     const references = unlisted.map(({ keyVersion }) => keyVersion)
-    this.#context.sendRequest(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
+    this.#rpc.request(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
       const reply = this.#replyOf(result, 'copies')
       if (reply === undefined) return
       for (const record of reply.copies) {
@@ -390,12 +408,12 @@ export class StrayRound {
    * data until the coordinator has pulled the delete.
    */
   #checkDeleted(keyVersion: KeyVersion): void {
-    const { store, floors, now } = this.#context
+    const { store, now } = this.#context
     if (!store.floors.isActive) return
     const location = this.#options.applier.locationOf(keyVersion)
-    if (!floors.isInUse(location.token)) return
+    if (!this.#floorExchange.isInUse(location.token)) return
     const isOlder = keyVersion.version < (store.version(location, now) ?? 0)
-    if (isOlder || floors.isBelowFloor(location, keyVersion.version)) this.#outdated.add(location.token)
+    if (isOlder || this.#floorExchange.isBelowFloor(location, keyVersion.version)) this.#outdated.add(location.token)
   }
 
   /**
@@ -403,15 +421,15 @@ export class StrayRound {
    * version floor, the single version that replaces dropped tombstones. Then drops the tokens' remaining local data.
    */
   #handOverFloors(digests: readonly TokenDigest[], rank: number, dropped: number): void {
-    const { store, floors } = this.#context
+    const { store } = this.#context
     const owner = this.#options.owners[rank]
     if (owner !== undefined && digests.length > 0) {
-      this.#context.sendRequest(owner, { type: 'compare', digests }, (result) => {
+      this.#rpc.request(owner, { type: 'compare', digests }, (result) => {
         if (this.#replyOf(result, 'compared') !== undefined) this.#handOverFloors(digests, rank + 1, dropped)
       })
       return
     }
-    const unchanged = digests.filter((digest) => floors.matches(digest)).map(({ token }) => token)
+    const unchanged = digests.filter((digest) => this.#floorExchange.matches(digest)).map(({ token }) => token)
     if (unchanged.length > 0) store.drop(unchanged)
     this.#options.ended(dropped + unchanged.length)
   }

@@ -12,11 +12,14 @@
  */
 import type { Version } from '@ringhold/sdk/protocol'
 import type { KeyLocation } from '../../store/store.ts'
+import type { Completeness } from '../completeness.ts'
 import type { ReplicationContext } from '../context.ts'
-import { lowestFloor } from '../floor-exchange.ts'
+import { type FloorExchange, lowestFloor } from '../floor-exchange.ts'
 import type { Ownership } from '../ownership/ownership.ts'
+import { type PeerStates, RestartWatcher } from '../peer-states.ts'
 import { keyReferenceBytes } from '../record.ts'
-import { TokenSet } from '../token-set.ts'
+import type { PeerRpc } from '../rpc.ts'
+import type { TokenSet } from '../token-set.ts'
 import type { KeyReference, RpcResult, TokenDigest } from '../wire/messages.ts'
 import type { FetchedKeys } from './pull-filter.ts'
 import type { Pull } from './pull-queue.ts'
@@ -59,52 +62,55 @@ interface PendingKeyFetch {
 
 export interface SyncOptions {
   readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly peers: PeerStates
+  readonly completeness: Completeness
+  readonly floorExchange: FloorExchange
   readonly ownership: Ownership
   readonly pulls: Pulls
   readonly applier: RecordApplier
   readonly fetched: FetchedKeys
   /** Returns whether a record that was fetched for a command may be applied. */
   readonly acceptsFetched: RecordFilter
+  /** Called after this node has started to sync the tokens that it has just acquired. */
+  readonly onClaimed: (tokens: TokenSet) => void
 }
 
 export class TokenSync implements PullListener {
   readonly #context: ReplicationContext
+  readonly #peers: PeerStates
+  readonly #completeness: Completeness
+  readonly #floorExchange: FloorExchange
   readonly #ownership: Ownership
   readonly #pulls: Pulls
   readonly #applier: RecordApplier
   readonly #fetched: FetchedKeys
   readonly #fetches: Fetches
   readonly #syncing = new Map<number, SyncState>()
-  /**
-   * The newly acquired ring tokens whose entries are still being pulled from peers. It is a bitmap because every
-   * command checks it.
-   */
-  readonly #unsynced = new TokenSet()
-  /** The SWIM incarnation number of each member at the last membership change. */
-  readonly #incarnations = new Map<string, number>()
+  readonly #restarts: RestartWatcher
   /** Keys whose fetch failed and is retried on the next tick. */
   #fetchRetries: PendingKeyFetch[] = []
-  /** Called after this node has started to pull the entries of ring tokens that it has just acquired. */
-  onClaimed: (tokens: TokenSet) => void = () => {}
+  readonly #onClaimed: SyncOptions['onClaimed']
 
-  constructor({ context, ownership, pulls, applier, fetched, acceptsFetched }: SyncOptions) {
+  constructor(options: SyncOptions) {
+    const { context, ownership, pulls, applier, fetched, acceptsFetched, onClaimed } = options
     this.#context = context
+    this.#peers = options.peers
+    this.#completeness = options.completeness
+    this.#floorExchange = options.floorExchange
     this.#ownership = ownership
     this.#pulls = pulls
     this.#applier = applier
     this.#fetched = fetched
+    this.#onClaimed = onClaimed
+    this.#restarts = new RestartWatcher(options.peers)
     // Ignore a fetched record that arrives after all entries of its ring token have been pulled. The record is either
     // present already, or was overwritten by a value that has since been evicted.
-    this.#fetches = new Fetches(
-      context,
-      applier,
-      (location, record) => !this.isSynced(location.token) && acceptsFetched(location, record),
-    )
+    this.#fetches = new Fetches({
+      ...options,
+      accepts: (location, record) => this.#completeness.isSyncing(location.token) && acceptsFetched(location, record),
+    })
     pulls.addListener(this)
-  }
-
-  get syncingTokens(): number {
-    return this.#syncing.size
   }
 
   get entriesLeft(): number {
@@ -120,14 +126,6 @@ export class TokenSync implements PullListener {
   }
 
   /**
-   * Returns false while this node is still pulling the entries of a newly acquired ring token, and true otherwise.
-   * Every command calls this.
-   */
-  isSynced(token: number): boolean {
-    return this.#unsynced.size === 0 || !this.#unsynced.has(token)
-  }
-
-  /**
    * Starts pulling the entries of ring tokens that this node has just acquired. `digests` maps each peer to its digests
    * of those tokens, and `holder` is the previous coordinator if it had all of their entries. If a token is acquired
    * again during its sync, the new peers are added to those that remain to be pulled from.
@@ -140,7 +138,6 @@ export class TokenSync implements PullListener {
       this.#pulls.cancelExcept((token) => !tokens.has(token) || !this.#syncing.has(token))
     }
     const held = sourcesOf(digests)
-    const { floors } = this.#context.store
     for (const token of claimed) {
       const mine = this.#context.store.digest(token)
       const before = this.#syncing.get(token)?.sources ?? []
@@ -148,8 +145,8 @@ export class TokenSync implements PullListener {
       const older = before.filter(({ peers }) => !peers.some((peer) => digests.has(peer)))
       const reported = [...(held.get(token) ?? []), ...older]
       const sources = holder === undefined ? this.#withoutOutdated(token, reported) : reported
-      if (sources.length === 0 && !floors.wasComplete(token)) floors.startEmpty(token)
-      this.#context.floors.claimed(
+      if (sources.length === 0) this.#completeness.startedWithoutPeers(token)
+      this.#floorExchange.claimed(
         token,
         sources.map(({ digest }) => digest),
       )
@@ -165,11 +162,11 @@ export class TokenSync implements PullListener {
         wasEmpty: mine.entries === 0,
         claimedAt: this.#context.clock.last,
       })
-      this.#unsynced.add(token)
+      this.#completeness.syncStarted(token)
       this.#pull(token)
     }
     this.#pulls.pump()
-    this.onClaimed(tokens)
+    this.#onClaimed(tokens)
   }
 
   /**
@@ -180,9 +177,9 @@ export class TokenSync implements PullListener {
    * replace them. The cost is that live entries are lost too, if only former owners hold them.
    */
   #withoutOutdated(token: number, sources: SyncSource[]): SyncSource[] {
-    const { ring, store, incarnation } = this.#context
+    const { ring, incarnation } = this.#context
     // A node starts with incarnation 1, and raises it if the fleet remembers an earlier process of the same name.
-    if (incarnation === 1 || store.floors.wasComplete(token) || sources.length < 2) return sources
+    if (incarnation === 1 || this.#completeness.stateOf(token) !== 'partial' || sources.length < 2) return sources
     const owners = ring.owners(token)
     const replicas = sources.filter(({ peers }) => peers.some((peer) => owners.includes(peer)))
     if (replicas.length === 0 || replicas.some(({ digest }) => digest.floor?.version !== 0)) return sources
@@ -203,7 +200,7 @@ export class TokenSync implements PullListener {
     if (sources.every(hasOwner)) return
     sources.sort((a, b) => Number(hasOwner(a)) - Number(hasOwner(b)))
     for (const owner of owners) {
-      if (sources.some(({ peers }) => peers.includes(owner)) || this.#context.isAway(owner)) continue
+      if (sources.some(({ peers }) => peers.includes(owner)) || this.#peers.isAway(owner)) continue
       sources.push({ digest: { token, ...unknown }, peers: [owner] })
     }
   }
@@ -224,7 +221,7 @@ export class TokenSync implements PullListener {
 
   /** Returns the peers that reported entries of a token that is still syncing, and that do not own the token. */
   formerOwnersOf(token: number): readonly string[] {
-    if (this.isSynced(token)) return noPeers
+    if (!this.#completeness.isSyncing(token)) return noPeers
     const { sources, fallbacks } = this.#syncing.get(token) as SyncState
     const owners = this.#context.ring.owners(token)
     return [...sources, ...fallbacks].flatMap(({ peers }) => peers).filter((peer) => !owners.includes(peer))
@@ -247,7 +244,7 @@ export class TokenSync implements PullListener {
 
   dropped(): void {
     this.#syncing.clear()
-    this.#unsynced.clear()
+    this.#completeness.storeCleared()
     this.#fetched.clear()
     this.#pulls.clear()
   }
@@ -257,20 +254,9 @@ export class TokenSync implements PullListener {
    * SWIM incarnation number, because that peer may have restarted.
    */
   ringChanged(): void {
-    this.#replaceSources(this.#peersWithNewIncarnation())
+    this.#replaceSources(new Set(this.#restarts.takeRestarted(this.#context.view.keys())))
     for (const token of this.#syncing.keys()) if (!this.#ownership.holds(token)) this.#abandon(token)
     this.#pulls.cancelExcept((token) => this.#ownership.isOwner(token) || this.#ownership.holds(token))
-  }
-
-  /** Returns the peers whose incarnation has changed. They may have restarted and lost entries. */
-  #peersWithNewIncarnation(): ReadonlySet<string> {
-    const replaced = new Set<string>()
-    for (const { name, incarnation } of this.#context.view.values()) {
-      const before = this.#incarnations.get(name)
-      this.#incarnations.set(name, incarnation)
-      if (before !== undefined && before !== incarnation) replaced.add(name)
-    }
-    return replaced
   }
 
   /**
@@ -295,12 +281,7 @@ export class TokenSync implements PullListener {
   /** Schedules pulls of a ring token from all remaining peers, after a peer that held its entries was lost. */
   #addFallbacks(token: number, syncing: SyncState): void {
     syncing.sources.push(...this.#unreportedPeers(token, syncing), ...syncing.fallbacks.splice(0))
-    // The remaining peers may have missed some deletes, and this node has already dropped the tombstones of those
-    // deletes. Let the version floor rise to cover the deletes. A pulled entry below that threshold counts as deleted
-    // unless this node holds its key. The cost is that older live entries are rejected too, if they have not been
-    // pulled yet.
-    const { floors } = this.#context.store
-    floors.raiseCeiling(token, floors.dropped(token))
+    this.#completeness.syncSourceLost(token)
   }
 
   tick(): void {
@@ -338,19 +319,19 @@ export class TokenSync implements PullListener {
   #pull(token: number): void {
     const syncing = this.#syncing.get(token) as SyncState
     for (let source = syncing.sources[0]; source !== undefined; source = syncing.sources[0]) {
-      while (source.peers[0] !== undefined && this.#context.isAway(source.peers[0])) source.peers.shift()
+      while (source.peers[0] !== undefined && this.#peers.isAway(source.peers[0])) source.peers.shift()
       const [peer] = source.peers
       if (peer === undefined) this.#addFallbacks(token, syncing)
-      if (peer !== undefined && !this.#context.floors.matches(source.digest)) {
+      if (peer !== undefined && !this.#floorExchange.matches(source.digest)) {
         const by = syncing.wasEmpty ? 'pages' : 'keys'
         this.#pulls.enqueue({ source: peer, digest: source.digest, purpose: 'sync', by })
         return
       }
-      if (peer !== undefined && source.digest.floor !== undefined) this.#context.floors.merge(source.digest.floor)
+      if (peer !== undefined && source.digest.floor !== undefined) this.#floorExchange.merge(source.digest.floor)
       syncing.sources.shift()
     }
     this.#endSync(token)
-    if (this.#ownership.holds(token)) this.#context.store.floors.removeCeiling(token)
+    this.#completeness.syncFinished(token, this.#ownership.holds(token))
   }
 
   /**
@@ -359,7 +340,7 @@ export class TokenSync implements PullListener {
    */
   #sourcesOf(token: number, syncing: SyncState): readonly SyncSource[] {
     const { sources, fallbacks } = syncing
-    const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#context.isAway(peer))
+    const isLost = ({ peers }: SyncSource): boolean => peers.every((peer) => this.#peers.isAway(peer))
     return sources.some(isLost) ? [...sources, ...fallbacks, ...this.#unreportedPeers(token, syncing)] : sources
   }
 
@@ -369,37 +350,27 @@ export class TokenSync implements PullListener {
    */
   #unreportedPeers(token: number, { sources, fallbacks }: SyncState): SyncSource[] {
     const named = new Set([...sources, ...fallbacks].flatMap(({ peers }) => peers))
-    const others = this.#context.peers.filter((peer) => !named.has(peer) && !this.#context.isAway(peer))
+    const others = this.#peers.live.filter((peer) => !named.has(peer) && !this.#peers.isAway(peer))
     return others.map((peer) => ({ digest: { token, ...unknown }, peers: [peer] }))
   }
 
-  /**
-   * Abandons the unfinished pull of a ring token's entries, and discards the set of keys that were fetched on demand.
-   *
-   * A key may have been deleted during the pull, and its tombstone may already be gone. Only the discarded set kept the
-   * peers' old copies of such a key from returning. In that case this method lets the version floor rise to cover the
-   * delete. A peer's entry below that threshold counts as deleted unless this node holds its key. The cost is that live
-   * entries are rejected too, if they have not been pulled yet.
-   */
   #abandon(token: number): void {
-    const { floors } = this.#context.store
     const syncing = this.#syncing.get(token)
     if (syncing === undefined) return
-    if (floors.dropped(token) > syncing.claimedAt) floors.fixCeiling(token)
+    this.#completeness.syncAbandoned(token, syncing.claimedAt)
     this.#endSync(token)
   }
 
   #endSync(token: number): void {
     this.#syncing.delete(token)
     this.#fetched.forget(token)
-    this.#unsynced.delete(token)
   }
 
   #fetch(pending: PendingKeyFetch): void {
     const { location, done, attempt } = pending
     const syncing = this.#syncing.get(location.token)
     const peers = (syncing === undefined ? [] : this.#sourcesOf(location.token, syncing)).flatMap(({ peers }) => {
-      const available = peers.filter((peer) => !this.#context.isAway(peer))
+      const available = peers.filter((peer) => !this.#peers.isAway(peer))
       return available[attempt % available.length] ?? []
     })
     let open = peers.length
@@ -421,7 +392,7 @@ export class TokenSync implements PullListener {
           // peers may now hold its entries.
           const isUnchanged = this.#syncing.get(location.token) === syncing
           if (isFetched && isUnchanged) this.#fetched.add(location)
-          if (isFetched && (isUnchanged || this.isSynced(location.token))) done(true)
+          if (isFetched && (isUnchanged || !this.#completeness.isSyncing(location.token))) done(true)
           else if (this.#context.now >= pending.until) done(false)
           else this.#fetchRetries.push({ ...pending, attempt: attempt + 1 })
         },
@@ -441,6 +412,13 @@ interface Fetch {
   readonly done: (answered: boolean) => void
 }
 
+interface FetchesOptions {
+  readonly context: ReplicationContext
+  readonly rpc: PeerRpc
+  readonly applier: RecordApplier
+  readonly accepts: RecordFilter
+}
+
 interface FetchQueue {
   isInFlight: boolean
   waiting: Fetch[]
@@ -452,12 +430,14 @@ interface FetchQueue {
  */
 export class Fetches {
   readonly #context: ReplicationContext
+  readonly #rpc: PeerRpc
   readonly #applier: RecordApplier
   readonly #accepts: RecordFilter
   readonly #queues = new Map<string, FetchQueue>()
 
-  constructor(context: ReplicationContext, applier: RecordApplier, accepts: RecordFilter) {
+  constructor({ context, rpc, applier, accepts }: FetchesOptions) {
     this.#context = context
+    this.#rpc = rpc
     this.#applier = applier
     this.#accepts = accepts
   }
@@ -485,7 +465,7 @@ export class Fetches {
     const batch = queue.waiting.splice(0, count)
     queue.isInFlight = true
     const request = { type: 'fetch', references: batch.map(({ reference }) => reference) } as const
-    this.#context.sendRequest(
+    this.#rpc.request(
       source,
       request,
       (result) => this.#onResult(source, batch, result),

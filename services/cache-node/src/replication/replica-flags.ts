@@ -1,39 +1,28 @@
 /**
- * Tracks which replicas are confirmed to be in sync, that is, to hold the same entries as this coordinator. There is
- * one bit for each ring token and each position (rank) in the token's replica set. A replica stays confirmed across a
- * ring change.
+ * One bit for each ring token and each of its replicas. A bit follows its replica to a new position (rank) among the
+ * token's owners when the ring changes.
  */
 import { type Ring, tokenCount } from '@ringhold/sdk/ring'
-import { TokenSet } from '../token-set.ts'
+import { TokenSet } from './token-set.ts'
 
-/**
- * The number of positions in a ring token's replica set for which the coordinator tracks whether the replica is in
- * sync. Replicas at later positions always count as in sync.
- */
+/** The number of owners per token that have a bit. */
 const ranksMax = 32
 
-export class Confirmations {
+export class ReplicaFlags {
   readonly #bits = new Uint32Array(tokenCount)
   #ring: Ring
   /** The last member looked up and its index in the ring, cached because callers check many tokens in a row. */
   #name = ''
   #index = -1
-  /**
-   * A counter that increases whenever a replica may have lost its in-sync status for a ring token. Callers use it to
-   * detect that a cached result is outdated.
-   */
+  /** A counter that increases whenever a bit may have been unset. */
   revocations = 0
-  /** A counter that increases whenever a replica gains the in-sync status for a ring token. */
+  /** A counter that increases whenever a bit is set. */
   gains = 0
 
   constructor(ring: Ring) {
     this.#ring = ring
   }
 
-  /**
-   * Switches to a new ring, and moves each replica's in-sync flag to the replica's new position in the token's replica
-   * set.
-   */
   setRing(ring: Ring): void {
     const before = this.#ring
     if (before === ring) return
@@ -54,64 +43,55 @@ export class Confirmations {
     }
   }
 
-  confirm(token: number, owner: string): void {
+  set(token: number, owner: string): void {
     const rank = this.#rankOf(token, owner)
     if (rank < 0 || ((this.#bits[token] as number) & (1 << rank)) !== 0) return
     this.#bits[token] = (this.#bits[token] as number) | (1 << rank)
     this.gains++
   }
 
-  revoke(token: number, owner: string): void {
+  unset(token: number, owner: string): void {
     const rank = this.#rankOf(token, owner)
     if (rank < 0) return
     this.revocations++
     this.#bits[token] = (this.#bits[token] as number) & ~(1 << rank)
   }
 
-  /** Marks a replica as no longer known to be in sync for any ring token. */
-  revokeAll(owner: string): void {
+  unsetMember(owner: string): void {
     if (this.#indexOf(owner) < 0) return
-    for (let token = 0; token < tokenCount; token++) if (this.#bits[token] !== 0) this.revoke(token, owner)
+    for (let token = 0; token < tokenCount; token++) if (this.#bits[token] !== 0) this.unset(token, owner)
   }
 
-  /** Marks all replicas of a ring token as no longer known to be in sync with this coordinator. */
-  clear(token: number): void {
+  unsetToken(token: number): void {
     this.revocations++
     this.#bits[token] = 0
   }
 
-  /**
-   * Returns whether the member is a replica of the ring token and is not yet known to hold the same entries as this
-   * coordinator.
-   */
-  isUnconfirmed(token: number, member: string): boolean {
+  has(token: number, member: string): boolean {
     const rank = this.#rankOf(token, member)
-    return rank > 0 && ((this.#bits[token] as number) & (1 << rank)) === 0
+    return rank >= 0 && ((this.#bits[token] as number) & (1 << rank)) !== 0
   }
 
-  /** Returns those of the given ring tokens for which the member is a replica that is in sync. */
-  confirmedAmong(tokens: readonly number[], member: string): TokenSet {
+  /** Returns those of the given tokens of which the member is a replica whose bit is set. */
+  setAmong(tokens: readonly number[], member: string): TokenSet {
     const index = this.#indexOf(member)
-    const confirmed = new TokenSet()
+    const found = new TokenSet()
     for (const token of tokens) {
       const bits = this.#bits[token] as number
-      if (bits !== 0 && (bits & (1 << Math.max(0, this.#rankAt(token, index))) & ~1) !== 0) confirmed.add(token)
+      if (bits !== 0 && (bits & (1 << Math.max(0, this.#rankAt(token, index))) & ~1) !== 0) found.add(token)
     }
-    return confirmed
+    return found
   }
 
-  isOwner(token: number, member: string): boolean {
+  isReplica(token: number, member: string): boolean {
     return this.#rankOf(token, member) > 0
   }
 
-  /**
-   * Returns the number of the ring token's replicas that are not yet known to hold the same entries as this
-   * coordinator.
-   */
-  unconfirmedReplicas(token: number): number {
-    let unconfirmedReplicas = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
-    for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) unconfirmedReplicas--
-    return Math.max(0, unconfirmedReplicas)
+  /** Returns the number of a token's replicas whose bit is not set. */
+  countUnset(token: number): number {
+    let count = Math.min(this.#ring.ownersPerToken, ranksMax) - 1
+    for (let rest = (this.#bits[token] as number) & ~1; rest !== 0; rest &= rest - 1) count--
+    return Math.max(0, count)
   }
 
   /**

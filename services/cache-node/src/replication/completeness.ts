@@ -1,0 +1,153 @@
+/**
+ * Answers "Is my copy of this ring token complete?". No other file changes the answer.
+ *
+ *      partial        The copy may lack any entry. A new replica starts here.
+ *      was-complete   The copy has missed no write up to some version, called its ceiling, but may lack later writes.
+ *                     This is the normal state of a replica.
+ *      complete       This node coordinates the token and has all of its entries, so the copy misses nothing.
+ *
+ *                 matches the coordinator's digest                 sync ends, or failover
+ *      partial ───────────────────────────────────► was-complete ─────────────────────────► complete
+ *         ▲ │                                         │      ▲─────── stops coordinating ─────┘ ▲
+ *         └─┼───────────── entries dropped ───────────┘                                         │
+ *           └──────────────────────────────── sync ends, or failover ───────────────────────────┘
+ *
+ * A token is also syncing from the moment this node claims it until its entries have been pulled (rebalance/sync.ts).
+ * Meanwhile, a command must first fetch its key from the peers.
+ *
+ * The ceiling limits the token's version floor (store/version-floors.ts), so the store holds that number. It resets the
+ * number when it drops the token.
+ */
+import type { Version } from '@ringhold/sdk/protocol'
+import type { Ring } from '@ringhold/sdk/ring'
+import type { VersionFloors } from '../store/version-floors.ts'
+import type { ReplicationContext } from './context.ts'
+import type { PeerStates } from './peer-states.ts'
+import { TokenSet } from './token-set.ts'
+
+export type CopyState = 'partial' | 'was-complete' | 'complete'
+
+const unlimited = Number.POSITIVE_INFINITY
+
+export class Completeness {
+  readonly #context: ReplicationContext
+  readonly #peers: PeerStates
+  readonly #floors: VersionFloors
+  readonly #syncing = new TokenSet()
+  /** The tokens that this node is about to take over with a partial copy, because their coordinator has crashed. */
+  readonly #orphans = new TokenSet()
+
+  constructor({ context, peers }: { readonly context: ReplicationContext; readonly peers: PeerStates }) {
+    this.#context = context
+    this.#peers = peers
+    this.#floors = context.store.floors
+  }
+
+  stateOf(token: number): CopyState {
+    const ceiling = this.#floors.ceiling(token)
+    return ceiling === 0 ? 'partial' : ceiling === unlimited ? 'complete' : 'was-complete'
+  }
+
+  /** Returns whether this node is still pulling the entries of a token that it has claimed. Every command calls this. */
+  isSyncing(token: number): boolean {
+    return this.#syncing.size > 0 && this.#syncing.has(token)
+  }
+
+  get syncingTokens(): number {
+    return this.#syncing.size
+  }
+
+  /** Records that the copy has all entries now, but may miss later writes. */
+  markCompleteNow(token: number): void {
+    this.#floors.setCeiling(token, Math.max(1, this.#floors.lastDeletion(token)))
+  }
+
+  /** Records that the copy has missed no write up to at least this version. */
+  markCompleteUpTo(token: number, version: Version): void {
+    if (version > this.#floors.ceiling(token)) this.#floors.setCeiling(token, version)
+  }
+
+  /** Records a failover to this node. Its copy then counts as complete, because no better copy is reachable. */
+  failedOver(token: number): void {
+    this.startedWithoutPeers(token)
+    this.#floors.setCeiling(token, unlimited)
+  }
+
+  /** Records that another node may execute the token's writes from now on. */
+  mayMissWrites(token: number): void {
+    if (this.stateOf(token) === 'complete') this.markCompleteNow(token)
+  }
+
+  /** Records that this node begins to coordinate a token without pulling its entries from any peer. */
+  startedWithoutPeers(token: number): void {
+    if (this.stateOf(token) === 'partial') this.#floors.startEmpty(token)
+  }
+
+  syncStarted(token: number): void {
+    this.#syncing.add(token)
+  }
+
+  /**
+   * Records that a sync has lost its source and continues with peers that may have missed deletes. The ceiling rises to
+   * cover all dropped tombstones, so that those peers cannot bring deleted entries back. The cost is that older live
+   * entries are rejected too, if they have not been pulled yet.
+   */
+  syncSourceLost(token: number): void {
+    this.markCompleteUpTo(token, this.#floors.dropped(token))
+  }
+
+  syncFinished(token: number, isCoordinator: boolean): void {
+    this.#syncing.delete(token)
+    if (isCoordinator) this.#floors.setCeiling(token, unlimited)
+  }
+
+  /**
+   * Records that a sync ends early. `startedAt` is the hybrid logical clock at its start. If the tombstone of a later
+   * delete has already been dropped, the ceiling rises to cover that delete, at the same cost as in `syncSourceLost`.
+   */
+  syncAbandoned(token: number, startedAt: Version): void {
+    if (this.#floors.dropped(token) > startedAt) this.markCompleteNow(token)
+    this.#syncing.delete(token)
+  }
+
+  /** Records that this node has dropped some entries of a token that still exist on other nodes. */
+  entriesDropped(token: number): void {
+    this.#floors.keepDropped(token)
+    this.#floors.setCeiling(token, 0)
+  }
+
+  storeCleared(): void {
+    this.#syncing.clear()
+  }
+
+  /**
+   * Raises the ceilings of replicated tokens when their coordinator has crashed or a partition has healed. Normally the
+   * coordinator rejects deleted entries that peers still hold. In these two cases the replica must be able to do so.
+   */
+  viewChanged(previousRing: Ring, hasMemberReturned: boolean): void {
+    const { members, table, ownersPerToken } = previousRing
+    const { ring, self } = this.#context
+    const own = members.findIndex(({ name }) => name === self)
+    const hasCrashed = members.map(({ name }) => this.#peers.hasCrashed(name))
+    if (own < 0 || (!hasMemberReturned && !hasCrashed.includes(true))) return
+    for (let at = table.indexOf(own); at >= 0; at = table.indexOf(own, at + 1)) {
+      const rank = at % ownersPerToken
+      const token = (at - rank) / ownersPerToken
+      const state = this.stateOf(token)
+      if (rank === 0 || state === 'complete') continue
+      const isOrphaned = hasCrashed[table[at - rank] as number] === true
+      if (state === 'was-complete') {
+        if (isOrphaned || hasMemberReturned) this.markCompleteNow(token)
+      } else if (isOrphaned && ring.coordinator(token) === self) {
+        this.#floors.startEmpty(token)
+        this.markCompleteNow(token)
+        this.#orphans.add(token)
+      }
+    }
+  }
+
+  /** Returns whether the copy was partial when the token's coordinator crashed. The result is true only once. */
+  takeOrphan(token: number): boolean {
+    return this.#orphans.delete(token)
+  }
+}

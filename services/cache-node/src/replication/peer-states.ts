@@ -1,0 +1,249 @@
+/**
+ * Answers "Is this peer down, or has it restarted?" for all of replication.
+ *
+ * Gossip has the last word: a member that it reports as dead, left or joining is away, and gets no writes. Gossip takes
+ * seconds to decide, so this node also judges each peer by the replies to its own requests:
+ *
+ *      responding ──a request waits for hedgeAfterMs──► silent ──no probe gets a reply──► unresponsive
+ *          ▲                                              │                                    │
+ *          └─────────────────── any request or reply from the peer ────────────────────────────┘
+ *
+ * Reads for a silent coordinator go to a replica first. An unresponsive coordinator's writes fail over, and an
+ * unresponsive replica gets hints. In any state, a failed request also makes this node skip the peer for a moment.
+ *
+ * Two fields of a member record reveal a restart. The `instance` changes only with a new process. The `incarnation` also
+ * changes when a process refutes a suspicion. Such a process may have dropped its entries, so `hasRestarted` and
+ * `RestartWatcher` treat every new incarnation as a restart.
+ */
+import { isGone, type View } from '@ringhold/sdk/membership'
+import type { ReplicationContext } from './context.ts'
+
+export type PeerState = 'responding' | 'silent' | 'unresponsive'
+
+/** How long a peer must be silent before it is probed, and the shortest time between two probes of one peer. */
+const probeAfterMs = 250
+/** The shortest time between two probes if the peer has responded in between, which shows that it is only busy. */
+const busyProbeGapMs = 1_000
+/** How long a peer counts as unresponsive after the probes have failed. Commands for its keys renew the probes. */
+const unresponsiveMs = 3_000
+/** How long routing skips a peer after a forwarded command found that peer unreachable. */
+const unreachableMs = 250
+/** How long the two sides of a partition count as merging after a dead member returns. */
+const mergeWindowMs = 60_000
+const never = Number.NEGATIVE_INFINITY
+
+/** What this node has observed of one peer. Only this file uses the fields. */
+export class Peer {
+  lastContactAt = never
+  probedAt = never
+  isSilent = false
+  unresponsiveUntil = never
+  unreachableAt = never
+  /** When to try replicating to the peer again after a failure, or undefined if it has replied since. */
+  writeRetryAt: number | undefined = undefined
+}
+
+export class PeerStates {
+  readonly #context: ReplicationContext
+  readonly #peers = new Map<string, Peer>()
+  /** For each dead member, the id of its process and the time when this node first saw it as dead. */
+  readonly #dead = new Map<string, { readonly instance: string; readonly since: number }>()
+  #previousView: View = new Map()
+  #returnedAt = never
+
+  constructor(context: ReplicationContext) {
+    this.#context = context
+  }
+
+  /**
+   * The names of the other members that are not dead and have not left. Joining members are included, because nodes that
+   * start together see each other as joining, and two of them could otherwise claim the same token.
+   */
+  get live(): string[] {
+    const names: string[] = []
+    for (const { name, status } of this.#context.view.values()) {
+      if (name !== this.#context.self && !isGone(status)) names.push(name)
+    }
+    return names
+  }
+
+  /** Returns whether gossip reports a member as dead, left or joining, or does not know it. */
+  isAway(member: string): boolean {
+    const status = this.#context.view.get(member)?.status
+    return status === undefined || status === 'dead' || status === 'left' || status === 'joining'
+  }
+
+  isSuspect(member: string): boolean {
+    return this.#context.view.get(member)?.status === 'suspect'
+  }
+
+  stateOf(member: string): PeerState {
+    const peer = this.#peers.get(member)
+    if (peer === undefined) return 'responding'
+    if (this.#context.now < peer.unresponsiveUntil) return 'unresponsive'
+    return peer.isSilent ? 'silent' : 'responding'
+  }
+
+  /** Returns whether a forwarded command failed to reach the member a moment ago. */
+  isUnreachable(member: string): boolean {
+    return this.#context.now - (this.#peers.get(member)?.unreachableAt ?? never) < unreachableMs
+  }
+
+  /** Returns whether a request or a reply has arrived from the member after the given time. */
+  hasContactSince(member: string, since: number): boolean {
+    return (this.#peers.get(member)?.lastContactAt ?? never) > since
+  }
+
+  /** Returns a member's record. The write path keeps it, to avoid a lookup for every write. */
+  get(member: string): Peer {
+    let peer = this.#peers.get(member)
+    if (peer === undefined) {
+      peer = new Peer()
+      this.#peers.set(member, peer)
+    }
+    return peer
+  }
+
+  /**
+   * Returns whether a write should be sent to a replica. After a failure, the result is true only once per
+   * `replicaTimeoutMs` until the replica replies, so that the other writes do not each wait for a timeout.
+   */
+  admitsWrite(peer: Peer): boolean {
+    const { now } = this.#context
+    if (now < peer.unresponsiveUntil) return false
+    if (peer.writeRetryAt === undefined) return true
+    if (now < peer.writeRetryAt) return false
+    peer.writeRetryAt = now + this.#context.settings.replicaTimeoutMs
+    return true
+  }
+
+  /** Records that a request or a reply has arrived from a member. */
+  received(member: string, message: 'request' | 'reply'): void {
+    const peer = this.get(member)
+    peer.lastContactAt = this.#context.now
+    peer.isSilent = false
+    peer.unresponsiveUntil = never
+    peer.unreachableAt = never
+    if (message === 'reply') peer.writeRetryAt = undefined
+  }
+
+  writeFailed(peer: Peer): void {
+    peer.writeRetryAt = this.#context.now + this.#context.settings.replicaTimeoutMs
+  }
+
+  forwardFailed(member: string): void {
+    this.get(member).unreachableAt = this.#context.now
+  }
+
+  /** Marks no peer as silent. Each tick calls this method, and then `requestIsSlow` for every slow request. */
+  clearSilent(): void {
+    for (const peer of this.#peers.values()) peer.isSilent = false
+  }
+
+  /** Marks a member as silent if nothing has arrived from it since `sentAt`, and probes it if it stays silent. */
+  requestIsSlow(member: string, sentAt: number): void {
+    if (this.hasContactSince(member, sentAt)) return
+    this.get(member).isSilent = true
+    if (this.#context.now - sentAt >= probeAfterMs) this.probe(member)
+  }
+
+  /** Asks the membership protocol to probe a member, unless that was done a moment ago. */
+  probe(member: string): void {
+    const { now, settings, view, self, effects } = this.#context
+    if (settings.hedgeAfterMs === 0 || member === self || !view.has(member)) return
+    const peer = this.get(member)
+    if (now - peer.probedAt < (peer.lastContactAt > peer.probedAt ? busyProbeGapMs : probeAfterMs)) return
+    peer.probedAt = now
+    effects.push({ type: 'probe', member })
+  }
+
+  /**
+   * Records that the probes sent at the time `since` got no reply. Returns whether the member is now unresponsive,
+   * which it is not if a message has arrived from it in the meantime.
+   */
+  probesFailed(member: string, since: number): boolean {
+    if (this.hasContactSince(member, since)) return false
+    this.get(member).unresponsiveUntil = this.#context.now + unresponsiveMs
+    return true
+  }
+
+  /** Returns a member's incarnation. Work that relies on the member's data passes it to `hasRestarted` later. */
+  incarnationOf(member: string): number | undefined {
+    return this.#context.view.get(member)?.incarnation
+  }
+
+  /** Returns whether a member may have lost its entries since it had the given incarnation. */
+  hasRestarted(member: string, incarnation: number | undefined): boolean {
+    return this.incarnationOf(member) !== incarnation
+  }
+
+  /** Returns the id of a member's process, which no restart preserves. */
+  processOf(member: string): string | undefined {
+    return this.#context.view.get(member)?.instance
+  }
+
+  /** Returns whether the last change of the view added the member, removed it, or replaced its process. */
+  hasProcessChanged(member: string): boolean {
+    return this.processOf(member) !== this.#previousView.get(member)?.instance
+  }
+
+  /** Returns whether the process that a member had before the last change of the view is now dead or replaced. */
+  hasCrashed(member: string): boolean {
+    return this.#context.view.get(member)?.status === 'dead' || this.hasProcessChanged(member)
+  }
+
+  /**
+   * Whether any member is declared dead but could still return with its entries. A member that stays away for longer
+   * than the tombstone grace period discards its entries.
+   */
+  get isAnyAbsent(): boolean {
+    const { now, settings } = this.#context
+    for (const { since } of this.#dead.values()) if (now - since < settings.tombstoneGraceMs) return true
+    return false
+  }
+
+  /** Whether a process that this node had declared dead returned recently, as happens when a partition heals. */
+  get isMerging(): boolean {
+    return this.#context.now - this.#returnedAt < mergeWindowMs
+  }
+
+  /** Handles a new view. Returns whether a member that was dead has returned without restarting. */
+  viewChanged(previousView: View): boolean {
+    const { view, now } = this.#context
+    this.#previousView = previousView
+    for (const name of this.#peers.keys()) if (!view.has(name)) this.#peers.delete(name)
+    let hasReturned = false
+    for (const [name, { instance }] of this.#dead) {
+      const member = view.get(name)
+      if (member?.status === 'dead' && member.instance === instance) continue
+      this.#dead.delete(name)
+      hasReturned ||= member?.instance === instance && member.status !== 'left'
+    }
+    for (const { name, status, instance } of view.values()) {
+      if (status === 'dead' && !this.#dead.has(name)) this.#dead.set(name, { instance, since: now })
+    }
+    if (hasReturned) this.#returnedAt = now
+    return hasReturned
+  }
+}
+
+/** Reports each restart of a member once. Rebalancing and repair each have a watcher, because they check at different times. */
+export class RestartWatcher {
+  readonly #peers: PeerStates
+  readonly #incarnations = new Map<string, number | undefined>()
+
+  constructor(peers: PeerStates) {
+    this.#peers = peers
+  }
+
+  /** Returns those of the given members that have restarted since the last call that included them. */
+  takeRestarted(members: Iterable<string>): string[] {
+    const restarted: string[] = []
+    for (const member of members) {
+      const before = this.#incarnations.get(member)
+      if (before !== undefined && this.#peers.hasRestarted(member, before)) restarted.push(member)
+      this.#incarnations.set(member, this.#peers.incarnationOf(member))
+    }
+    return restarted
+  }
+}

@@ -1,0 +1,212 @@
+/**
+ * Answers "Is this replica up to date?" on the coordinator, for each ring token and each of its replicas.
+ *
+ *      state       what the coordinator knows                                   counts as a copy   gets a permit
+ *      behind      nothing, or the replica has missed a write                   no                 no
+ *      filled      it was sent all entries, but may not have applied them yet   yes                no
+ *      in-sync     its digest matched, and it has missed no write since         yes                yes
+ *      differing   it was in sync and missed no write, but digests now differ   no                 yes
+ *
+ *      behind ──all pages sent──► filled ──digests match──► in-sync ◄──digests match, or all pages sent── differing
+ *        │ ▲───digests differ───────┘                        ▲   └───────digests differ twice─────────────────▲
+ *        └──────────────digests match────────────────────────┘
+ *
+ * Every state returns to 'behind' when the replica misses a write or restarts, when this node claims the token, and when
+ * this node pulls newer entries from another peer. A 'differing' replica keeps its permit, because under constant writes
+ * digests differ all the time. A replica with undelivered hints keeps its state, but gets no permit until it has them.
+ *
+ * Repair and hinted handoff report the events. Permits and the statistics read the result.
+ */
+import { tokenCount } from '@ringhold/sdk/ring'
+import type { ReplicationContext } from './context.ts'
+import type { Ownership } from './ownership/ownership.ts'
+import { ReplicaFlags } from './replica-flags.ts'
+import { TokenSet } from './token-set.ts'
+
+export type ReplicaState = 'behind' | 'filled' | 'in-sync' | 'differing'
+
+/** The position of a page within a replica's pull. */
+export interface PagePosition {
+  readonly isFirst: boolean
+  readonly isLast: boolean
+}
+
+/** What the coordinator knows of one replica, apart from the state of each token. */
+class Progress {
+  /** The tokens whose first page was sent, and those whose last page was sent, with no write missed since the first. */
+  readonly pulling = new TokenSet()
+  readonly pulled = new TokenSet()
+  /** The number of revocations at the time when the replica last counted as a copy of all its tokens. */
+  copiesAllAt: number | undefined
+
+  outdatePull(token: number): void {
+    this.pulling.delete(token)
+    this.pulled.delete(token)
+  }
+}
+
+export class ReplicaProgress {
+  readonly #context: ReplicationContext
+  readonly #ownership: Ownership
+  /** Set in the states 'filled' and 'in-sync'. */
+  readonly #isCopy: ReplicaFlags
+  /** Set in the states 'in-sync' and 'differing'. */
+  readonly #isPermitted: ReplicaFlags
+  readonly #replicas = new Map<string, Progress>()
+  readonly #withHints = new Set<string>()
+
+  constructor({ context, ownership }: { readonly context: ReplicationContext; readonly ownership: Ownership }) {
+    this.#context = context
+    this.#ownership = ownership
+    this.#isCopy = new ReplicaFlags(context.ring)
+    this.#isPermitted = new ReplicaFlags(context.ring)
+  }
+
+  /** Returns the state of a member's copy of a token, or undefined if the member is not one of the token's replicas. */
+  stateOf(token: number, member: string): ReplicaState | undefined {
+    if (!this.#isCopy.isReplica(token, member)) return undefined
+    if (this.#isPermitted.has(token, member)) return this.#isCopy.has(token, member) ? 'in-sync' : 'differing'
+    return this.#isCopy.has(token, member) ? 'filled' : 'behind'
+  }
+
+  /** Returns whether a member is a replica of the token, but does not count as a copy. */
+  isLacking(token: number, member: string): boolean {
+    const state = this.stateOf(token, member)
+    return state === 'behind' || state === 'differing'
+  }
+
+  /** Returns how many of a token's replicas do not count as a copy. */
+  lackingReplicas(token: number): number {
+    return this.#isCopy.countUnset(token)
+  }
+
+  /** Counts the tokens coordinated here of which a replica does not count as a copy. */
+  countLackingTokens(replica: string): number {
+    if (this.isKnownToLackNothing(replica)) return 0
+    let count = 0
+    for (const token of this.#ownership.coordinated) {
+      if (this.#ownership.holds(token) && this.isLacking(token, replica)) count++
+    }
+    this.#of(replica).copiesAllAt = count === 0 ? this.#isCopy.revocations : undefined
+    return count
+  }
+
+  /** Returns whether the last call of `countLackingTokens` returned 0, and no replica has fallen behind since. */
+  isKnownToLackNothing(replica: string): boolean {
+    return this.#replicas.get(replica)?.copiesAllAt === this.#isCopy.revocations
+  }
+
+  /**
+   * Counts the tokens coordinated here that may have fewer copies than the replication factor. `hinted` are the tokens
+   * with undelivered hints.
+   */
+  countUnderReplicated(hinted?: TokenSet): number {
+    const ownership = this.#ownership
+    let count = 0
+    for (let token = 0; token < tokenCount; token++) {
+      if (!ownership.holds(token)) continue
+      // After a failover, the regular coordinator receives none of the token's writes, so one copy is missing.
+      const isLacking = ownership.state(token) === 'provisional' || hinted?.has(token)
+      if (isLacking || (ownership.rank(token) === 0 && this.lackingReplicas(token) > 0)) count++
+    }
+    return count
+  }
+
+  /** Returns the tokens for which a replica may get a permit, or undefined while the replica has undelivered hints. */
+  permittedTokens(replica: string): TokenSet | undefined {
+    if (this.#withHints.has(replica)) return undefined
+    const tokens = this.#isPermitted.setAmong(this.#ownership.coordinated, replica)
+    // Until a token is acquired, its state may be left over from an earlier ring.
+    return tokens.without(this.#ownership.tokensInState('claiming'))
+  }
+
+  /** A counter that increases whenever a replica gains or loses the right to a permit, other than through hints. */
+  get permitChanges(): number {
+    return this.#isPermitted.gains + this.#isPermitted.revocations
+  }
+
+  digestsMatched(token: number, replica: string): void {
+    this.#isCopy.set(token, replica)
+    this.#isPermitted.set(token, replica)
+  }
+
+  /** Records that a replica has examined all of a token's entries, so that another pull would not change its copy. */
+  filled(token: number, replica: string): void {
+    this.#isCopy.set(token, replica)
+  }
+
+  /**
+   * Records that a replica's digest has differed repeatedly. Returns true, and counts the replica as a copy anyway, if it
+   * has pulled the whole token since the last call.
+   */
+  digestsDiffered(token: number, replica: string): boolean {
+    const hasPulled = this.#of(replica).pulled.delete(token)
+    if (hasPulled) this.#isCopy.set(token, replica)
+    else this.#isCopy.unset(token, replica)
+    return hasPulled
+  }
+
+  pageSent(replica: string, tokens: TokenSet, { isFirst, isLast }: PagePosition): void {
+    if (!isFirst && !isLast) return
+    const { pulling, pulled } = this.#of(replica)
+    for (const token of tokens) {
+      if (isFirst) pulling.add(token)
+      if (isLast && pulling.delete(token)) pulled.add(token)
+    }
+  }
+
+  /** Records that a replica lacks some of a token's records. */
+  fellBehind(token: number, replica: string): void {
+    this.#isCopy.unset(token, replica)
+    this.#isPermitted.unset(token, replica)
+  }
+
+  /** Records that a replica has missed a write that no hint will deliver. */
+  missedWrite(token: number, replica: string): void {
+    this.fellBehind(token, replica)
+    this.#replicas.get(replica)?.outdatePull(token)
+  }
+
+  setHasHints(replica: string, hasHints: boolean): void {
+    if (hasHints) this.#withHints.add(replica)
+    else this.#withHints.delete(replica)
+  }
+
+  /** Records that this node has received newer records of a token, which the pages sent so far do not contain. */
+  receivedRecords(token: number): void {
+    for (const progress of this.#replicas.values()) progress.outdatePull(token)
+  }
+
+  /** Marks all replicas of a token that this node has just acquired as behind. */
+  claimed(token: number): void {
+    this.#isCopy.unsetToken(token)
+    this.#isPermitted.unsetToken(token)
+  }
+
+  /** Marks a replica as behind for all tokens, because it has restarted or is gone. */
+  lost(replica: string): void {
+    this.#isCopy.unsetMember(replica)
+    this.#isPermitted.unsetMember(replica)
+    this.#replicas.delete(replica)
+  }
+
+  /** Keeps the state of each replica that still owns its token under the new ring, and forgets the others. */
+  ringChanged(): void {
+    this.#isCopy.setRing(this.#context.ring)
+    this.#isPermitted.setRing(this.#context.ring)
+    for (const [replica, progress] of this.#replicas) {
+      for (const token of [...progress.pulling, ...progress.pulled]) {
+        if (!this.#isCopy.isReplica(token, replica)) progress.outdatePull(token)
+      }
+    }
+  }
+
+  #of(replica: string): Progress {
+    let progress = this.#replicas.get(replica)
+    if (progress === undefined) {
+      progress = new Progress()
+      this.#replicas.set(replica, progress)
+    }
+    return progress
+  }
+}

@@ -1,0 +1,40 @@
+/** Creates the components that many other components of the replication engine use. */
+import { Leases } from '../leases/leases.ts'
+import { Watches } from '../watches/watches.ts'
+import { Completeness } from './completeness.ts'
+import { ReplicationContext, type ReplicationContextOptions } from './context.ts'
+import { DedupTable } from './dedup/dedup-table.ts'
+import { FloorExchange } from './floor-exchange.ts'
+import { OpenRounds } from './invalidation/open-rounds.ts'
+import { PeerStates } from './peer-states.ts'
+import { PeerRpc } from './rpc.ts'
+
+/** No component receives this type. Each one lists in its own options the parts that it needs. */
+export interface SharedParts {
+  readonly context: ReplicationContext
+  readonly peers: PeerStates
+  readonly rpc: PeerRpc
+  readonly completeness: Completeness
+  readonly floorExchange: FloorExchange
+  readonly dedup: DedupTable
+  readonly openRounds: OpenRounds
+  readonly leases: Leases
+  readonly watches: Watches
+}
+
+export function sharedParts(options: ReplicationContextOptions): SharedParts {
+  const context = new ReplicationContext(options)
+  const peers = new PeerStates(context)
+  const completeness = new Completeness({ context, peers })
+  return {
+    context,
+    peers,
+    rpc: new PeerRpc({ context, peers }),
+    completeness,
+    floorExchange: new FloorExchange({ context, peers, completeness }),
+    dedup: new DedupTable(options.settings),
+    openRounds: new OpenRounds(),
+    leases: new Leases(),
+    watches: new Watches(options.seed),
+  }
+}
