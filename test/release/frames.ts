@@ -126,10 +126,10 @@ const tokens = TokenSet.of([0, 7, 8, 16_383])
 const digest = { token: 527, entries: 3, low: 0xdead_beef, high: 1 }
 const entry: ReplicatedRecord = { type: 'entry', ...place, ...text, version, ttlMs: 59_000 }
 const tombstone: ReplicatedRecord = { type: 'tombstone', ...place, version, ttlMs: 599_000 }
-const identity = { client: 450_110_401, sequence: 9 }
-const cuts = [
+const idempotencyKey = { client: 450_110_401, sequence: 9 }
+const invalidations = [
   { cache: 'sessions', version, ttlMs: 600_000 },
-  { cache: 'sessions', tag: 0xdead_beef, version, ttlMs: 600_000, isComing: true },
+  { cache: 'sessions', tag: 0xdead_beef, version, ttlMs: 600_000, isFirstPhase: true },
 ]
 
 export const requests: Readonly<Record<string, PeerRequest>> = {
@@ -137,14 +137,14 @@ export const requests: Readonly<Record<string, PeerRequest>> = {
   'peer: execute as a failover': { type: 'command', command: { type: 'delete', ...place }, failover: true },
   'peer: apply': applyOf([entry, { ...entry, ttlMs: undefined }, tombstone]),
   'peer: claim': { type: 'claim', ring, tokens },
-  'peer: reclaim': { type: 'reclaim', tokens },
+  'peer: reclaim': { type: 'announce', tokens },
   'peer: compare': { type: 'compare', digests: [digest] },
   'peer: list': { type: 'list', tokens, cursor: undefined, bytesMax: 65_536 },
   'peer: pull': { type: 'pull', tokens, cursor: 9, bytesMax: 65_536 },
   'peer: fetch': { type: 'fetch', references: [place] },
   'peer: evict': { type: 'evict', keyVersions: [{ ...place, version }] },
-  'peer: apply with tags and an identity': applyOf([{ ...entry, tags, identity }]),
-  'peer: cut': { type: 'cut', cuts },
+  'peer: apply with tags and an identity': applyOf([{ ...entry, tags, idempotencyKey }]),
+  'peer: cut': { type: 'invalidate', invalidations },
   'peer: scan': {
     type: 'scan',
     ring,
@@ -165,19 +165,19 @@ const forwardedWrite: PeerRequest = {
 export const replies: Readonly<Record<string, PeerReply>> = {
   'peer: outcome': { type: 'outcome', outcome: { type: 'hit', ...text, version } },
   'peer: refused': { type: 'refused', error },
-  'peer: applied': { type: 'applied', results: ['held', 'too-large', 'full'] },
+  'peer: applied': { type: 'applied', results: ['stored', 'too-large', 'full'] },
   'peer: released': { type: 'released', held: tokens, digests: [digest] },
   'peer: other ring': { type: 'other-ring', ring },
   'peer: compared': { type: 'compared', differing: [digest], known: [{ ...digest, token: 9 }] },
   'peer: versions': { type: 'keyVersions', keyVersions: [{ ...place, version }], cursor: 9 },
-  'peer: copies': { type: 'copies', copies: [entry, tombstone], cursor: undefined },
+  'peer: copies': { type: 'records', records: [entry, tombstone], cursor: undefined },
   'peer: noted': { type: 'noted' },
   'peer: released with what was done': {
     type: 'released',
     held: tokens,
     digests: [digest],
-    outcomes: [{ ...identity, token: 8, version, type: 'replaced' }],
-    cuts,
+    dedupEntries: [{ ...idempotencyKey, token: 8, version, type: 'replaced' }],
+    invalidations,
   },
   'peer: scanned': { type: 'scanned', keys: [place.key], to: 527 },
 }
@@ -217,7 +217,7 @@ export const id = 7
 
 export const gossipFrames = gossipProtocol({ bytesSent: 0, bytesReceived: 0 })
 const newWriter = () => new FrameWriter()
-const newPeerWriter = () => Object.assign(new PeerWriter(), { knows: allCapabilities })
+const newPeerWriter = () => Object.assign(new PeerWriter(), { peerCapabilities: allCapabilities })
 
 /** Encodes every sample frame with the current build and returns the hex strings by title. */
 export function framesToday(): Record<string, string> {

@@ -349,7 +349,7 @@ export class SimProcess {
     for (const effect of effects) {
       if (effect.type === 'exchange') this.#exchange(effect)
       else if (effect.type === 'look-up') this.#lookUp(effect.host)
-      else if (effect.type === 'answer') this.#answers.get(effect.requestId)?.(effect.message)
+      else if (effect.type === 'reply') this.#answers.get(effect.requestId)?.(effect.message)
       else {
         if (effect.type === 'log') this.#logged.push(effect)
         else this.recordedEffects.push({ at: this.#fleet.now, effect })

@@ -48,7 +48,7 @@ test('after a shorter partition, all nodes keep their entries and learn that the
     for (const { name, recordedEffects } of fleet.up) {
       const heard = recordedEffects.map(({ effect }) => effect).find((effect) => effect.type === 'declared-dead')
       if (heard === undefined) t.fail(say(`${name} learns that it was declared dead`))
-      else if (heard.apartMs > 5 * minute) t.fail(say(`${name} was partitioned for ${heard.apartMs} ms`))
+      else if (heard.outageMs > 5 * minute) t.fail(say(`${name} was partitioned for ${heard.outageMs} ms`))
     }
   })
   t.pass()

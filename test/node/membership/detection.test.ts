@@ -58,7 +58,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         ['relayed', 'refused'],
         ['relayed', undefined],
       ],
-      ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'dead'],
+      ['probe', 'probe-indirectly', 'wait', 'wait', 'dead'],
     ],
     [
       'only direct probes are refused, so the member is only a suspect',
@@ -69,7 +69,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         ['relayed', 'silent'],
         ['relayed', undefined],
       ],
-      ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'suspect'],
+      ['probe', 'probe-indirectly', 'wait', 'wait', 'suspect'],
     ],
     [
       'only one direct probe is refused',
@@ -80,7 +80,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         ['relayed', 'refused'],
         ['relayed', 'refused'],
       ],
-      ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'suspect'],
+      ['probe', 'probe-indirectly', 'wait', 'wait', 'suspect'],
     ],
     [
       'all probes time out',
@@ -91,7 +91,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         ['relayed', 'silent'],
         ['missed', 'silent'],
       ],
-      ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'suspect'],
+      ['probe', 'probe-indirectly', 'wait', 'wait', 'suspect'],
     ],
     [
       'a fleet of two, after a hint: a third direct probe is needed',
@@ -101,7 +101,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         ['missed', 'silent'],
         ['missed', 'silent'],
       ],
-      ['probe', 'probe-and-ask-relays', 'probe', 'suspect'],
+      ['probe', 'probe-indirectly', 'probe', 'suspect'],
     ],
     [
       'indirect probes without a result do not count as failures',
@@ -113,7 +113,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         ['missed', 'silent'],
         ['missed', 'silent'],
       ],
-      ['probe', 'probe-and-ask-relays', 'wait', 'wait', 'probe', 'suspect'],
+      ['probe', 'probe-indirectly', 'wait', 'wait', 'probe', 'suspect'],
     ],
   ]
   for (const [name, moves, expected] of rows) {
@@ -125,7 +125,7 @@ test('a probe round probes directly, then indirectly, and needs at least three f
         return probeRound.begin(move[1])
       }
       const step = move[0] === 'missed' ? probeRound.missed(move[1]) : probeRound.indirectResult(move[1])
-      if (step === 'probe-and-ask-relays') probeRound.expectIndirect(relays)
+      if (step === 'probe-indirectly') probeRound.expectIndirect(relays)
       return step
     })
     t.same(steps, expected, name)

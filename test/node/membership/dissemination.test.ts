@@ -64,7 +64,7 @@ test('dead and left members are kept for rememberMs, and unknown ones are added 
   const dead = memberOf('a', { status: 'dead' })
   t.equal(memberList.merge(dead, { now: 0 }).type, 'unwanted', 'an unknown dead member in regular gossip')
   t.equal(memberList.merge(dead, { now: 0, adoptGone: true, ageMs: 1_000 }).type, 'unwanted', 'too old')
-  t.equal(memberList.merge(dead, { now: 0, adoptGone: true, ageMs: 400 }).type, 'news')
+  t.equal(memberList.merge(dead, { now: 0, adoptGone: true, ageMs: 400 }).type, 'newer')
   t.equal(memberList.goneMs('a', 100), 500)
   t.same(
     [...memberList.dead()].map(({ name }) => name),
@@ -77,13 +77,13 @@ test('dead and left members are kept for rememberMs, and unknown ones are added 
   memberList.merge(memberOf('b'), { now: 0 })
   t.equal(
     memberList.merge(memberOf('b', { status: 'left' }), { now: 0 }).type,
-    'news',
+    'newer',
     'a known member that left is updated',
   )
   t.same([...memberList.live], ['self'])
   t.equal(
     memberList.merge(memberOf('b', { incarnation: 2 }), { now: 0 }).type,
-    'news',
+    'newer',
     'a higher incarnation revives the member',
   )
   t.equal(memberList.goneMs('b', 0), undefined)
@@ -93,12 +93,12 @@ test('a full member list evicts the oldest dead member for a new one, but never 
   const memberList = memberListOf({ membersMax: 3 })
   memberList.merge(memberOf('a', { status: 'dead' }), { now: 0, adoptGone: true })
   memberList.merge(memberOf('b'), { now: 0 })
-  t.equal(memberList.merge(memberOf('c'), { now: 0 }).type, 'news')
+  t.equal(memberList.merge(memberOf('c'), { now: 0 }).type, 'newer')
   t.same(memberList.names, ['b', 'c', 'self'])
   t.equal(memberList.merge(memberOf('d'), { now: 0 }).type, 'unwanted')
   t.equal(
     memberList.merge(memberOf('c', { incarnation: 2 }), { now: 0 }).type,
-    'news',
+    'newer',
     'known members are still updated',
   )
 })
@@ -201,16 +201,16 @@ test('a node ignores, refutes or contests a record with its name, depending on t
       'refute',
       8,
     ],
-    ['another process with a higher record', {}, rival, 'contest'],
+    ['another process with a higher record', {}, rival, 'name-conflict'],
     ['another process with a lower record', {}, { ...rival, instance: 'b' }, 'ignore'],
     ['another process that is joining', {}, { ...rival, status: 'joining', incarnation: 9 }, 'ignore'],
     [
       'another running process, while this node is joining',
       joining,
       { ...rival, instance: 'a', incarnation: 1 },
-      'contest',
+      'name-conflict',
     ],
-    ['both are joining, and the other record is higher', joining, { ...rival, ...joining }, 'contest'],
+    ['both are joining, and the other record is higher', joining, { ...rival, ...joining }, 'name-conflict'],
     ['both are joining, and the other record is lower', joining, { ...rival, instance: 'b', ...joining }, 'ignore'],
     ['its own joining record, gossiped back', joining, { incarnation: 1 }, 'ignore'],
     ['any record while this node is leaving', { status: 'leaving' }, { status: 'dead' }, 'ignore'],

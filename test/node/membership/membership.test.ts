@@ -43,19 +43,19 @@ function only<T extends MembershipEffect['type']>(
 }
 
 function answerOf(effects: readonly MembershipEffect[]): Gossip {
-  return only(effects, 'answer')[0]?.message as Gossip
+  return only(effects, 'reply')[0]?.message as Gossip
 }
 
 test('gossip with another fleet name or replication factor is rejected and changes nothing', async (t) => {
   const membership = runningWith()
   for (const other of [{ fleet: 'other' }, { copies: 3 }]) {
     const effects = membership.receive(7, gossipFrom(memberOf('a'), other), 10)
-    t.match(effects, [{ type: 'answer', requestId: 7, message: { type: 'refusal', code: 'RINGHOLD_WRONG_FLEET' } }])
+    t.match(effects, [{ type: 'reply', requestId: 7, message: { type: 'refusal', code: 'RINGHOLD_WRONG_FLEET' } }])
     t.equal(effects.length, 1)
     t.equal(membership.view.size, 1)
   }
   t.match(membership.receive(8, { type: 'refusal', code: 'RINGHOLD_INTERNAL', detail: '' }, 10), [
-    { type: 'answer', requestId: 8, message: { type: 'refusal', code: 'RINGHOLD_BAD_REQUEST' } },
+    { type: 'reply', requestId: 8, message: { type: 'refusal', code: 'RINGHOLD_BAD_REQUEST' } },
   ])
 })
 
@@ -79,8 +79,8 @@ test('a node that learns it was declared dead emits declared-dead before it send
     200,
   )
   const types = effects.map(({ type }) => type)
-  t.ok(types.includes('declared-dead') && types.includes('answer') && types.includes('exchange'))
-  t.ok(types.indexOf('declared-dead') < types.indexOf('answer'))
+  t.ok(types.includes('declared-dead') && types.includes('reply') && types.includes('exchange'))
+  t.ok(types.indexOf('declared-dead') < types.indexOf('reply'))
   t.ok(types.indexOf('declared-dead') < types.indexOf('exchange'))
   t.equal(answerOf(effects).from.incarnation, 2)
   const again = membership.receive(
@@ -147,18 +147,18 @@ test('an indirect probe goes only to a known member at its known address, and ge
   const { rumours: _, heartbeats: __, digest: ___, ...envelope } = gossipFrom(memberOf('a'))
   const probe = { ...envelope, type: 'probe', deadlineMs: 1_000 } as const
   const elsewhere = membership.receive(2, { ...probe, target: { name: 'b', peer: 'http://169.254.169.254' } }, 10)
-  t.match(only(elsewhere, 'answer'), [{ requestId: 2, message: { type: 'probed', outcome: 'unknown' } }])
+  t.match(only(elsewhere, 'reply'), [{ requestId: 2, message: { type: 'probed', outcome: 'unknown' } }])
   const effects = membership.receive(3, { ...probe, target: { name: 'b', peer: target.urls.peer } }, 10)
-  t.same(only(effects, 'answer'), [])
+  t.same(only(effects, 'reply'), [])
   const [exchange] = only(effects, 'exchange').filter(
     ({ to, deadlineMs }) => to === target.urls.peer && deadlineMs === 800,
   )
   t.ok(exchange, 'the probe uses 80% of the timeout of the requester')
-  for (let now = 100; now < 800; now += 100) t.same(only(membership.tick(now), 'answer'), [])
+  for (let now = 100; now < 800; now += 100) t.same(only(membership.tick(now), 'reply'), [])
   const late = [...membership.tick(800), ...membership.tick(900)]
-  t.match(only(late, 'answer'), [{ requestId: 3, message: { type: 'probed', outcome: 'silent' } }])
+  t.match(only(late, 'reply'), [{ requestId: 3, message: { type: 'probed', outcome: 'silent' } }])
   const reply = membership.completeExchange(exchange?.id ?? 0, { type: 'reply', message: gossipFrom(target) }, 950)
-  t.same(only(reply, 'answer'), [])
+  t.same(only(reply, 'reply'), [])
 })
 
 test('hints trigger at most one probe or push/pull per second', async (t) => {
@@ -199,7 +199,7 @@ test('a stopped node emits no more effects, except that it rejects requests', as
   const refused = membership.completeExchange(exchange?.id ?? 0, { type: 'reply', message }, 20)
   t.match(only(refused, 'stop'), [{ error: { code: 'RINGHOLD_WRONG_FLEET', message: /fleet other/ } }])
   t.match(membership.receive(9, gossipFrom(memberOf('a')), 2_000), [
-    { type: 'answer', requestId: 9, message: { type: 'refusal' } },
+    { type: 'reply', requestId: 9, message: { type: 'refusal' } },
   ])
   t.same([membership.tick(2_100), membership.leave(2_200)], [[], []])
   t.equal(membership.answers(2_200), 'fenced')
@@ -243,7 +243,7 @@ test('for arbitrary input, each request gets exactly one response and the state 
     let stopped = false
     const take = (effects: readonly MembershipEffect[]): void => {
       for (const effect of effects) {
-        if (effect.type === 'answer') answers.push(effect.requestId)
+        if (effect.type === 'reply') answers.push(effect.requestId)
         if (effect.type === 'exchange') open.push(effect.id)
         if (effect.type === 'stop') stopped = true
       }
@@ -311,7 +311,7 @@ test('a request for an indirect probe beyond the limit immediately gets the outc
   } as const
   const { relaysMax } = defaultSettings
   const effects = Array.from({ length: relaysMax + 1 }, (_, id) => membership.receive(id, probe, 10)).flat()
-  const answers = only(effects, 'answer')
+  const answers = only(effects, 'reply')
   t.equal(answers.length, 1)
   t.match(answers, [{ requestId: relaysMax, message: { type: 'probed', outcome: 'unknown' } }])
 })

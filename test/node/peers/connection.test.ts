@@ -14,8 +14,8 @@ function messages(count: number, valueBytes = 0): Uint8Array {
   const writer = new PeerWriter()
   for (let id = 1; id < count; id++) writer.reply(id, { envelope, reply: { type: 'noted' } })
   const entry = { type: 'entry', value: new Uint8Array(valueBytes), contentType: 'x', ttlMs: undefined } as const
-  const copies = [{ ...entry, cache: 'default', key: Buffer.from('key'), version: 1 }]
-  writer.reply(count, { envelope, reply: { type: 'copies', copies, cursor: undefined } })
+  const records = [{ ...entry, cache: 'default', key: Buffer.from('key'), version: 1 }]
+  writer.reply(count, { envelope, reply: { type: 'records', records, cursor: undefined } })
   return new Uint8Array(writer.bytes)
 }
 
@@ -36,7 +36,7 @@ function read(take: () => void = () => {}): Reading {
     reader,
     writer: new PeerWriter(),
     pool: { give: () => {} },
-    side: 'answers',
+    side: 'server',
     onMessage: () => {
       reader.reply()
       taken.push(reader.id)
@@ -96,9 +96,9 @@ test('buffered messages are handled immediately when the connection closes', asy
 
 test('a read buffer is freed once all its messages are handled', async (t) => {
   const large = 40_000
-  const copies = messages(1, large)
-  read().connection.receive(copies)
-  t.equal(copies.buffer.byteLength, 0, 'the buffer is detached after its records were read')
+  const records = messages(1, large)
+  read().connection.receive(records)
+  t.equal(records.buffer.byteLength, 0, 'the buffer is detached after its records were read')
 })
 
 test('unhandled bytes of a borrowed read buffer are copied', async (t) => {

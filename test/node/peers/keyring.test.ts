@@ -8,7 +8,7 @@ import { keyringOf } from './peer-listener.ts'
 
 const [older, newer, foreign] = ['older-older-older', 'newer-newer-newer', 'foreign-foreign-foreign'] as const
 const head = headersTo({ fleet: 'f', name: 'b' })
-const knows = 15
+const capabilityBits = 15
 
 type Changes = (headers: Record<string, string>) => void
 
@@ -17,10 +17,10 @@ function handshake(initiator: Keyring, responder: Keyring, inTransit: { request?
   const outgoing = initiator.beginHandshake('ringhold-peer/1', head)
   const request: Record<string, string> = { ...head, ...outgoing?.headers }
   inTransit.request?.(request)
-  const accepted = responder.acceptHandshake('ringhold-peer/1', request, knows)
+  const accepted = responder.acceptHandshake('ringhold-peer/1', request, capabilityBits)
   const answer: Record<string, string> = { ...accepted?.headers }
   inTransit.response?.(answer)
-  return { initiatorKeys: outgoing?.finish(answer, knows), responderKeys: accepted?.sessionKeys }
+  return { initiatorKeys: outgoing?.finish(answer, capabilityBits), responderKeys: accepted?.sessionKeys }
 }
 
 function talk({ signer }: SessionKeys, { verifier }: SessionKeys): string {
@@ -93,13 +93,16 @@ test('a replayed handshake gets a proof, but the replayed data fails MAC verific
     },
   })
   const segment = Buffer.concat((initiatorKeys as SessionKeys).signer.sign(Buffer.from('clear everything')))
-  const again = responder.acceptHandshake('ringhold-peer/1', recorded, knows)
+  const again = responder.acceptHandshake('ringhold-peer/1', recorded, capabilityBits)
   t.throws(() => again?.sessionKeys.verifier.verify(new Uint8Array(segment)), { code: 'RINGHOLD_BAD_REQUEST' })
 })
 
 test('a handshake for another protocol is rejected', async (t) => {
   const outgoing = keyringOf([older]).beginHandshake('ringhold-gossip/1', head)
-  t.equal(keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...outgoing?.headers }, knows), undefined)
+  t.equal(
+    keyringOf([older]).acceptHandshake('ringhold-peer/1', { ...head, ...outgoing?.headers }, capabilityBits),
+    undefined,
+  )
 })
 
 test('unauthenticated peers are reported at most once per minute, with their count', async (t) => {

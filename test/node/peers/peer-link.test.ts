@@ -9,7 +9,7 @@ import { applyOf, recordsIn } from '../replication/wire/apply.ts'
 import { envelope, keyringOf, peerListener, pool, protocolOf, requester } from './peer-listener.ts'
 
 const noted: PeerReply = { type: 'noted' }
-const reclaim = (token: number) => ({ type: 'reclaim' as const, tokens: TokenSet.of([token]) })
+const reclaim = (token: number) => ({ type: 'announce' as const, tokens: TokenSet.of([token]) })
 
 test('replies are matched to their requests in any order, and carry the envelope of the replying node', async (t) => {
   const held: ((reply: PeerReply) => void)[] = []
@@ -247,9 +247,11 @@ test('both ends return their borrowed buffers when a connection breaks mid-trans
 test('a request is sent only to peers that announce the capability for it', async (t) => {
   const futureBit = 2 ** 30
   const current = protocolOf()
-  const additions = { ...(current.additions as NonNullable<typeof current.additions>), bitsOf: () => futureBit }
-  const protocol = { ...current, additions }
-  const newer = await peerListener(t, (_request, reply) => reply(noted), { knows: requiredCapabilities | futureBit })
+  const extensions = { ...(current.extensions as NonNullable<typeof current.extensions>), bitsOf: () => futureBit }
+  const protocol = { ...current, extensions }
+  const newer = await peerListener(t, (_request, reply) => reply(noted), {
+    capabilityBits: requiredCapabilities | futureBit,
+  })
   t.match(await requester(t, newer.url, { protocol }).ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 
   const older = await peerListener(t, () => t.fail('the unsupported request was sent'))
@@ -266,17 +268,17 @@ test('a request is sent only to peers that announce the capability for it', asyn
 test('the first request to a peer of version 0.2.0 succeeds, although this node has more capabilities', async (t) => {
   t.equal(requiredCapabilities, 16_383)
   const current = protocolOf()
-  const additions = { ...(current.additions as NonNullable<typeof current.additions>), known: 2 ** 30 - 1 }
-  const { url } = await peerListener(t, (_request, reply) => reply(noted), { knows: 16_383 })
-  const { ask } = requester(t, url, { protocol: { ...current, additions } })
+  const extensions = { ...(current.extensions as NonNullable<typeof current.extensions>), supported: 2 ** 30 - 1 }
+  const { url } = await peerListener(t, (_request, reply) => reply(noted), { capabilityBits: 16_383 })
+  const { ask } = requester(t, url, { protocol: { ...current, extensions } })
   t.match(await ask(reclaim(1)), { type: 'reply', message: { reply: noted } })
 })
 
 test('a link refuses peers older than version 0.2.0, and reports only the first within a minute', async (t) => {
   const reports: string[] = []
   const protocol = protocolOf(({ message }) => reports.push(message))
-  for (const knows of [0, 511, 8_191]) {
-    const { url } = await peerListener(t, () => t.fail('a request was sent'), { knows })
+  for (const capabilityBits of [0, 511, 8_191]) {
+    const { url } = await peerListener(t, () => t.fail('a request was sent'), { capabilityBits })
     t.same(await requester(t, url, { protocol }).ask(reclaim(1)), { type: 'refused' })
   }
   t.equal(reports.length, 1)

@@ -43,7 +43,7 @@ type Answer = (request: PeerRequest, reply: (reply: PeerReply) => void) => void
 export interface PeerListenerOptions {
   readonly port?: number
   /** The capability bits that the server announces. */
-  readonly knows?: number
+  readonly capabilityBits?: number
   readonly keyring?: Keyring
 }
 
@@ -51,12 +51,15 @@ export interface PeerListenerOptions {
 export async function peerListener(
   t: Test,
   answer: Answer,
-  { port = 0, knows = protocol.additions?.known ?? 0, keyring = keyringOf([]) }: PeerListenerOptions = {},
+  { port = 0, capabilityBits = protocol.extensions?.supported ?? 0, keyring = keyringOf([]) }: PeerListenerOptions = {},
 ): Promise<PeerListener> {
   const problems: RingholdError[] = []
   const replyEnvelope = { from: 'b', incarnation: 2, clock: 9 }
   const peers: PeerServer<ReplicationRequest, ReplicationReply> = new PeerServer({
-    protocol: { ...protocol, ...(protocol.additions && { additions: { ...protocol.additions, known: knows } }) },
+    protocol: {
+      ...protocol,
+      ...(protocol.extensions && { extensions: { ...protocol.extensions, supported: capabilityBits } }),
+    },
     pool,
     keyring,
     refusal: ({ headers }) => misaddressed(headers, { fleet: 'f', name: 'b' }),

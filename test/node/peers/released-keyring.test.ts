@@ -9,7 +9,7 @@ import { headersTo } from '#node/peers/replication-protocol.js'
 import { keyringOf } from './peer-listener.ts'
 
 const secret = 'the-secret-of-the-fleet'
-const [protocol, knows] = ['ringhold-peer/1', 15]
+const [protocol, capabilityBits] = ['ringhold-peer/1', 15]
 const head = headersTo({ fleet: 'f', name: 'b' })
 const keyring = keyringOf([secret])
 const text = (bytes: Buffer) => bytes.toString('base64url')
@@ -33,7 +33,7 @@ interface Keys {
 }
 
 function keysOf(nonces: Buffer[], claim: Buffer): { connecting: Keys; accepting: Keys; proof: Buffer } {
-  const bytes = Buffer.from(hkdfSync('sha256', secret, Buffer.concat(nonces), `${text(claim)} ${knows}`, 160))
+  const bytes = Buffer.from(hkdfSync('sha256', secret, Buffer.concat(nonces), `${text(claim)} ${capabilityBits}`, 160))
   const part = (index: number) => bytes.subarray(32 * index, 32 * index + 32)
   const hasMarkers = nonces.every((nonce) => nonce.subarray(24).equals(marker))
   const keys = (long: number, short: number) => ({ long: part(long), short: hasMarkers ? part(short) : undefined })
@@ -67,7 +67,7 @@ test('a node of version 0.1.0 can connect to a current node', async (t) => {
   const nonce = newNonce()
   const claim = claimOf(nonce)
   const asked = { ...head, 'ringhold-nonce': text(nonce), 'ringhold-proof': text(claim) }
-  const accepted = keyring.acceptHandshake(protocol, asked, knows)
+  const accepted = keyring.acceptHandshake(protocol, asked, capabilityBits)
   const otherNonce = Buffer.from(accepted?.headers['ringhold-nonce'] as string, 'base64url')
   const { connecting: theirs, accepting: mine, proof } = keysOf([nonce, otherNonce], claim)
   t.equal(accepted?.headers['ringhold-proof'], text(proof))
@@ -81,6 +81,9 @@ test('a current node can connect to a node of version 0.1.0', async (t) => {
   t.equal(outgoing?.headers['ringhold-proof'], text(claim))
   const ownNonce = newNonce()
   const { connecting: mine, accepting: theirs, proof } = keysOf([nonce, ownNonce], claim)
-  const sessionKeys = outgoing?.finish({ 'ringhold-nonce': text(ownNonce), 'ringhold-proof': text(proof) }, knows)
+  const sessionKeys = outgoing?.finish(
+    { 'ringhold-nonce': text(ownNonce), 'ringhold-proof': text(proof) },
+    capabilityBits,
+  )
   t.ok(understands(sessionKeys as SessionKeys, { mine, theirs }))
 })

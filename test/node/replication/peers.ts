@@ -252,9 +252,9 @@ export class Peers {
   }
 
   /** The total number of replicated records that the nodes have sent in replies. */
-  get copiesSent(): number {
+  get recordsSent(): number {
     let count = 0
-    for (const { reply } of this.sent) if (reply.type === 'copies') count += reply.copies.length
+    for (const { reply } of this.sent) if (reply.type === 'records') count += reply.records.length
     return count
   }
 
@@ -283,7 +283,7 @@ export class Peers {
   #flush(): void {
     for (const node of this.nodes.values()) {
       for (const effect of node.parts.rpc.takeEffects()) {
-        if (effect.type === 'ask') this.#deliver(node, effect.id, effect.to, effect.request)
+        if (effect.type === 'request') this.#deliver(node, effect.id, effect.to, effect.request)
       }
     }
   }

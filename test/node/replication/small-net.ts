@@ -131,7 +131,7 @@ export class SmallNode {
   readonly probed: string[] = []
   readonly #net: SmallNet
   readonly #rings: RingOfView
-  readonly #replies = new Map<number, (effect: ReplicationEffect & { type: 'answer' }) => void>()
+  readonly #replies = new Map<number, (effect: ReplicationEffect & { type: 'reply' }) => void>()
   #requests = 0
 
   constructor(net: SmallNet, name: string) {
@@ -210,15 +210,15 @@ export class SmallNode {
 
   perform(effects: readonly ReplicationEffect[]): void {
     for (const effect of effects) {
-      if (effect.type === 'answer') this.#replies.get(effect.requestId)?.(effect)
-      else if (effect.type === 'ask') this.#ask(effect)
+      if (effect.type === 'reply') this.#replies.get(effect.requestId)?.(effect)
+      else if (effect.type === 'request') this.#ask(effect)
       else if (effect.type === 'probe') this.probed.push(effect.member)
       else if (effect.type === 'drain')
         this.#net.later(0, () => this.perform(this.engine.drained(!this.hasBacklog, this.moment)))
     }
   }
 
-  #ask({ id, to, envelope, request }: ReplicationEffect & { type: 'ask' }): void {
+  #ask({ id, to, envelope, request }: ReplicationEffect & { type: 'request' }): void {
     const net = this.#net
     const settle = (outcome: RpcResult & { envelope?: PeerEnvelope }) => {
       if (!this.isDown) this.perform(this.engine.requestCompleted(id, outcome, this.moment))
@@ -244,7 +244,7 @@ export class SmallNode {
   #serve(
     envelope: PeerEnvelope,
     request: PeerRequest,
-    answered: (reply: Pick<ReplicationEffect & { type: 'answer' }, 'envelope' | 'reply'>) => void,
+    answered: (reply: Pick<ReplicationEffect & { type: 'reply' }, 'envelope' | 'reply'>) => void,
   ): void {
     const requestId = ++this.#requests
     this.#replies.set(requestId, (reply) => {

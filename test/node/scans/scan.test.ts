@@ -113,7 +113,7 @@ test('a scan fails with RINGHOLD_UNSUPPORTED if a node does not support scans', 
   )
   const error = new RingholdError('RINGHOLD_UNSUPPORTED')
   for (const effect of engine.takeEffects()) {
-    if (effect.type === 'ask')
+    if (effect.type === 'request')
       engine.requestCompleted(effect.id, { type: 'reply', reply: { type: 'refused', error } }, moment)
   }
   t.match(page, { code: 'RINGHOLD_UNSUPPORTED' })

@@ -89,7 +89,7 @@ test('a dropped invalidation raises a floor only in its cache, and only if a mem
   t.equal(store.floors.floor(1, 'pages'), 26)
   t.equal(store.floors.floor(1, 'sessions'), 0)
   t.strictSame(
-    store.missedInvalidations(0, 100).cuts.map(({ tag }) => tag),
+    store.missedInvalidations(0, 100).invalidations.map(({ tag }) => tag),
     [26, 27, 28, 29],
   )
 })

@@ -15,7 +15,7 @@ import { runWorkers } from './worker-pool.ts'
 const sometimes = [
   'refutations',
   'provisional coordination',
-  'reclaim',
+  'announce',
   'other-ring',
   'claim',
   'pull',
@@ -56,7 +56,8 @@ await runWorkers({
     if (runs % runsPerReport === 0) process.stdout.write(`${soFar()}\n`)
   },
 })
-const expected = first >= tinyFrom ? [...sometimes, 'version floors', 'missed-cuts', 'stayed deleted'] : sometimes
+const expected =
+  first >= tinyFrom ? [...sometimes, 'version floors', 'missed-invalidations', 'stayed deleted'] : sometimes
 const never = expected.filter((what) => !totals.get(what))
 for (const [what, times] of [...totals].sort()) process.stdout.write(`${String(times).padStart(12)} ${what}\n`)
 process.stdout.write(`${soFar()}${failures.length > 0 ? `: ${failures.join(', ')}` : ''}\n`)

@@ -32,10 +32,10 @@ export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
     records.fill(poisonByte)
     return
   }
-  const hasCopies = message.type === 'copies'
-  const copies = hasCopies ? message.copies.map(copyOfRecord) : []
-  take(hasCopies ? { ...message, copies } : message)
-  for (const copy of copies) {
+  const hasRecords = message.type === 'records'
+  const records = hasRecords ? message.records.map(copyOfRecord) : []
+  take(hasRecords ? { ...message, records } : message)
+  for (const copy of records) {
     copy.key.fill(poisonByte)
     if (copy.type === 'entry') copy.value.fill(poisonByte)
   }
@@ -45,7 +45,7 @@ export function withBorrowedBuffers<Message extends PeerRequest | PeerReply>(
 export function copyOfRequest(request: PeerRequest): PeerRequest {
   switch (request.type) {
     case 'claim':
-    case 'reclaim':
+    case 'announce':
     case 'list':
     case 'pull':
       return { ...request, tokens: copyOf(request.tokens) }
@@ -72,8 +72,8 @@ export function copyOfReply(reply: PeerReply): PeerReply {
       return { ...reply, differing: reply.differing.slice(), known: reply.known.slice() }
     case 'keyVersions':
       return { ...reply, keyVersions: reply.keyVersions.slice() }
-    case 'copies':
-      return { ...reply, copies: reply.copies.map(copyOfRecord) }
+    case 'records':
+      return { ...reply, records: reply.records.map(copyOfRecord) }
     default:
       return reply
   }

@@ -119,8 +119,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a delete leaves no tombstone on the coordinator',
     seed: 1,
     file: '/replication/commands/writes.js',
-    find: 'const applied = store.apply(place, tombstone, now);',
-    replace: "const applied = store.discard(place, store.version(place, now), now) ? 'applied' : 'stale';",
+    find: 'const applied = store.apply(location, tombstone, now);',
+    replace: "const applied = store.discard(location, store.version(location, now), now) ? 'applied' : 'stale';",
   },
   {
     name: 'a conditional write does not wait for in-flight writes to its key',
@@ -154,7 +154,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a node never tries to reconnect to dead members',
     seed: 64,
     file: '/membership/reconnector.js',
-    find: 'if (awake - contactedAt >= settings.revisitMs)',
+    find: 'if (awake - contactedAt >= settings.reconnectMs)',
     replace: 'if (false)',
   },
   {
@@ -182,7 +182,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a new coordinator does not import the deduplication entries of the tokens that it claims',
     seed: 67,
     file: '/replication/ownership/claims.js',
-    find: 'this.#dedup.importEntries(reply.outcomes ?? []);',
+    find: 'this.#dedup.importEntries(reply.dedupEntries ?? []);',
     replace: 'void 0;',
   },
   {
@@ -245,7 +245,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a node accepts an entry below the version floor from a peer',
     seed: tinyFrom + 26,
     file: '/replication/floor-exchange.js',
-    find: 'return version < store.floors.floor(place.token, place.cache) &&',
+    find: 'return version < store.floors.floor(location.token, location.cache) &&',
     replace: 'return false &&',
   },
   {

@@ -15,7 +15,7 @@ import { RingOfView } from '#node/membership/ring-of-view.js'
 import { defaultSettings } from '#node/membership/settings.js'
 import { type CommandResult, HIT_IN_SINK } from '#node/replication/commands/command-result.js'
 import { newCounters } from '#node/replication/commands/local-execution.js'
-import type { ReplicationEffect as CopiesEffect } from '#node/replication/context.js'
+import type { ReplicationEffect } from '#node/replication/context.js'
 import { ReplicationEngine } from '#node/replication/engine.js'
 import type { InvalidationRequest } from '#node/replication/invalidation/invalidations.js'
 import type { Origin } from '#node/replication/ownership/decide.js'
@@ -85,7 +85,7 @@ export class SimNode implements Server {
   readonly #waiting: (() => void)[] = []
   readonly #gossipAnswers = new Map<number, (message: PeerMessage) => void>()
   readonly #answers = new Map<number, { command: ByteCommand | undefined; reply: (answered: Replied) => void }>()
-  readonly #effects: CopiesEffect[] = []
+  readonly #effects: ReplicationEffect[] = []
   #isPerforming = false
   #isZombie = false
   #frozenAt = 0
@@ -398,7 +398,7 @@ export class SimNode implements Server {
       else if (effect.type === 'look-up') {
         const { host } = effect
         this.#gossip(this.membership.lookedUp(host, [host], this.localNow))
-      } else if (effect.type === 'answer') {
+      } else if (effect.type === 'reply') {
         this.#gossipAnswers.get(effect.requestId)?.(effect.message)
         this.#gossipAnswers.delete(effect.requestId)
       } else if (effect.type === 'view') this.#viewChanged()
@@ -449,13 +449,13 @@ export class SimNode implements Server {
     this.isDroppingAll = false
   }
 
-  #perform(effects: readonly CopiesEffect[]): void {
+  #perform(effects: readonly ReplicationEffect[]): void {
     this.#effects.push(...effects)
     if (this.#isPerforming) return
     this.#isPerforming = true
     for (let effect = this.#effects.shift(); effect; effect = this.#effects.shift()) {
-      if (effect.type === 'ask') this.#ask(effect)
-      else if (effect.type === 'answer') this.#answer(effect)
+      if (effect.type === 'request') this.#ask(effect)
+      else if (effect.type === 'reply') this.#answer(effect)
       else if (effect.type === 'probe') this.#gossip(this.membership.probeSilent(effect.member, this.localNow))
       else if (effect.type === 'drain') this.#later(0.01, () => this.#perform(this.engine.drained(true, this.#moment)))
       else if (effect.type === 'suspect-ring') {
@@ -467,13 +467,13 @@ export class SimNode implements Server {
     if (this.#isIdle && !this.engine.isIdle) this.#tickLater()
   }
 
-  #ask({ id, to, envelope, request }: Extract<CopiesEffect, { type: 'ask' }>): void {
+  #ask({ id, to, envelope, request }: Extract<ReplicationEffect, { type: 'request' }>): void {
     const world = this.#world
     const target = world.at(this.member(to)?.urls.peer ?? '')
     const sent = copyOfRequest(request)
     // Report only the tombstones that this node generated for keys that it does not hold. Records with an idempotency
     // key are client writes in flight, which the store does not hold yet either, so skip them.
-    this.#noteSyntheticTombstones(recordsIn(request).filter(({ identity }) => identity === undefined))
+    this.#noteSyntheticTombstones(recordsIn(request).filter(({ idempotencyKey }) => idempotencyKey === undefined))
     world.asked(this, to, request)
     world.network.exchange<Replied>({
       from: this,
@@ -503,13 +503,13 @@ export class SimNode implements Server {
     }
   }
 
-  #answer({ requestId, envelope, reply }: Extract<CopiesEffect, { type: 'answer' }>): void {
+  #answer({ requestId, envelope, reply }: Extract<ReplicationEffect, { type: 'reply' }>): void {
     const waiting = this.#answers.get(requestId)
     this.#answers.delete(requestId)
     if (waiting?.command && reply.type === 'outcome') {
       this.#world.oracle.executed(this, waiting.command, reply.outcome)
     }
-    if (reply.type === 'copies') this.#noteSyntheticTombstones(reply.copies)
+    if (reply.type === 'records') this.#noteSyntheticTombstones(reply.records)
     this.#world.replied(this, reply)
     waiting?.reply({ envelope, reply: copyOfReply(reply) })
   }

@@ -53,7 +53,7 @@ export interface LeaseRequest extends LoadRequest {
 }
 
 interface Waiter extends LeaseRequest {
-  readonly place: KeptKey
+  readonly location: KeptKey
   readonly onResult: (result: LeaseResult) => void
   readonly dueAt: number
 }
@@ -67,7 +67,7 @@ interface KeptKey {
 
 interface LoadRecord {
   readonly id: number
-  readonly place: KeptKey
+  readonly location: KeptKey
   readonly loads: KeyLoads
   readonly client: ClientLoads
   /** The sequence number of the latest tag invalidation when the load began. Only later ones affect the load. */
@@ -160,28 +160,32 @@ export class Leases {
    * Requests or renews a lease. Returns the result if it is known immediately; otherwise returns undefined and calls
    * `onResult` once. The load is recorded if the result is 'given', or if it is 'free' and the request has `loadMs`.
    */
-  request(place: LeasedKey, request: LeaseRequest, onResult: (result: LeaseResult) => void): LeaseResult | undefined {
-    const hash = hashOf(place)
+  request(
+    location: LeasedKey,
+    request: LeaseRequest,
+    onResult: (result: LeaseResult) => void,
+  ): LeaseResult | undefined {
+    const hash = hashOf(location)
     const present = this.#keys.get(hash)?.lease
     if (present === undefined || present.until <= request.now || present.holder.id === request.lease) {
-      this.#grant(this.#record(hash, keptKeyOf(place), request), request)
+      this.#grant(this.#record(hash, keptKeyOf(location), request), request)
       this.#evict()
       return 'given'
     }
     if (request.waitMs <= 0 || this.#waiting >= this.#limits.waitersMax) return 'held'
     const dueAt = request.now + Math.min(request.waitMs, waitMsMax)
-    const kept = keptKeyOf(place)
-    const isSameKey = kept.key === present.holder.place.key && kept.cache === present.holder.place.cache
+    const kept = keptKeyOf(location)
+    const isSameKey = kept.key === present.holder.location.key && kept.cache === present.holder.location.cache
     this.#waiting++
     // Waiters share the holder's copy of the key, so that their memory does not depend on its length.
-    present.waiters.push({ ...request, place: isSameKey ? present.holder.place : kept, onResult, dueAt })
+    present.waiters.push({ ...request, location: isSameKey ? present.holder.location : kept, onResult, dueAt })
     this.#dueAt = Math.min(this.#dueAt, dueAt)
     return undefined
   }
 
   /** Records that a client is loading a missing key without holding the key's lease. */
-  register(place: LeasedKey, request: LoadRequest): void {
-    this.#record(hashOf(place), keptKeyOf(place), request)
+  register(location: LeasedKey, request: LoadRequest): void {
+    this.#record(hashOf(location), keptKeyOf(location), request)
     this.#evict()
   }
 
@@ -189,10 +193,10 @@ export class Leases {
    * Returns whether a load may still store its value: its record has not expired, its key has not changed, and none of
    * `tags` has been invalidated since it began.
    */
-  isHeld(place: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
-    const record = this.#keys.get(hashOf(place))?.records.get(lease)
+  isHeld(location: LeasedKey, lease: number, now: number, tags?: Uint8Array): boolean {
+    const record = this.#keys.get(hashOf(location))?.records.get(lease)
     if (record === undefined || record.until <= now) return false
-    const isInvalidated = tags !== undefined && this.#invalidated.hasAny(place.cache, tagHashes(tags), record.since)
+    const isInvalidated = tags !== undefined && this.#invalidated.hasAny(location.cache, tagHashes(tags), record.since)
     if (isInvalidated) this.#drop(record, 'changed')
     return !isInvalidated
   }
@@ -201,21 +205,21 @@ export class Leases {
    * Ends a client's load of a missing key without storing a value. If that client held the lease, all waiting clients
    * may now load the key.
    */
-  release(place: LeasedKey, lease: number, now: number): void {
-    const loads = this.#keys.get(hashOf(place))
+  release(location: LeasedKey, lease: number, now: number): void {
+    const loads = this.#keys.get(hashOf(location))
     const record = loads?.records.get(lease)
     if (loads === undefined || record === undefined) return
     for (const waiter of loads.lease?.holder === record ? loads.lease.waiters : []) {
-      if (waiter.loadMs !== undefined) this.#record(loads.hash, waiter.place, { ...waiter, now })
+      if (waiter.loadMs !== undefined) this.#record(loads.hash, waiter.location, { ...waiter, now })
     }
     this.#drop(record, 'free')
     this.#evict()
   }
 
   /** Ends the loads of a key that was written or deleted. Returns immediately if no key is being loaded. */
-  changed(place: LeasedKey): void {
+  changed(location: LeasedKey): void {
     if (this.#keys.size === 0) return
-    const loads = this.#keys.get(hashOf(place))
+    const loads = this.#keys.get(hashOf(location))
     if (loads !== undefined) for (const record of [...loads.records.values()]) this.#drop(record, 'changed')
   }
 
@@ -225,7 +229,7 @@ export class Leases {
    */
   invalidated(cache: string, tag?: number): void {
     if (tag !== undefined) this.#invalidated.add(cache, tag)
-    else for (const record of this.#records) if (record.place.cache === cache) this.#drop(record, 'changed')
+    else for (const record of this.#records) if (record.location.cache === cache) this.#drop(record, 'changed')
   }
 
   /** Returns the keys of a cache that are being loaded and start with a prefix, by their ring token. */
@@ -233,19 +237,19 @@ export class Leases {
     const start = textOf(prefix)
     const found = new Map<number, Uint8Array[]>()
     const seen = new Set<string>()
-    for (const { place } of this.#records) {
-      if (place.cache !== cache || !place.key.startsWith(start) || seen.has(place.key)) continue
-      seen.add(place.key)
-      const keys = found.get(place.token) ?? []
-      keys.push(Uint8Array.from(place.key, (char) => char.charCodeAt(0)))
-      found.set(place.token, keys)
+    for (const { location } of this.#records) {
+      if (location.cache !== cache || !location.key.startsWith(start) || seen.has(location.key)) continue
+      seen.add(location.key)
+      const keys = found.get(location.token) ?? []
+      keys.push(Uint8Array.from(location.key, (char) => char.charCodeAt(0)))
+      found.set(location.token, keys)
     }
     return found
   }
 
   /** Ends the loads in tokens that this node no longer coordinates. */
   retainTokens(isOurs: (token: number) => boolean): void {
-    for (const record of this.#records) if (!isOurs(record.place.token)) this.#drop(record, 'held')
+    for (const record of this.#records) if (!isOurs(record.location.token)) this.#drop(record, 'held')
   }
 
   /** Expires leases and load records, and times out waiters. */
@@ -268,19 +272,23 @@ export class Leases {
    * Returns the record that tracks a client's load of a missing key, and creates the record if the load's id is new.
    * The record lasts for at least `loadMs` from now.
    */
-  #record(hash: number, place: KeptKey, { lease: id, loadMs = 0, now, client: clientId = 0 }: LoadRequest): LoadRecord {
+  #record(
+    hash: number,
+    location: KeptKey,
+    { lease: id, loadMs = 0, now, client: clientId = 0 }: LoadRequest,
+  ): LoadRecord {
     const loads = this.#keys.get(hash) ?? { hash, records: new Map<number, LoadRecord>(), lease: undefined }
     let record = loads.records.get(id)
     if (record === undefined) {
-      const name = `${place.cache}/${clientId}`
+      const name = `${location.cache}/${clientId}`
       const client = this.#clients.get(name) ?? { name, records: new Set<LoadRecord>() }
-      record = { id, place, loads, client, since: this.#invalidated.latest, until: now }
+      record = { id, location, loads, client, since: this.#invalidated.latest, until: now }
       this.#keys.set(hash, loads)
       this.#clients.set(name, client)
       this.#records.add(record)
       loads.records.set(id, record)
-      this.#keyBytes += place.key.length
-      this.#invalidated.retain(place.cache)
+      this.#keyBytes += location.key.length
+      this.#invalidated.retain(location.cache)
     }
     const { client } = record
     client.records.delete(record)
@@ -309,7 +317,7 @@ export class Leases {
       return
     }
     this.#waiting--
-    this.#grant(this.#record(loads.hash, next.place, { ...next, now }), { ...next, now })
+    this.#grant(this.#record(loads.hash, next.location, { ...next, now }), { ...next, now })
     this.#timeOutWaiters(loads.lease as Lease, now)
     next.onResult('given')
   }
@@ -328,13 +336,13 @@ export class Leases {
    */
   #drop(record: LoadRecord, result: LeaseResult): void {
     if (!this.#records.delete(record)) return
-    const { id, place, loads, client } = record
+    const { id, location, loads, client } = record
     loads.records.delete(id)
     if (loads.records.size === 0) this.#keys.delete(loads.hash)
     client.records.delete(record)
     if (client.records.size === 0) this.#clients.delete(client.name)
-    this.#keyBytes -= place.key.length
-    this.#invalidated.release(place.cache)
+    this.#keyBytes -= location.key.length
+    this.#invalidated.release(location.cache)
     if (loads.lease?.holder !== record) return
     const { waiters } = loads.lease
     loads.lease = undefined

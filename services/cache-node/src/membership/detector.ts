@@ -85,7 +85,7 @@ export class Detector {
    * Updates probe rounds and suspicions after another member's record changed, either through gossip or by this node's
    * own decision.
    */
-  changed(member: Member, heard: boolean): void {
+  changed(member: Member, received: boolean): void {
     const { name, incarnation, status } = member
     const { suspicions, awake } = this.#core
     const round = this.#probeRounds.get(name)
@@ -93,7 +93,7 @@ export class Detector {
     if (isGone(status)) this.#hintedAt.delete(name)
     if (status !== 'suspect') suspicions.delete(name)
     else if (suspicions.get(name)?.incarnation !== incarnation) suspicions.set(name, new Suspicion(incarnation, awake))
-    if (!heard || !this.#shouldReactToGossip()) return
+    if (!received || !this.#shouldReactToGossip()) return
     if (status === 'suspect') this.#startProbeRound(name)
     else if (status === 'dead') this.#events.notify(name)
   }
@@ -184,7 +184,7 @@ export class Detector {
       case 'probe':
         this.#probe(round, member)
         break
-      case 'probe-and-ask-relays':
+      case 'probe-indirectly':
         this.#probeIndirectly(round, member)
         this.#probe(round, member)
         break
@@ -216,7 +216,7 @@ export class Detector {
     const { name } = member
     const accept = (relay: string): boolean =>
       relay !== name && memberList.livePeer(relay)?.status === 'alive' && !this.#probeRounds.has(relay)
-    for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
+    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept })) {
       const target = { name, peer: member.urls.peer }
       const message = {
         type: 'probe',

@@ -20,7 +20,7 @@ export type MembershipEffect =
   /** Resolve all addresses of a host name, and report them with `lookedUp()`. */
   | { readonly type: 'look-up'; readonly host: string }
   /** Send the response to a request that was passed to `receive()`. */
-  | { readonly type: 'answer'; readonly requestId: number; readonly message: PeerMessage }
+  | { readonly type: 'reply'; readonly requestId: number; readonly message: PeerMessage }
   /** The member list changed in a way that affects the ring or the topology. */
   | { readonly type: 'view' }
   /** This node has joined the fleet, and its status is now alive. */
@@ -31,7 +31,7 @@ export type MembershipEffect =
    */
   | { readonly type: 'unresponsive'; readonly member: string; readonly since: number }
   /** The process resumed after a pause of the given length. Other nodes may have taken over its ring tokens. */
-  | { readonly type: 'woke'; readonly stoodStillMs: number }
+  | { readonly type: 'woke'; readonly pausedMs: number }
   /**
    * This node's clock stopped for `ms`, as in a machine suspend, and peers saw the node as down. The caller must
    * advance the clock by `ms`.
@@ -40,7 +40,7 @@ export type MembershipEffect =
   /**
    * Other nodes declared this node dead and may have taken over its ring tokens. Emitted before the refutation is sent.
    */
-  | { readonly type: 'declared-dead'; readonly why: string; readonly apartMs: number }
+  | { readonly type: 'declared-dead'; readonly why: string; readonly outageMs: number }
   /**
    * The node was partitioned or paused for so long that its entries may be outdated. Drop them before sending anything.
    */

@@ -35,7 +35,7 @@ export class FalseDeathNotices {
     if (before?.status !== 'dead' || before.instance !== after.instance) return false
     const { awake, settings, partition } = this.#core
     const update = { member: before, ageMs: partition.markedDeadMs(after.name) }
-    this.#records.set(after.name, { update, until: awake + settings.revisitMs })
+    this.#records.set(after.name, { update, until: awake + settings.reconnectMs })
     return true
   }
 

@@ -26,10 +26,10 @@ export interface MergeOptions {
 }
 
 /**
- * The result of merging a member record: it was newer than the stored one ('news'), equal to it, older, or rejected.
+ * The result of merging a member record: it was newer than the stored one ('newer'), equal to it, older, or rejected.
  */
 export type MergeResult =
-  | { readonly type: 'news'; readonly before: Member | undefined }
+  | { readonly type: 'newer'; readonly before: Member | undefined }
   | { readonly type: 'known' | 'older' | 'unwanted' }
 
 export class MemberList {
@@ -120,7 +120,7 @@ export class MemberList {
     if (!before && !this.#ensureCapacity()) return { type: 'unwanted' }
     this.#put(record)
     if (isGone(record.status)) this.#goneAt.set(record.name, now - ageMs)
-    return { type: 'news', before }
+    return { type: 'newer', before }
   }
 
   /** Removes the members that died or left at least `rememberMs` ago, and returns their names. */

@@ -16,7 +16,7 @@
  *    └────────────────────────────────────────────────────────────────────────────────────────┘
  *           │
  *           ▼
- *      effects: exchange, look-up, answer, view, joined, woke, missed, declared-dead, drop-entries, …
+ *      effects: exchange, look-up, reply, view, joined, woke, missed, declared-dead, drop-entries, …
  *
  * Guarantees: views converge even if messages are reordered or duplicated. Only a node itself increments its
  * incarnation, so an old message cannot revive a dead member. Every queue, message and table is bounded. A node that
@@ -134,7 +134,7 @@ export class Membership {
       replied: (peer, digest) => this.#pushPull.compare(peer, digest),
     })
     this.#messages = new MessageHandler(core, this.#detector, {
-      ownName: (heard, goneMs) => this.#ownRecord.receive(heard, goneMs),
+      ownName: (received, goneMs) => this.#ownRecord.receive(received, goneMs),
       viewChanged: () => this.#noteView(),
       returned: (name) => {
         core.partition.returned(name)
@@ -147,7 +147,7 @@ export class Membership {
         this.#noteView()
         this.#disseminator.markUrgent()
       },
-      rival: (heard) => this.#nameConflict.begin(heard),
+      rival: (received) => this.#nameConflict.begin(received),
     })
     this.#indirectProber = new IndirectProber(core, builder)
     this.#quickProbes = new QuickProbes(core, builder)
@@ -226,7 +226,7 @@ export class Membership {
   }
 
   /**
-   * Handles a request from a peer. Each request produces exactly one 'answer' effect with its id, either now or from a
+   * Handles a request from a peer. Each request produces exactly one 'reply' effect with its id, either now or from a
    * later input.
    */
   receive(requestId: number, message: PeerMessage, now: number): MembershipEffect[] {
@@ -242,9 +242,9 @@ export class Membership {
       if (self.status === 'joining' && message.from.name !== self.name) this.#seeds.addExtraSeed(message.from.urls.peer)
       if (message.type === 'probe') return this.#indirectProber.handle(requestId, message)
       const answer = message.page
-        ? this.#builder.answerPage(message.from.name, message.page.after)
+        ? this.#builder.replyPage(message.from.name, message.page.after)
         : this.#builder.gossip(message.from.name, outdated)
-      effects.push({ type: 'answer', requestId, message: answer })
+      effects.push({ type: 'reply', requestId, message: answer })
     })
   }
 
@@ -340,10 +340,10 @@ export class Membership {
     const core = this.#core
     core.at(now, this.#clock)
     core.sender = ''
-    const stoodStillMs = this.#fence.detectPause(now)
-    if (stoodStillMs !== undefined) {
-      core.partition.woke(stoodStillMs)
-      this.#wake(stoodStillMs)
+    const pausedMs = this.#fence.detectPause(now)
+    if (pausedMs !== undefined) {
+      core.partition.woke(pausedMs)
+      this.#wake(pausedMs)
     }
     input()
     if (!this.#stopped) this.#disseminator.broadcastIfDue()
@@ -360,10 +360,10 @@ export class Membership {
     return liveCount > 1 ? 'fleet' : 'yes'
   }
 
-  #wake(stoodStillMs: number): void {
-    this.#core.effects.push({ type: 'woke', stoodStillMs })
+  #wake(pausedMs: number): void {
+    this.#core.effects.push({ type: 'woke', pausedMs })
     const text = 'this node was paused or its clock was changed; it serves no commands until a peer replies'
-    this.#core.log('warn', text, { stoodStillMs: Math.round(stoodStillMs) })
+    this.#core.log('warn', text, { stoodStillMs: Math.round(pausedMs) })
     this.#disseminator.wake()
   }
 
@@ -430,5 +430,5 @@ export class Membership {
 }
 
 function refusal(requestId: number, code: ErrorCode, detail: string): MembershipEffect {
-  return { type: 'answer', requestId, message: { type: 'refusal', code, detail } }
+  return { type: 'reply', requestId, message: { type: 'refusal', code, detail } }
 }

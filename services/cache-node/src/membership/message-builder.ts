@@ -80,7 +80,7 @@ export class MessageBuilder {
    * Builds one page of a push/pull (full state exchange) response for the member `to`. The page holds the records whose
    * names sort after `wanted`.
    */
-  answerPage(to: string, wanted: string | undefined): Gossip {
+  replyPage(to: string, wanted: string | undefined): Gossip {
     const draft = new MessageDraft(this.#emptyBytes() + pageBytes(undefined))
     this.#addFalseDeathNotice(draft, to)
     const next = this.#fill(draft, wanted)

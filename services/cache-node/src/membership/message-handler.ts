@@ -12,7 +12,7 @@ export interface MessageEvents {
    * Called for a received record that has this node's name. `goneMs` is how long the sender has had it marked dead or
    * left.
    */
-  readonly ownName: (heard: Member, goneMs: number) => void
+  readonly ownName: (received: Member, goneMs: number) => void
   readonly viewChanged: () => void
   /** Called when a member that this node had marked dead turns out to be alive. */
   readonly returned: (name: string) => void
@@ -22,7 +22,7 @@ export interface MessageEvents {
 
 interface Source {
   /** True if the record came from a peer, and false if this node's failure detector produced it. Default: true. */
-  readonly heard?: boolean
+  readonly received?: boolean
   /** Whether the record arrived as part of a push/pull. Default: false. */
   readonly full?: boolean
   /** Collects the names of members whose received record is older than the local one. */
@@ -64,14 +64,14 @@ export class MessageHandler {
 
   /** Applies a status change that this node's own failure detector decided on. */
   applyVerdict(verdict: Member): void {
-    this.#mergeUpdate({ member: verdict }, { heard: false })
+    this.#mergeUpdate({ member: verdict }, { received: false })
   }
 
   #mergeHeartbeat(heartbeat: Heartbeat): void {
     if (this.#core.heartbeats.merge(heartbeat, this.#core.awake)) this.#detector.alive(heartbeat[0], heartbeat[1])
   }
 
-  #mergeUpdate({ member, accusers, ageMs }: MemberUpdate, { heard = true, full = false, outdated }: Source): void {
+  #mergeUpdate({ member, accusers, ageMs }: MemberUpdate, { received = true, full = false, outdated }: Source): void {
     const { memberList, self, now } = this.#core
     if (member.name === self.name) {
       this.#events.ownName(member, ageMs ?? 0)
@@ -79,13 +79,13 @@ export class MessageHandler {
     }
     const merged = memberList.merge(member, { now, adoptGone: full, ...(ageMs !== undefined && { ageMs }) })
     if (merged.type === 'older') outdated?.add(member.name)
-    if (merged.type === 'news') {
+    if (merged.type === 'newer') {
       this.#onChanged(member, merged.before)
-      if (heard && merged.before?.status !== member.status) this.#log(member)
+      if (received && merged.before?.status !== member.status) this.#log(member)
       // A joining node pulls member records from a seed. It does not broadcast these records, because the rest of the
       // fleet already has them.
       if (!(full && self.status === 'joining')) this.#broadcast(member)
-      this.#detector.changed(member, heard)
+      this.#detector.changed(member, received)
     }
     if (accusers && member.status === 'suspect') this.#detector.accused(member.name, member.incarnation, accusers)
   }

@@ -52,7 +52,7 @@ export class NameConflict {
     const target = { name: rival.name, peer: rival.urls.peer }
     const probe = { type: 'probe', ...this.#builder.envelope(), target, deadlineMs: Math.round(deadlineMs) } as const
     const accept = (name: string): boolean => memberList.livePeer(name) !== undefined
-    for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
+    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept })) {
       const to = memberList.livePeer(relay)?.urls.peer
       if (to !== undefined && this.#core.send(to, probe, this.#listen(rival, relayedMember))) this.#awaited++
     }

@@ -8,7 +8,7 @@ import type { MembershipCore } from './core.ts'
 export interface OwnRecordEvents {
   readonly changed: () => void
   /** Called when another process may be running under this node's name. */
-  readonly rival: (heard: Member) => void
+  readonly rival: (received: Member) => void
 }
 
 export class OwnRecord {
@@ -34,27 +34,27 @@ export class OwnRecord {
    * Handles a gossiped record with this node's name. `goneMs` is how long the sender has had the node marked dead or
    * left.
    */
-  receive(heard: Member, goneMs: number): void {
+  receive(received: Member, goneMs: number): void {
     const { self, health } = this.#core
-    const reaction = reactionTo(self, heard)
-    const isOurs = heard.instance === self.instance && reaction.type !== 'ignore'
+    const reaction = reactionTo(self, received)
+    const isOurs = received.instance === self.instance && reaction.type !== 'ignore'
     const revealsOutage = isOurs && this.#core.partition.reportedDown(goneMs)
     switch (reaction.type) {
       case 'ignore':
         break
-      case 'contest':
-        this.#events.rival(heard)
+      case 'name-conflict':
+        this.#events.rival(received)
         break
       case 'was-dead':
-        this.#onDeclaredDead(heard)
+        this.#onDeclaredDead(received)
         break
       case 'refute': {
         const { incarnation, declaredDead } = reaction
-        if (declaredDead) this.#onDeclaredDead(heard)
-        if (heard.instance === self.instance) health.degrade()
+        if (declaredDead) this.#onDeclaredDead(received)
+        if (received.instance === self.instance) health.degrade()
         this.#core.detectorCounts.refutations++
-        this.#core.log('info', `refuting gossip that this node is ${heard.status}`, {
-          heard: heard.status,
+        this.#core.log('info', `refuting gossip that this node is ${received.status}`, {
+          heard: received.status,
           incarnation,
         })
         this.update({ incarnation })
@@ -85,7 +85,7 @@ export class OwnRecord {
     this.#goneUpTo = incarnation
     partition.declaredDead()
     const why = `other nodes marked this node as ${status} in incarnation ${incarnation}`
-    effects.push({ type: 'declared-dead', why, apartMs: partition.outage?.ms ?? 0 })
+    effects.push({ type: 'declared-dead', why, outageMs: partition.outage?.ms ?? 0 })
     this.dropIfOutdated()
   }
 }
@@ -104,7 +104,7 @@ export type OwnRecordReaction =
    */
   | { readonly type: 'was-dead'; readonly incarnation: number }
   /** Another process may be running under this node's name, so its address must be probed. */
-  | { readonly type: 'contest' }
+  | { readonly type: 'name-conflict' }
 
 const ignore: OwnRecordReaction = { type: 'ignore' }
 
@@ -112,31 +112,31 @@ const ignore: OwnRecordReaction = { type: 'ignore' }
  * Decides how a node reacts to a gossiped record with its own name. The record may describe this process, an earlier
  * run of this node, or another process that uses the same name.
  */
-export function reactionTo(self: Member, heard: Member): OwnRecordReaction {
+export function reactionTo(self: Member, received: Member): OwnRecordReaction {
   if (self.status === 'leaving' || self.status === 'left') return ignore
-  if (heard.instance === self.instance) {
-    if (isGone(heard.status) && heard.incarnation < self.incarnation) {
-      return { type: 'was-dead', incarnation: heard.incarnation }
+  if (received.instance === self.instance) {
+    if (isGone(received.status) && received.incarnation < self.incarnation) {
+      return { type: 'was-dead', incarnation: received.incarnation }
     }
-    const harmless = heard.status === 'joining' || heard.status === 'alive'
-    return harmless && heard.incarnation <= self.incarnation ? ignore : refuteIfBeaten(self, heard)
+    const harmless = received.status === 'joining' || received.status === 'alive'
+    return harmless && received.incarnation <= self.incarnation ? ignore : refuteIfBeaten(self, received)
   }
-  const past = isGone(heard.status) || heard.urls.peer === self.urls.peer
-  if (past) return refuteIfBeaten(self, heard)
+  const past = isGone(received.status) || received.urls.peer === self.urls.peer
+  if (past) return refuteIfBeaten(self, received)
   // Only the process that would lose the name checks the conflict. A joining process loses to a process that has
   // already joined. Otherwise the lower incarnation loses, and the lower instance id loses a tie.
   const weJoin = self.status === 'joining'
-  const theyJoin = heard.status === 'joining'
-  return (weJoin === theyJoin ? lower(self, heard) : weJoin) ? { type: 'contest' } : ignore
+  const theyJoin = received.status === 'joining'
+  return (weJoin === theyJoin ? lower(self, received) : weJoin) ? { type: 'name-conflict' } : ignore
 }
 
-function refuteIfBeaten(self: Member, heard: Member): OwnRecordReaction {
-  if (compareMembers(heard, self) < 0) return ignore
-  const declaredDead = isGone(heard.status) && self.status !== 'joining'
-  return { type: 'refute', incarnation: heard.incarnation + 1, declaredDead }
+function refuteIfBeaten(self: Member, received: Member): OwnRecordReaction {
+  if (compareMembers(received, self) < 0) return ignore
+  const declaredDead = isGone(received.status) && self.status !== 'joining'
+  return { type: 'refute', incarnation: received.incarnation + 1, declaredDead }
 }
 
-function lower(self: Member, heard: Member): boolean {
-  if (self.incarnation !== heard.incarnation) return self.incarnation < heard.incarnation
-  return self.instance < heard.instance
+function lower(self: Member, received: Member): boolean {
+  if (self.incarnation !== received.incarnation) return self.incarnation < received.incarnation
+  return self.instance < received.instance
 }

@@ -17,7 +17,7 @@ import type { MessageBuilder } from './message-builder.ts'
 import type { Probe, Probed, ProbeOutcome } from './messages/message.ts'
 
 /** The action that the failure detector takes next in a probe round. */
-export type ProbeStep = 'wait' | 'probe' | 'probe-and-ask-relays' | 'suspect' | 'dead'
+export type ProbeStep = 'wait' | 'probe' | 'probe-indirectly' | 'suspect' | 'dead'
 
 export class ProbeRound {
   readonly name: string
@@ -74,7 +74,7 @@ export class ProbeRound {
     if (this.#stage === 'direct') {
       this.#stage = 'indirect'
       this.#awaited = 1
-      return 'probe-and-ask-relays'
+      return 'probe-indirectly'
     }
     if (this.#refusals >= 2 && this.#refusedToOthers >= 1) return 'dead'
     if (this.#misses >= this.#missesMin) return 'suspect'
@@ -132,7 +132,7 @@ export class IndirectProber {
 
   #answer(requestId: number, result: IndirectProbeResult): void {
     const message = { type: 'probed', ...this.#builder.envelope(), ...result } as const
-    this.#core.effects.push({ type: 'answer', requestId, message })
+    this.#core.effects.push({ type: 'reply', requestId, message })
   }
 }
 

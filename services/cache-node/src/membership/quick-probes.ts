@@ -46,7 +46,7 @@ export class QuickProbes {
     const accept = (relay: string): boolean =>
       relay !== name && relay !== self.name && memberList.livePeer(relay)?.status === 'alive'
     const target = { name, peer: member.urls.peer }
-    for (const relay of sample([...memberList.live], settings.relayCount, { random, accept })) {
+    for (const relay of sample([...memberList.live], settings.indirectProbeCount, { random, accept })) {
       const message = {
         type: 'probe',
         ...this.#builder.envelope(),

@@ -30,10 +30,10 @@ export class Reconnector {
     const due: { member: Member; contactedAt: number }[] = []
     for (const member of memberList.dead()) {
       const contactedAt = this.#contactedAt.get(member.name) ?? Number.NEGATIVE_INFINITY
-      if (awake - contactedAt >= settings.revisitMs) due.push({ member, contactedAt })
+      if (awake - contactedAt >= settings.reconnectMs) due.push({ member, contactedAt })
     }
     due.sort((a, b) => a.contactedAt - b.contactedAt)
-    for (const { member } of due.slice(0, settings.revisitsPerSecond)) this.#contact(member)
+    for (const { member } of due.slice(0, settings.reconnectsPerSecond)) this.#contact(member)
   }
 
   #contact({ name, urls }: Member): void {

@@ -167,7 +167,7 @@ export class Seeds {
     const { awake, settings, self, liveCount } = this.#core
     tried.dueAt = awake + tried.pauseMs
     if (self.status === 'joining') return
-    tried.pauseMs = Math.min(liveCount === 1 ? settings.aloneRetryMs : settings.revisitMs, 2 * tried.pauseMs)
+    tried.pauseMs = Math.min(liveCount === 1 ? settings.aloneRetryMs : settings.reconnectMs, 2 * tried.pauseMs)
   }
 
   /**
@@ -182,7 +182,7 @@ export class Seeds {
     const visitMs = pushPullIntervalMs(settings, liveCount) * this.#addresses.size
     const isKnown = answeredBy !== undefined && memberList.livePeer(answeredBy.name) !== undefined
     if (!(isKnown && awake - triedAt < visitMs) && !this.#isAddressOfMember(url)) return false
-    address.dueAt = awake + settings.revisitMs
+    address.dueAt = awake + settings.reconnectMs
     return true
   }
 

@@ -32,7 +32,7 @@ export interface MembershipSettings {
    * The retransmit multiplier: each node sends a broadcast rumourRepeats × ceil(log2(N + 1)) times. A higher value
    * makes it less likely that a node misses an update, at about 250 bytes per transmission.
    */
-  readonly rumourRepeats: number
+  readonly retransmitFactor: number
   /**
    * The minimum time between two urgent broadcasts, which send status changes without waiting for the next gossip
    * round. A lower value spreads a burst of changes a few milliseconds sooner, but sends more messages.
@@ -47,7 +47,7 @@ export interface MembershipSettings {
    * How many nodes are asked for an indirect probe after a direct probe fails. A higher value reduces false suspicions
    * caused by one bad link, at 4 messages per indirect probe.
    */
-  readonly relayCount: number
+  readonly indirectProbeCount: number
   /** The minimum number of failed probes, direct and indirect, before a member becomes a suspect. */
   readonly missesMin: number
   /**
@@ -97,15 +97,15 @@ export interface MembershipSettings {
    * How often the node tries to reconnect to dead members and to seeds that are not live members. This bounds how long
    * the two sides of a healed partition take to merge.
    */
-  readonly revisitMs: number
+  readonly reconnectMs: number
   /**
    * The maximum number of dead members contacted per second. With more than 10 times this many dead members, each is
-   * contacted less often than every `revisitMs`.
+   * contacted less often than every `reconnectMs`.
    */
-  readonly revisitsPerSecond: number
+  readonly reconnectsPerSecond: number
   /**
    * The initial backoff before a seed is resolved and contacted again. Once the node has joined, it doubles up to
-   * `revisitMs`.
+   * `reconnectMs`.
    */
   readonly seedRetryMs: number
   /**
@@ -149,10 +149,10 @@ export const defaultSettings: MembershipSettings = {
   gossipJitter: 0.1,
   fanout: 3,
   heartbeatsPerMessage: 60,
-  rumourRepeats: 3,
+  retransmitFactor: 3,
   urgentGapMs: 50,
   probeTimeoutMs: 1_000,
-  relayCount: 3,
+  indirectProbeCount: 3,
   missesMin: 3,
   suspicionMinMs: 1_000,
   suspicionMaxMs: 3_000,
@@ -162,8 +162,8 @@ export const defaultSettings: MembershipSettings = {
   fenceAfterMs: 2_500,
   apartMsMax: 300_000,
   rememberMs: 86_400_000,
-  revisitMs: 10_000,
-  revisitsPerSecond: 4,
+  reconnectMs: 10_000,
+  reconnectsPerSecond: 4,
   seedRetryMs: 300,
   aloneRetryMs: 2_000,
   aloneAfterMs: 3_000,
@@ -187,7 +187,7 @@ export function settingsOf(chosen: Partial<MembershipSettings> = {}): Membership
 
 /** Returns how many times a node transmits each broadcast in a fleet with the given number of live members. */
 export function retransmitLimit(settings: MembershipSettings, members: number): number {
-  return settings.rumourRepeats * Math.ceil(Math.log2(members + 1))
+  return settings.retransmitFactor * Math.ceil(Math.log2(members + 1))
 }
 
 /**

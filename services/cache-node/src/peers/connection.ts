@@ -36,7 +36,7 @@ export interface ConnectionOptions {
    * Which end of the connection this is. The requesting side keeps reading under backpressure, because two nodes could
    * otherwise deadlock.
    */
-  readonly side: 'asks' | 'answers'
+  readonly side: 'client' | 'server'
   /** Whether messages are handled even while the node empties its accept backlog. Default: false. */
   readonly isUrgent?: boolean
   /** Handles the message at the reader's current position. */
@@ -205,7 +205,7 @@ export class Connection {
 
   get #mayHandle(): boolean {
     if (this.#isClosed) return true
-    return !this.#isHeld && !this.#isDeferred && !(this.#options.side === 'answers' && this.#isBehind)
+    return !this.#isHeld && !this.#isDeferred && !(this.#options.side === 'server' && this.#isBehind)
   }
 
   /** Handles received messages for at most `forMs`. The socket is paused until the backlog has been handled. */

@@ -17,7 +17,7 @@ export interface GossipLinksOptions {
   /** The timeout for establishing a connection, in milliseconds. */
   readonly connectTimeoutMs: number
   /** Called once with the result of each request, never before `send()` returns and never after `destroy()`. */
-  readonly onCompleted: (id: number, settlement: ExchangeResult) => void
+  readonly onCompleted: (id: number, result: ExchangeResult) => void
   /** Called when an established connection breaks, unless this node closed it. */
   readonly onLost: (peerUrl: string) => void
   readonly onProblem: (peerUrl: string, problem: Error) => void

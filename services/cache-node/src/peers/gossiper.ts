@@ -3,7 +3,7 @@
  * the `Membership` state machine, and performs the effects that it returns.
  *
  *       timer ── tick ──►┌────────────┐── exchange ──► a connection to the peer ── result ──┐
- *       peer ── receive ►│ Membership │── answer ────► the response to a peer               │
+ *       peer ── receive ►│ Membership │── reply ─────► the response to a peer               │
  *                        └────────────┘── view, woke, drop-entries, … ──► the node          │
  *                              ▲────────────────────────────────────────────────────────────┘
  */
@@ -144,12 +144,12 @@ export class Gossiper {
     for (const effect of effects) {
       if (effect.type === 'exchange') this.#exchange(effect)
       else if (effect.type === 'look-up') void this.#lookUp(effect.host)
-      else if (effect.type === 'answer') answer(effect.requestId, effect.message)
+      else if (effect.type === 'reply') answer(effect.requestId, effect.message)
       else if (effect.type === 'view') events.onView()
       else if (effect.type === 'woke') events.onWake()
       else if (effect.type === 'unresponsive') events.onUnresponsive(effect.member, effect.since)
       else if (effect.type === 'missed') clock.skip(effect.ms)
-      else if (effect.type === 'declared-dead') logger.warn({ apartMs: effect.apartMs }, effect.why)
+      else if (effect.type === 'declared-dead') logger.warn({ apartMs: effect.outageMs }, effect.why)
       else if (effect.type === 'drop-entries') events.onDropEntries(effect.why)
       else if (effect.type === 'joined') this.#resolveJoin()
       else if (effect.type === 'stop') this.#stop(effect.error)

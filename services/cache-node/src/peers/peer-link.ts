@@ -106,11 +106,11 @@ export class PeerLink<Request, Reply> {
 
   constructor(options: PeerLinkOptions<Request, Reply>) {
     this.#options = options
-    const { newWriter, additions } = options.protocol
+    const { newWriter, extensions } = options.protocol
     this.#writer = newWriter()
     // Until the first handshake, requests are encoded for the oldest peer that the link accepts.
-    this.#capabilities = additions?.required ?? 0
-    this.#writer.knows = this.#capabilities
+    this.#capabilities = extensions?.required ?? 0
+    this.#writer.peerCapabilities = this.#capabilities
   }
 
   /** The number of requests in flight. */
@@ -132,12 +132,12 @@ export class PeerLink<Request, Reply> {
    * at a time, no other may be in flight.
    */
   send(id: number, request: Request): void {
-    const { additions } = this.#options.protocol
-    const bits = additions?.bitsOf(request) ?? 0
-    if (additions === undefined || bits === 0) this.#enqueue(id, request)
+    const { extensions } = this.#options.protocol
+    const bits = extensions?.bitsOf(request) ?? 0
+    if (extensions === undefined || bits === 0) this.#enqueue(id, request)
     else if (this.#connection === undefined) this.#hold(id, request)
     else if ((this.#capabilities & bits) === bits) this.#enqueue(id, request)
-    else setImmediate(() => this.#options.onCompleted(id, { type: 'reply', message: additions.unsupported }))
+    else setImmediate(() => this.#options.onCompleted(id, { type: 'reply', message: extensions.unsupported }))
   }
 
   #enqueue(id: number, request: Request): void {
@@ -242,7 +242,7 @@ export class PeerLink<Request, Reply> {
       // A peer with fewer capabilities could not decode the requests that are already encoded, so they fail.
       if ((this.#capabilities & ~upgraded.knows) !== 0) this.#giveUpWritten('failed')
       this.#capabilities = upgraded.knows
-      this.#writer.knows = upgraded.knows
+      this.#writer.peerCapabilities = upgraded.knows
       return this.#open(upgraded)
     }
     if (!isRefused(upgraded.error)) this.#options.onProblem(upgraded.error)
@@ -267,7 +267,7 @@ export class PeerLink<Request, Reply> {
     const sessionKeys = handshake?.finish(upgraded.headers, upgraded.knows)
     const error =
       sessionKeys !== undefined || keyring.acceptsUnauthenticated
-        ? protocol.additions?.refuseIfTooOld(upgraded.knows, url)
+        ? protocol.extensions?.refuseIfTooOld(upgraded.knows, url)
         : keyring.rejectUnauthenticated(url)
     if (error === undefined) return { ...upgraded, sessionKeys }
     upgraded.socket.destroy()
@@ -307,7 +307,7 @@ export class PeerLink<Request, Reply> {
       writer: this.#writer,
       pool,
       sessionKeys,
-      side: 'asks',
+      side: 'client',
       isUrgent: protocol.isUrgent,
       onMessage: () => this.#takeReply(reader),
       sent: () => {

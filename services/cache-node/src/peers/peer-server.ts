@@ -104,15 +104,15 @@ export class PeerServer<Request, Reply> {
       keyring.rejectUnauthenticated(request.socket.remoteAddress)
       return notANode
     }
-    const knows = protocol.additions?.known ?? 0
-    const accepted = keyring.acceptHandshake(protocol.name, request.headers, knows)
+    const supported = protocol.extensions?.supported ?? 0
+    const accepted = keyring.acceptHandshake(protocol.name, request.headers, supported)
     if (accepted === undefined && !keyring.acceptsUnauthenticated)
       return keyring.rejectUnauthenticated(request.socket.remoteAddress)
     const peerCapabilities = Number(request.headers['ringhold-knows'] ?? 0)
     return (
       refusal(request) ??
-      protocol.additions?.refuseIfTooOld(peerCapabilities, request.socket.remoteAddress) ?? {
-        headers: { ...(knows > 0 && { 'Ringhold-Knows': String(knows) }), ...accepted?.headers },
+      protocol.extensions?.refuseIfTooOld(peerCapabilities, request.socket.remoteAddress) ?? {
+        headers: { ...(supported > 0 && { 'Ringhold-Knows': String(supported) }), ...accepted?.headers },
         open: (socket, head) => this.#open(socket, head, { peerCapabilities, sessionKeys: accepted?.sessionKeys }),
       }
     )
@@ -128,14 +128,14 @@ export class PeerServer<Request, Reply> {
     const firstRequestTimer = sessionKeys && setTimeout(() => socket.destroy(), firstRequestTimeoutMs)
     const reader = protocol.newReader('RINGHOLD_BAD_REQUEST')
     const writer = protocol.newWriter()
-    writer.knows = peerCapabilities
+    writer.peerCapabilities = peerCapabilities
     const connection = new Connection({
       socket,
       reader,
       writer,
       pool,
       sessionKeys,
-      side: 'answers',
+      side: 'server',
       isUrgent: protocol.isUrgent,
       onMessage: () => {
         clearTimeout(firstRequestTimer)

@@ -28,7 +28,7 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
    * The peer's capability bits, which decide how messages are encoded. Undefined if the encoding is the same for all
    * peers.
    */
-  knows?: number
+  peerCapabilities?: number
   request(id: number, request: Request): boolean
   reply(id: number, reply: Reply): boolean
 }
@@ -39,7 +39,7 @@ export interface MessageWriter<Request, Reply> extends FrameWriter {
  */
 export interface ProtocolExtensions<Request, Reply> {
   /** All capability bits that this node supports, as sent in the `ringhold-knows` header of the upgrade response. */
-  readonly known: number
+  readonly supported: number
   /** The capability bits that every peer must have. */
   readonly required: number
   /**
@@ -67,7 +67,7 @@ export interface Protocol<Request, Reply> {
    * that address.
    */
   readonly declined: 'refused' | 'failed'
-  readonly additions?: ProtocolExtensions<Request, Reply>
+  readonly extensions?: ProtocolExtensions<Request, Reply>
   /**
    * Creates a message reader. `fault` is the error code for malformed input, which differs between requests and
    * replies.

@@ -59,8 +59,8 @@ export function replicationProtocol({
     isSequential: false,
     isUrgent: false,
     declined: 'refused',
-    additions: {
-      known: allCapabilities,
+    extensions: {
+      supported: allCapabilities,
       required: requiredCapabilities,
       refuseIfTooOld: (peerCapabilities, address) => {
         if ((peerCapabilities & requiredCapabilities) === requiredCapabilities) return undefined

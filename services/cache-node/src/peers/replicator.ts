@@ -3,8 +3,8 @@
  * `ReplicationEngine`, and performs the effects that it returns. Its connections are separate from those of gossip, so
  * that a burst of replication traffic never delays a heartbeat.
  *
- *       timer ─ tick ─────────►┌───────────────────┐── ask ─────► a link to the peer ── result ──┐
- *       peer  ─ receive ──────►│ ReplicationEngine │── answer ──► the requesting peer            │
+ *       timer ─ tick ─────────►┌───────────────────┐── request ─► a link to the peer ── result ──┐
+ *       peer  ─ receive ──────►│ ReplicationEngine │── reply ───► the requesting peer            │
  *       node  ─ viewChanged, …►└───────────────────┘── suspect-ring ─► gossip                    │
  *                                        ▲───────────────────────────────────────────────────────┘
  */
@@ -200,10 +200,10 @@ export class Replicator {
   #performOne(effect: ReplicationEffect): void {
     const { logger, view, onRingSuspect, onSilent, onInvalidated } = this.#options
     switch (effect.type) {
-      case 'ask':
+      case 'request':
         this.#send(effect)
         break
-      case 'answer':
+      case 'reply':
         this.server.answer(effect.requestId, effect)
         break
       case 'suspect-ring': {
@@ -218,7 +218,7 @@ export class Replicator {
         // The event loop polls all sockets once between these two callbacks.
         setImmediate(() => setImmediate(() => this.#drained()))
         break
-      case 'cut':
+      case 'invalidated':
         onInvalidated(effect.cache, effect.isOfTag)
         break
       case 'log':
@@ -230,7 +230,7 @@ export class Replicator {
     if (!this.#isClosed) this.#perform(this.#options.engine.drained(!this.server.hasBacklog, this.#moment()))
   }
 
-  #send(effect: Extract<ReplicationEffect, { type: 'ask' }>): void {
+  #send(effect: Extract<ReplicationEffect, { type: 'request' }>): void {
     const { id, to } = effect
     const link = this.#links.get(to) ?? this.#linkTo(to)
     if (link !== undefined) link.send(id, effect)

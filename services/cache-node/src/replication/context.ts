@@ -98,9 +98,9 @@ export class ReplicationContext {
    * Returns the version of a key's entry, or undefined if the key is missing or deleted. If `which` is 'kept', an entry
    * that is past its TTL but retained for stale-while-revalidate (`getOrSet`) also counts.
    */
-  currentVersion(place: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
+  currentVersion(location: KeyLocation, which: 'fresh' | 'kept' = 'fresh'): Version | undefined {
     versionOnly.isWhole = which === 'kept'
-    const found = this.store.readInto(place.token, rangeOf(place), this.now, versionOnly)
+    const found = this.store.readInto(location.token, rangeOf(location), this.now, versionOnly)
     return found === 'hit' ? versionOnly.version : undefined
   }
 
@@ -108,19 +108,19 @@ export class ReplicationContext {
    * Returns the highest version that this node remembers for a key, including versions that expired or were evicted or
    * invalidated.
    */
-  lastVersion(place: KeyLocation): Version {
+  lastVersion(location: KeyLocation): Version {
     const { store, now } = this
-    const gone = Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 1) - 1)
+    const gone = Math.max(store.expiredVersion(location) ?? 0, (store.evictionFloor(location) ?? 1) - 1)
     return Math.max(
-      store.version(place, now) ?? 0,
+      store.version(location, now) ?? 0,
       gone,
-      store.lastInvalidatedVersion(place.cache),
-      store.floors.dropped(place.token),
+      store.lastInvalidatedVersion(location.cache),
+      store.floors.dropped(location.token),
     )
   }
 
   sendReply(requestId: number, reply: PeerReply): void {
-    this.effects.push({ type: 'answer', requestId, envelope: this.envelope, reply })
+    this.effects.push({ type: 'reply', requestId, envelope: this.envelope, reply })
   }
 
   log(level: 'debug' | 'info' | 'warn', text: string, fields: Record<string, unknown> = {}): void {
@@ -134,14 +134,14 @@ export type ReplicationEffect =
    * Send a request to the named member, and pass the result to `requestCompleted()`. The engine enforces the timeout.
    */
   | {
-      readonly type: 'ask'
+      readonly type: 'request'
       readonly id: number
       readonly to: string
       readonly envelope: PeerEnvelope
       readonly request: PeerRequest
     }
   /** Send the reply to a request that was passed to `receive()`. */
-  | { readonly type: 'answer'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
+  | { readonly type: 'reply'; readonly requestId: number; readonly envelope: PeerEnvelope; readonly reply: PeerReply }
   /** Exchange membership views with this member, because its ring differs from the local one. */
   | { readonly type: 'suspect-ring'; readonly member: string }
   /** Probe this member, because it has left requests unanswered. Call `unresponsive()` if no probe gets a reply. */
@@ -149,7 +149,7 @@ export type ReplicationEffect =
   /** Pass the peer requests that have already reached this machine to `receive()`, and then call `drained()`. */
   | { readonly type: 'drain' }
   /** Report that a whole cache, or all entries with a tag, were invalidated. */
-  | { readonly type: 'cut'; readonly cache: string; readonly isOfTag: boolean }
+  | { readonly type: 'invalidated'; readonly cache: string; readonly isOfTag: boolean }
   | {
       readonly type: 'log'
       readonly level: 'debug' | 'info' | 'warn'

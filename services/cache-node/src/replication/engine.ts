@@ -261,7 +261,7 @@ export class ReplicationEngine {
    */
   invalidate(request: InvalidationRequest, moment: Moment, done: (error?: RingholdError) => void): void {
     this.#begin(moment)
-    if (this.#readiness(moment.now) === 'yes') this.#invalidator.cut(request, done)
+    if (this.#readiness(moment.now) === 'yes') this.#invalidator.invalidate(request, done)
     else done(new RingholdError('RINGHOLD_NOT_READY', { node: this.#context.self, retryAfterMs: 1_000 }))
   }
 
@@ -320,8 +320,8 @@ export class ReplicationEngine {
     const { evictions } = this.#data
     const hasNoRequests = this.#rpc.size === 0 && this.#waiting.size === 0 && this.#hints.size === 0
     const hasNoLeases = this.#leases.size === 0
-    const isSettled = !this.#areRolesStale && !this.#ownership.isClaiming && this.#completeness.syncingTokens === 0
-    return hasNoRequests && hasNoLeases && isSettled && evictions.isQuiet && this.#invalidator.isQuiet
+    const isStable = !this.#areRolesStale && !this.#ownership.isClaiming && this.#completeness.syncingTokens === 0
+    return hasNoRequests && hasNoLeases && isStable && evictions.isQuiet && this.#invalidator.isQuiet
   }
 
   /**
@@ -518,13 +518,14 @@ export class ReplicationEngine {
     if (request.type === 'command') this.#serveCommand(request, clock, reply)
     else if (request.type === 'claim') this.#serveClaim(request, from, reply)
     else if (request.type === 'permit') reply(this.#replicaReads.handlePermit(request, envelope))
-    else if (request.type === 'cut' || request.type === 'missed-cuts') reply(this.#invalidator.serve(request))
+    else if (request.type === 'invalidate' || request.type === 'missed-invalidations')
+      reply(this.#invalidator.serve(request))
     else if (request.type === 'scan') reply(this.#scan.serve(request))
     else if (request.type === 'apply') {
       reply({ type: 'applied', results: this.#replicaWrites.apply(request.records, from) })
-    } else if (request.type === 'reclaim') {
+    } else if (request.type === 'announce') {
       this.#failovers.announced(request.tokens, from)
-      this.#claims.handleReclaim(request.tokens, from)
+      this.#claims.handleAnnouncement(request.tokens, from)
       reply({ type: 'noted' })
     } else {
       if (request.type === 'compare') this.#failovers.announced(tokensIn(request.digests), from)

@@ -130,20 +130,23 @@ export class FloorExchange {
    * Returns whether a peer's entry counts as deleted even without a local tombstone. It does if this node lacks the key
    * and the entry is older than the version floor. That floor is a threshold that replaces dropped tombstones.
    */
-  isBelowFloor(place: KeyLocation, version: Version): boolean {
+  isBelowFloor(location: KeyLocation, version: Version): boolean {
     const { store, now } = this.#context
-    return version < store.floors.floor(place.token, place.cache) && store.version(place, now) === undefined
+    return version < store.floors.floor(location.token, location.cache) && store.version(location, now) === undefined
   }
 
   /**
    * Returns whether a replicated write arrived too late to be applied safely. The key may have been deleted or
    * invalidated since the write, and this node may already have dropped the record of that deletion.
    */
-  isTooLate(place: KeyLocation, record: RecordView): boolean {
+  isTooLate(location: KeyLocation, record: RecordView): boolean {
     const { store, now } = this.#context
     if (!store.floors.isActive || record.type === 'tombstone') return false
-    if (record.tags !== undefined && store.floors.mayBeInvalidated(place.cache, record.version)) return true
-    return record.version < store.floors.dropped(place.token, place.cache) && store.version(place, now) === undefined
+    if (record.tags !== undefined && store.floors.mayBeInvalidated(location.cache, record.version)) return true
+    return (
+      record.version < store.floors.dropped(location.token, location.cache) &&
+      store.version(location, now) === undefined
+    )
   }
 
   /**
@@ -151,10 +154,10 @@ export class FloorExchange {
    * obsolete. A version is obsolete if it is below the version floor, the threshold that replaces dropped tombstones. A
    * version is also obsolete if a newer value overwrote it and has since expired or been evicted.
    */
-  tombstoneFor(place: KeyLocation): ReplicatedRecord | undefined {
+  tombstoneFor(location: KeyLocation): ReplicatedRecord | undefined {
     const { store, settings } = this.#context
-    const { token, cache, key } = place
-    const lastGone = Math.max(store.expiredVersion(place) ?? 0, (store.evictionFloor(place) ?? 0) - 1)
+    const { token, cache, key } = location
+    const lastGone = Math.max(store.expiredVersion(location) ?? 0, (store.evictionFloor(location) ?? 0) - 1)
     const version = Math.max(store.floors.floor(token, cache), lastGone - 1)
     return version > lowestFloor
       ? { type: 'tombstone', cache, key, version, ttlMs: settings.tombstoneGraceMs }

@@ -23,9 +23,9 @@ export function recordOf(
   const ttlMs = ttlMsOf(change, now)
   if (ttlMs !== undefined && ttlMs <= 0) return undefined
   if (change.type === 'tombstone')
-    return { type: 'tombstone', cache, key, version, ttlMs: ttlMs as number, identity: idempotencyKey }
+    return { type: 'tombstone', cache, key, version, ttlMs: ttlMs as number, idempotencyKey }
   const { value, contentType, tags } = change
-  return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity: idempotencyKey }
+  return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, idempotencyKey }
 }
 
 /** Returns the remaining TTL of an entry or the remaining grace period of a tombstone, or undefined if it has none. */

@@ -15,7 +15,7 @@ import type { PeerStates } from './peer-states.ts'
 import type { PeerRequest, RpcResult } from './wire/messages.ts'
 
 /** The request types that only read a peer's data, and are therefore safe to retry. */
-const dataReads: ReadonlySet<PeerRequest['type']> = new Set(['fetch', 'list', 'pull', 'missed-cuts'])
+const dataReads: ReadonlySet<PeerRequest['type']> = new Set(['fetch', 'list', 'pull', 'missed-invalidations'])
 
 interface RpcCall {
   readonly to: string
@@ -78,7 +78,7 @@ export class PeerRpc {
     const { now, envelope, effects } = this.#context
     const factor = timeoutFactors[call.request.type] ?? defaultTimeoutFactor
     this.#open.add(id, { call, sentAt: now, dueAt: now + this.roundTrips.stretched(call.timeoutMs, factor, now) })
-    effects.push({ type: 'ask', id, to: call.to, envelope, request: call.request })
+    effects.push({ type: 'request', id, to: call.to, envelope, request: call.request })
   }
 
   /**
@@ -94,16 +94,16 @@ export class PeerRpc {
       this.#overdue.delete(id)
       return
     }
-    const { call: ask } = open
+    const { call } = open
     if (outcome.type === 'reply') {
       const tookMs = now - open.sentAt
       if (outcome.reply.type === 'applied') this.roundTrips.noteWrite(tookMs)
-      if (tookMs > ask.timeoutMs) this.roundTrips.noteLate(tookMs, now)
+      if (tookMs > call.timeoutMs) this.roundTrips.noteLate(tookMs, now)
     }
-    const known = this.#peers.incarnationOf(ask.to)
+    const known = this.#peers.incarnationOf(call.to)
     const isOtherIncarnation = incarnation !== undefined && known !== undefined && incarnation !== known
-    const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'copies' && this.#hasDroppedSince(open)
-    ask.onResult((isOtherIncarnation || isOutdated) && dataReads.has(ask.request.type) ? failed : outcome)
+    const isOutdated = outcome.type === 'reply' && outcome.reply.type === 'records' && this.#hasDroppedSince(open)
+    call.onResult((isOtherIncarnation || isOutdated) && dataReads.has(call.request.type) ? failed : outcome)
   }
 
   /**

@@ -35,7 +35,7 @@ export function cleanUp(engine: StoreEngine): boolean {
     sweepInvalidated(engine)
     return true
   }
-  const bytes = entryTable.hasRoomFor(slice.bytes) ? slice.bytes : shortBytes
+  const bytes = entryTable.hasSpaceFor(slice.bytes) ? slice.bytes : shortBytes
   // Compaction moves entries, so it must run before their addresses are collected.
   entryTable.ensureSegments(bytes)
   for (let step = 0, left = bytes; step < slice.steps && left > 0; step++) {

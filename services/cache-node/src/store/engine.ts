@@ -235,12 +235,12 @@ export class StoreEngine {
   #tagsAt(address: number): Uint8Array {
     const { fields, segments } = this.entryTable
     const skip = fields.headerLength(address) + fields.keyLength(address) + tagsHeadBytes
-    const room = segments.bytes - segments.offsetOf(address) - skip
+    const bytesLeft = segments.bytes - segments.offsetOf(address) - skip
     const bytes = segments.bytesOf(address)
     const at = segments.byteIn(address) + skip
-    const length = room < 0 ? 0 : (bytes[at - 2] as number) | ((bytes[at - 1] as number) << 8)
+    const length = bytesLeft < 0 ? 0 : (bytes[at - 2] as number) | ((bytes[at - 1] as number) << 8)
     // Tags that continue in the next segment have to be copied.
-    return length <= room ? bytes.subarray(at, at + length) : (this.prefixAt(address).tags as Uint8Array)
+    return length <= bytesLeft ? bytes.subarray(at, at + length) : (this.prefixAt(address).tags as Uint8Array)
   }
 
   /** Frees the invalidated entries in one table of the index, and returns their number. */

@@ -132,15 +132,15 @@ export class EntryTable {
   }
 
   /** Returns whether this many bytes can be written without compaction. */
-  hasRoomFor(bytes: number): boolean {
-    return this.segments.room >= this.#segmentsFor(bytes) + paceSegments
+  hasSpaceFor(bytes: number): boolean {
+    return this.segments.available >= this.#segmentsFor(bytes) + paceSegments
   }
 
   /** Runs compaction to free the segments for a write of this size. The work is spread over many writes. */
   ensureSegments(bytes: number): void {
     let paceBytes = Math.max(paceBytesMin, bytes * paceFactor)
-    while (!this.hasRoomFor(bytes)) {
-      const isUrgent = this.segments.room < this.#segmentsFor(bytes)
+    while (!this.hasSpaceFor(bytes)) {
+      const isUrgent = this.segments.available < this.#segmentsFor(bytes)
       const slice = isUrgent ? compactionSliceBytes : Math.min(paceBytes, compactionSliceBytes)
       if (slice <= 0 || !this.compaction.step(slice)) return
       paceBytes -= slice
@@ -152,7 +152,7 @@ export class EntryTable {
    * runs compaction and so changes the addresses of entries.
    */
   get canMoveToLog(): boolean {
-    return this.segments.room > 0
+    return this.segments.available > 0
   }
 
   #segmentsFor(bytes: number): number {

@@ -114,15 +114,15 @@ export class StoreInvalidations {
   missed(from: number, max: number, isWholeLog: boolean): MissedInvalidations {
     const { names } = this.#options.entryTable
     const log = this.#log
-    const cuts: Required<StoreInvalidation>[] = []
+    const invalidations: Required<StoreInvalidation>[] = []
     let position = Math.max(from, log.start)
     const end = isWholeLog ? log.end : log.missedEnd
-    for (; position < end && cuts.length < max; position++) {
+    for (; position < end && invalidations.length < max; position++) {
       const record = log.at(position)
       if (record !== undefined && (isWholeLog || record.isMissed))
-        cuts.push({ ...record, cache: names.of(record.cache).name })
+        invalidations.push({ ...record, cache: names.of(record.cache).name })
     }
-    return { cuts, position }
+    return { invalidations, position }
   }
 
   /**
@@ -172,7 +172,7 @@ export class StoreInvalidations {
   }
 
   #addTag(state: CacheState, invalidation: StoreInvalidation & { readonly tag: number }, now: number): boolean {
-    const { tag, version, keptUntil = Number.POSITIVE_INFINITY, isComing = false, isMissed = false } = invalidation
+    const { tag, version, keptUntil = Number.POSITIVE_INFINITY, isFirstPhase = false, isMissed = false } = invalidation
     const log = this.#log
     const before = log.get(state.id, tag)
     const isHigher = before === undefined || version > before.version
@@ -187,11 +187,11 @@ export class StoreInvalidations {
       tag,
       version: Math.max(version, before?.version ?? 0),
       keptUntil: Math.max(keptUntil, before?.keptUntil ?? keptUntil),
-      isComing,
+      isFirstPhase,
       // A fleet member may have missed the previous invalidation of this tag. That member needs the tag's record until
       // the new invalidation has reached all members. `isMissed` therefore stays set while the new invalidation is in
       // the first of its two phases.
-      isMissed: isMissed || (isComing && before?.isMissed === true),
+      isMissed: isMissed || (isFirstPhase && before?.isMissed === true),
     }
     if (log.append(record)) state.tagRecords--
     if (record.isMissed) this.#options.floors.noteMissedInvalidation(record.version)

@@ -162,14 +162,14 @@ export interface StoreInvalidation {
    * Whether this is the first phase of a two-phase tag invalidation. The second phase invalidates the same tag again,
    * with a higher version. Default: false.
    */
-  readonly isComing?: boolean
+  readonly isFirstPhase?: boolean
   /** For a tag invalidation, whether some member may not have received it. Default: false. */
   readonly isMissed?: boolean
 }
 
 /** One page of the tag invalidations that some fleet member may not have received. */
 export interface MissedInvalidations {
-  readonly cuts: readonly Required<StoreInvalidation>[]
+  readonly invalidations: readonly Required<StoreInvalidation>[]
   /** The position in the store's log of tag invalidations at which the next page begins. */
   readonly position: number
 }
@@ -331,7 +331,7 @@ export interface ReplicatedStore extends Store {
    */
   invalidate(invalidation: StoreInvalidation, now: number): boolean
   /** Returns the last invalidation of a tag, if the store still has its record. */
-  tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isComing'> | undefined
+  tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isFirstPhase'> | undefined
   /**
    * Returns whether an entry that is not stored here counts as deleted, because its cache or one of its tags was
    * invalidated at or after the entry's version.

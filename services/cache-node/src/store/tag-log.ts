@@ -24,12 +24,12 @@ export interface TagRecord {
    * Whether this is the first phase of a two-phase tag invalidation. The second phase invalidates the same tag again,
    * with a higher version.
    */
-  readonly isComing: boolean
+  readonly isFirstPhase: boolean
   /** Whether some member may not have received this invalidation. */
   readonly isMissed: boolean
 }
 
-const flags = { current: 1, coming: 2, missed: 4 } as const
+const flags = { current: 1, firstPhase: 2, missed: 4 } as const
 /** A link in a hash chain is the slot number plus one, so that 0 can mark the end of the chain. */
 const endOfChain = 0
 
@@ -94,7 +94,7 @@ export class TagLog {
    * Appends a tag invalidation, and returns whether it replaces an earlier one for the same tag. The log must not be
    * full.
    */
-  append({ cache, tag, version, keptUntil, isComing, isMissed }: TagRecord): boolean {
+  append({ cache, tag, version, keptUntil, isFirstPhase, isMissed }: TagRecord): boolean {
     const replaced = this.#find(cache, tag)
     if (replaced >= 0) this.#unlink(replaced)
     const slot = this.end++ % this.capacity
@@ -105,7 +105,7 @@ export class TagLog {
     this.#tags[slot] = tag
     this.#versions[slot] = version
     this.#keptUntil[slot] = keptUntil
-    this.#flags[slot] = flags.current | (isComing ? flags.coming : 0) | (isMissed ? flags.missed : 0)
+    this.#flags[slot] = flags.current | (isFirstPhase ? flags.firstPhase : 0) | (isMissed ? flags.missed : 0)
     if (isMissed) this.missedEnd = this.end
     return replaced >= 0
   }
@@ -125,7 +125,7 @@ export class TagLog {
       tag: this.#tags[slot] as number,
       version: this.#versions[slot] as number,
       keptUntil: this.#keptUntil[slot] as number,
-      isComing: (bits & flags.coming) !== 0,
+      isFirstPhase: (bits & flags.firstPhase) !== 0,
       isMissed: (bits & flags.missed) !== 0,
     }
   }

@@ -246,11 +246,11 @@ export class StoreWriter {
     const skipsProbation =
       isRecent && this.#engine.tuner.settings.maySkip && maySkipProbation(size, entryTable.meanBytes)
     const cache = entryTable.names.of(draft.cache)
-    const room = this.#freeMemory(size, draft.log === tombstones ? undefined : cache)
-    if (room === 'reserved') return false
+    const space = this.#freeMemory(size, draft.log === tombstones ? undefined : cache)
+    if (space === 'reserved') return false
     // New entries normally start in the probation queue. An entry skips probation if its cache stays within its
     // reserved memory, because the entry cannot be evicted then.
-    if (isNew) draft.log = this.#logFor(skipsProbation || cache.bytes + size <= cache.reservedBytes, room === 'free')
+    if (isNew) draft.log = this.#logFor(skipsProbation || cache.bytes + size <= cache.reservedBytes, space === 'free')
     entryTable.ensureSegments(size)
     entryTable.put(draft)
     return true
@@ -277,11 +277,11 @@ export class StoreWriter {
    * Returns the eviction queue for a new entry: probation or main (see eviction/settings.ts). While the store is still
    * filling up, new entries go to the main queue until it has reached its target size.
    */
-  #logFor(skipsProbation: boolean, hadRoom: boolean): number {
+  #logFor(skipsProbation: boolean, hadSpace: boolean): number {
     const { entryTable, tuner, ownBytesMax } = this.#engine
     const { probation: share, maySkip } = tuner.settings
     const mainBytes = entryTable.logs[main]?.bytes ?? 0
-    const fills = (maySkip ? hadRoom : !this.#isFull) && mainBytes < ownBytesMax * (1 - share)
+    const fills = (maySkip ? hadSpace : !this.#isFull) && mainBytes < ownBytesMax * (1 - share)
     return skipsProbation || share === 0 || fills ? main : probation
   }
 
@@ -294,17 +294,17 @@ export class StoreWriter {
     const bytes = entryTable.bytes + size
     if (bytes > bytesMax * tunerStartShare) tuner.startSampling()
     if (bytes < bytesMax * fullUntilShare) this.#isFull = false
-    let room: MemorySource = 'free'
+    let space: MemorySource = 'free'
     while (entryTable.bytes + size > bytesMax) {
       if (this.#freeDeadEntries()) continue
       // Do not evict anything for an entry that would still not fit afterwards.
-      if (room === 'free' && writer !== undefined && size > this.#bytesAvailableTo(writer)) return 'reserved'
-      room = 'evicted'
+      if (space === 'free' && writer !== undefined && size > this.#bytesAvailableTo(writer)) return 'reserved'
+      space = 'evicted'
       this.#isFull = true
       if (this.#eviction.evictOne(tuner.settings, now)) continue
       if (writer === undefined || !this.#eviction.evictOne(tuner.settings, now, writer)) return 'reserved'
     }
-    return room
+    return space
   }
 
   /**

@@ -70,11 +70,11 @@ export class Watches {
   }
 
   /** Notifies the watchers of a key's cache and token that the key was written, deleted or evicted. */
-  changed(place: WatchedKey): void {
+  changed(location: WatchedKey): void {
     if (this.#watches.size === 0) return
-    const watchers = this.#byCache.get(place.cache)
-    if (watchers !== undefined) this.#notifyOfKey(watchers, place)
-    if (this.#ofAllCaches.size > 0) this.#notifyOfKey(this.#ofAllCaches, place)
+    const watchers = this.#byCache.get(location.cache)
+    if (watchers !== undefined) this.#notifyOfKey(watchers, location)
+    if (this.#ofAllCaches.size > 0) this.#notifyOfKey(this.#ofAllCaches, location)
   }
 
   /**
@@ -92,11 +92,11 @@ export class Watches {
     for (const watch of this.#watches) watch.lost()
   }
 
-  #notifyOfKey(watchers: ReadonlySet<Watch>, place: WatchedKey): void {
+  #notifyOfKey(watchers: ReadonlySet<Watch>, location: WatchedKey): void {
     let hash: number | undefined
     for (const watch of watchers) {
-      if (!watch.has(place.token)) continue
-      hash ??= hash32Bytes(place.key, this.#seed)
+      if (!watch.has(location.token)) continue
+      hash ??= hash32Bytes(location.key, this.#seed)
       watch.changed(hash)
     }
   }

@@ -27,7 +27,7 @@ test('an empty owner is filled promptly, and each key is sent once', async (t) =
   t.ok(underReplicated(peers) > 200)
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
   for (const key of keys) for (const name of ['a', 'b']) t.equal(peers.version(name, key), 4)
-  t.equal(peers.copiesSent, keys.length)
+  t.equal(peers.recordsSent, keys.length)
 })
 
 test('a node that dropped its entries as strays pulls them again when it becomes an owner again', async (t) => {
@@ -89,10 +89,10 @@ test('the next comparison repairs a write that an owner missed', async (t) => {
   peers.put('a', key, { version: 2 })
   peers.node('a').parts.repair.ownerMissed(peers.place(key).token, 'b')
   t.equal(underReplicated(peers), 1)
-  const sent = peers.copiesSent
+  const sent = peers.recordsSent
   t.ok(peers.runUntil(isRepaired(peers), 3_000))
   t.equal(peers.version('b', key), 2)
-  t.equal(peers.copiesSent - sent, 1)
+  t.equal(peers.recordsSent - sent, 1)
 })
 
 test('the periodic full comparison repairs losses that went unnoticed', async (t) => {
@@ -203,7 +203,7 @@ test('entries that expire at slightly different times on each owner cause little
     }
   }
   t.equal(expired.size, 2 * keys.length)
-  t.ok(peers.copiesSent <= keys.length / 30, `${peers.copiesSent} copies were sent`)
+  t.ok(peers.recordsSent <= keys.length / 30, `${peers.recordsSent} copies were sent`)
   t.ok(isRepaired(peers)())
 })
 
@@ -237,10 +237,10 @@ test('an entry that a replica cannot store is not offered to it repeatedly', asy
     change.version === 66 ? 'full' : apply.call(peers.node('b').store, place, change, now)
   peers.put('a', refused, { version: 66 })
   peers.run(25_000)
-  const before = { sent: peers.sent.length, copies: peers.copiesSent }
+  const before = { sent: peers.sent.length, copies: peers.recordsSent }
   peers.run(60_000)
   t.equal(listsSince(peers, before.sent), 0)
-  t.equal(peers.copiesSent - before.copies, 0)
+  t.equal(peers.recordsSent - before.copies, 0)
 })
 
 test('a tombstone held only by a replica reaches the coordinator, even after the replica has examined the difference', async (t) => {
@@ -322,7 +322,7 @@ test('property: two nodes converge on the highest version of each key, and send 
       if (!peers.runUntil(() => peers.now > 2_000 && isRepaired(peers)(), 30_000)) return false
       peers.run(1_000)
       return (
-        peers.copiesSent <= differing &&
+        peers.recordsSent <= differing &&
         expected.every((version, index) =>
           ['a', 'b'].every((name) => peers.version(name, names[index] as string) === version),
         )

@@ -118,7 +118,7 @@ test('get-and-touch sends the value to the replica only once', async (t) => {
   run(net, net.node('a'), key, { type: 'get-and-touch' })
   const [copy] = net.sent.slice(before).flatMap(({ request }) => recordsIn(request))
   t.equal(copy?.type, 'entry')
-  t.equal(copy?.identity?.savedReply, undefined)
+  t.equal(copy?.idempotencyKey?.savedReply, undefined)
 })
 
 test('a retried take whose saved value was dropped fails, and does not take the new value', async (t) => {

@@ -100,7 +100,7 @@ test('a command queued behind a write that must be retried does not execute befo
   const error = new RingholdError('RINGHOLD_NOT_READY')
   coordinator.receive = (requestId, envelope, request, moment) =>
     request.type === 'command' && CommandView.of(request.command).tags !== undefined
-      ? [{ type: 'answer', requestId, envelope, reply: { type: 'refused', error } }]
+      ? [{ type: 'reply', requestId, envelope, reply: { type: 'refused', error } }]
       : receive(requestId, envelope, request, moment)
   const first = send('tagged', 'first')
   net.run(settings.plainTimeoutMs / 2)

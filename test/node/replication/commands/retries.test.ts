@@ -114,7 +114,7 @@ test('a forwarded write whose reply was lost is not reported as unexecuted by a 
     request.type === 'command'
       ? [
           {
-            type: 'answer',
+            type: 'reply',
             requestId,
             envelope: { ...envelope, from: 'b' },
             reply: { type: 'refused', error: refusal },

@@ -147,8 +147,8 @@ test('writes with tags or values above 1 MiB are replicated like any other', asy
 test('a touch misses during a pending invalidation, because its new version would escape the invalidation', async (t) => {
   const net = fleetWithKeys(['a'])
   const { engine, moment } = net.node('a')
-  const coming = { cache: 'default', version: 1, ttlMs: 5_000, isComing: true }
-  engine.receive(1, { from: 'b', incarnation: 1, clock: 1 }, { type: 'cut', cuts: [coming] }, moment)
+  const coming = { cache: 'default', version: 1, ttlMs: 5_000, isFirstPhase: true }
+  engine.receive(1, { from: 'b', incarnation: 1, clock: 1 }, { type: 'invalidate', invalidations: [coming] }, moment)
   const touched = net.node('a').execute({ type: 'touch', cache: 'default', key: Buffer.from('key-1') })
   t.match(touched.answer, { outcome: { type: 'miss' } })
 })
@@ -182,7 +182,7 @@ test('invalidations beyond the limit of concurrent rounds are batched into one r
   net.run(3 * invalidationMs)
   t.strictSame(new Set(boxes.map(({ error }) => error)), new Set(['none']))
   t.equal(
-    net.sent.filter(({ request }) => request.type === 'cut' && request.ring !== undefined).length,
+    net.sent.filter(({ request }) => request.type === 'invalidate' && request.ring !== undefined).length,
     2 * (invalidationRoundsMax + 1),
   )
   t.match(abandoned, { executed: 'no' })
@@ -203,7 +203,7 @@ test('a joining node fetches only the invalidations that some member missed, and
   net.run(1_000)
   const knows = (tag: string) => store.tagInvalidationOf('default', tagHash(encodeTag(tag))) !== undefined
   t.strictSame([knows('delivered-0'), knows('missed-4999')], [false, true])
-  const pages = net.sent.filter(({ from, request }) => from === 'd' && request.type === 'missed-cuts')
+  const pages = net.sent.filter(({ from, request }) => from === 'd' && request.type === 'missed-invalidations')
   t.equal(pages.length, 4, 'two pages from each of two peers')
 })
 
@@ -296,8 +296,8 @@ for (const what of ['a clear', 'a tag invalidation']) {
       // An invalidation has two phases. The first phase reaches node c immediately and reaches the coordinator, node b,
       // late. The second phase reaches every node late.
       net.fate = ({ to, request, isReply }) => {
-        if (request.type !== 'cut' || isReply) return 1
-        return request.cuts[0]?.isComing ? (to === 'b' ? 50 : 1) : 200
+        if (request.type !== 'invalidate' || isReply) return 1
+        return request.invalidations[0]?.isFirstPhase ? (to === 'b' ? 50 : 1) : 200
       }
       net.setView({ ...net.all, b: 'leaving' }, firstToKnow)
       let isDone = false
@@ -331,7 +331,7 @@ for (const initiator of ['a', 'b']) {
     const increment = () =>
       net.node('c').execute({ type: 'increment', cache: 'default', key: Buffer.from(key), by: 1n })
     // The first phase reaches node c late. By then, node c has claimed the tokens of node b, which is leaving.
-    net.fate = ({ to, request, isReply }) => (request.type === 'cut' && to === 'c' && !isReply ? 200 : 1)
+    net.fate = ({ to, request, isReply }) => (request.type === 'invalidate' && to === 'c' && !isReply ? 200 : 1)
     const cleared = clear(net, initiator)
     net.run(10)
     increment()

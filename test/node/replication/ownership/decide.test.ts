@@ -2,9 +2,9 @@ import { test } from 'tap'
 import { decide, type Origin, type Readiness } from '#node/replication/ownership/decide.js'
 import type { TokenState } from '#node/replication/ownership/ownership.js'
 
-const here = { type: 'here' }
+const here = { type: 'execute' }
 const wait = { type: 'wait' }
-const forward = { type: 'pass-on' }
+const forward = { type: 'forward' }
 const wrongOwner = { type: 'refuse', code: 'RINGHOLD_WRONG_OWNER', owner: 'a' }
 const notReady = { type: 'refuse', code: 'RINGHOLD_NOT_READY' }
 

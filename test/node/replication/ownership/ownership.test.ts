@@ -219,7 +219,7 @@ test('a failback request sent before a token was released does not trigger a sec
   // the takeover.
   net.fate = ({ to, request, isReply }) => {
     if (request.type === 'claim') return 260
-    if (isReply || to !== 'c' || request.type !== 'reclaim') return 1
+    if (isReply || to !== 'c' || request.type !== 'announce') return 1
     failedBackAt.push(net.now + 540)
     return 540
   }
@@ -245,7 +245,7 @@ test('a node claims a token again if a peer keeps reporting that it coordinates 
   net.run(settings.failbackIntervalMs + 100)
   const a = net.node('a')
   const token = a.engine.ring.token(net.keyOf('a', ['a', 'b']))
-  const reclaim = { type: 'reclaim', tokens: TokenSet.of([token]) } as const
+  const reclaim = { type: 'announce', tokens: TokenSet.of([token]) } as const
   const envelope = { from: 'b', incarnation: 1, clock: 1 }
   a.perform(a.engine.receive(9_001, envelope, reclaim, a.moment))
   t.equal(a.engine.ownershipOf(token), 'claiming')

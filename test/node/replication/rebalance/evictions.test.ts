@@ -53,11 +53,11 @@ test('repair does not send entries back and forth when the memory of every node 
   }
   load(40_000)
   const sent = (): number => [...peers.nodes.values()].reduce((sum, { parts }) => sum + parts.repair.bytesSent, 0)
-  const before = { sent: sent(), copies: peers.copiesSent, written: bytesWritten }
+  const before = { sent: sent(), copies: peers.recordsSent, written: bytesWritten }
   load(60_000)
   const share = (sent() - before.sent) / (bytesWritten - before.written)
   t.ok(share < 0.02, `repair sent ${(share * 100).toFixed(2)} % of what was written`)
-  t.ok(peers.copiesSent - before.copies < 100, `${peers.copiesSent - before.copies} copies`)
+  t.ok(peers.recordsSent - before.copies < 100, `${peers.recordsSent - before.copies} copies`)
   t.ok(peers.runUntil(isRepaired(peers), 30_000))
 })
 

@@ -25,7 +25,7 @@ test('a new coordinator pulls the entries of the previous one, each key once', a
   t.ok(b.parts.sync.entriesLeft >= mine.length)
   t.ok(peers.runUntil(isSynced(peers), 1_000), 'the sync completes within a second')
   for (const key of mine) t.equal(peers.version('b', key), keys.indexOf(key) + 1)
-  t.equal(peers.copiesSent, mine.length)
+  t.equal(peers.recordsSent, mine.length)
   t.equal(b.parts.sync.entriesLeft, 0)
 })
 
@@ -149,7 +149,7 @@ test('only one of two identical sources is pulled from, and the other replaces i
   peers.status('a', 'dead')
   t.ok(peers.runUntil(isSynced(peers), 120_000))
   for (const key of keys) if (peers.version('c', key) !== 3) t.fail(`${key} is lost`)
-  t.ok(peers.copiesSent < keys.length * 1.5, `${peers.copiesSent} records were sent for ${keys.length} entries`)
+  t.ok(peers.recordsSent < keys.length * 1.5, `${peers.recordsSent} records were sent for ${keys.length} entries`)
 })
 
 test('if the previous holder dies during a sync, the entries are pulled from a replica', async (t) => {
@@ -280,9 +280,9 @@ test('releasing a token cancels its sync', async (t) => {
   t.equal(parts.completeness.syncingTokens, 0)
   peers.ring(['a'])
   t.equal(parts.sync.entriesLeft, 0)
-  const sent = peers.copiesSent
+  const sent = peers.recordsSent
   peers.run(200)
-  t.ok(peers.copiesSent - sent <= 300, 'only pages already in flight are delivered')
+  t.ok(peers.recordsSent - sent <= 300, 'only pages already in flight are delivered')
 })
 
 test('a sync does not exceed its rate limit', async (t) => {
@@ -292,7 +292,7 @@ test('a sync does not exceed its rate limit', async (t) => {
   peers.ring(['b'])
   peers.claim()
   peers.run(1_000)
-  t.ok(peers.copiesSent > 80 && peers.copiesSent < 180, `${peers.copiesSent} KB in a second`)
+  t.ok(peers.recordsSent > 80 && peers.recordsSent < 180, `${peers.recordsSent} KB in a second`)
   t.ok(peers.runUntil(isSynced(peers), 10_000))
 })
 

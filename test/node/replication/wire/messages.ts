@@ -40,9 +40,16 @@ const anyRecord: fc.Arbitrary<ReplicatedRecord> = fc.oneof(
     contentType: fc.constantFrom('application/octet-stream', 'application/json', 'text/plain', 'a/b'),
     tags: maybe(anyTags),
     ttlMs: maybe(whole),
-    identity: maybe(anyIdempotencyKey),
+    idempotencyKey: maybe(anyIdempotencyKey),
   }),
-  fc.record({ type: type('tombstone'), cache, key, version: whole, ttlMs: whole, identity: maybe(anyIdempotencyKey) }),
+  fc.record({
+    type: type('tombstone'),
+    cache,
+    key,
+    version: whole,
+    ttlMs: whole,
+    idempotencyKey: maybe(anyIdempotencyKey),
+  }),
 )
 const anyKeyReference = fc.record({ cache, key })
 const anyKeyVersion: fc.Arbitrary<KeyVersion> = fc.record({ cache, key, version: whole })
@@ -50,7 +57,7 @@ const anyDigest: fc.Arbitrary<TokenDigest> = fc.record({ token, entries: u32, lo
 const invalidationFields = { cache, tag: maybe(u32), version: whole, ttlMs: whole }
 const anyInvalidation = fc.oneof(
   fc.record(invalidationFields),
-  fc.record({ ...invalidationFields, isComing: fc.constant(true) }),
+  fc.record({ ...invalidationFields, isFirstPhase: fc.constant(true) }),
 )
 const anyTokens = fc.array(token, { maxLength: 20 }).map((tokens) => TokenSet.of(tokens))
 /** Sets on both sides of the size at which a short token set changes from a list to a bitmap. */
@@ -73,8 +80,8 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   fc.record({ type: type('permit'), ring, incarnation: whole, number: whole, tokens: shortOrLongTokens }),
   list(anyRecord).map(applyOf),
   fc.record({ type: type('claim'), ring, tokens: anyTokens }),
-  fc.record({ type: type('cut'), cuts: list(anyInvalidation) }),
-  fc.record({ type: type('reclaim'), tokens: anyTokens }),
+  fc.record({ type: type('invalidate'), invalidations: list(anyInvalidation) }),
+  fc.record({ type: type('announce'), tokens: anyTokens }),
   fc.record({ type: type('compare'), digests: list(anyDigest) }),
   fc.record({
     type: fc.constantFrom('list' as const, 'pull' as const),
@@ -98,23 +105,27 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   fc.record({ type: type('outcome'), outcome: anyOutcome }),
   fc.record({
     type: type('applied'),
-    results: list(fc.constantFrom('held' as const, 'too-large' as const, 'full' as const)),
+    results: list(fc.constantFrom('stored' as const, 'too-large' as const, 'full' as const)),
   }),
   fc.record({ type: type('released'), held: anyTokens, digests: list(anyDigest) }),
   fc.record({
     type: type('released'),
-    ...{ held: anyTokens, digests: list(anyDigest), outcomes: fc.array(anyDedupEntry, { minLength: 1, maxLength: 6 }) },
+    ...{
+      held: anyTokens,
+      digests: list(anyDigest),
+      dedupEntries: fc.array(anyDedupEntry, { minLength: 1, maxLength: 6 }),
+    },
   }),
   fc.record({
     type: type('released'),
     held: anyTokens,
     digests: list(anyDigest),
-    cuts: fc.array(anyInvalidation, { minLength: 1, maxLength: 6 }),
+    invalidations: fc.array(anyInvalidation, { minLength: 1, maxLength: 6 }),
   }),
   fc.record({ type: type('other-ring'), ring }),
   fc.record({ type: type('compared'), differing: list(anyDigest), known: list(anyDigest) }),
   fc.record({ type: type('keyVersions'), keyVersions: list(anyKeyVersion), cursor: maybe(whole) }),
-  fc.record({ type: type('copies'), copies: list(anyRecord), cursor: maybe(whole) }),
+  fc.record({ type: type('records'), records: list(anyRecord), cursor: maybe(whole) }),
   fc.record({ type: type('scanned'), keys: list(key), to: token }),
   fc.record({ type: type('permitted'), isAccepted: fc.boolean(), takenOver: shortOrLongTokens }),
   fc.record({ type: type('noted') }),

@@ -27,7 +27,7 @@ const newReader = () => new PeerReader({ limits: defaultLimits, fault })
 
 function newWriter(): PeerWriter {
   const writer = new PeerWriter()
-  writer.knows = allCapabilities
+  writer.peerCapabilities = allCapabilities
   return writer
 }
 
@@ -64,7 +64,7 @@ test('every request survives encoding and decoding, with its ID and envelope', a
 
 test('only replicated records keep references to the chunk that they were decoded from', async (t) => {
   const isOwn = fc.property(anyRequest, anyReply, (request, reply) => {
-    fc.pre(request.type !== 'apply' && reply.type !== 'copies')
+    fc.pre(request.type !== 'apply' && reply.type !== 'records')
     const [writer, reader] = [newWriter(), newReader()]
     writer.request(1, { envelope, request })
     writer.reply(1, { envelope, reply })
@@ -270,7 +270,7 @@ test('random or corrupted bytes never cause an error other than a RingholdError'
 
 test('a truncated message or one with trailing bytes is rejected', async (t) => {
   const writer = newWriter()
-  writer.request(1, { envelope, request: { type: 'reclaim', tokens: new TokenSet() } })
+  writer.request(1, { envelope, request: { type: 'announce', tokens: new TokenSet() } })
   const whole = writer.take().slice()
   for (const change of [-1, 1]) {
     const bytes = new Uint8Array(whole.length + change)
@@ -354,14 +354,14 @@ test('a TTL is rounded up on the wire, so that nothing expires early', async (t)
 test('a claim reply keeps the newest deduplication entries when not all of them fit', async (t) => {
   const answer = { type: 'counted', value: 1n, created: false, version: 1, copies: 1 } as const
   const noted = { client: 1, token: 7, version: 1, type: 'replaced', savedReply: answer } as const
-  const outcomes = Array.from({ length: 40_000 }, (_, at) => ({ ...noted, sequence: at + 1 }))
+  const dedupEntries = Array.from({ length: 40_000 }, (_, at) => ({ ...noted, sequence: at + 1 }))
   const writer = newWriter()
-  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], outcomes } })
+  writer.reply(1, { envelope, reply: { type: 'released', held: new TokenSet(), digests: [], dedupEntries } })
   const reader = newReader()
   reader.feed(writer.take())
   reader.next()
   const { reply } = reader.reply()
-  const last = reply.type === 'released' && reply.outcomes?.slice(-2)
+  const last = reply.type === 'released' && reply.dedupEntries?.slice(-2)
   t.match(
     last,
     [{ sequence: 40_000 }, { type: 'floor', sequence: 20_000 }],

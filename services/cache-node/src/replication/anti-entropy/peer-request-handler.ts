@@ -168,10 +168,10 @@ export class PeerRequestHandler {
       { tokens: (token) => tokens.has(token), cursor, changesMax, bytesMax, omitsTombstones },
       now,
     )
-    const copies: ReplicatedRecord[] = []
-    for (const { location, change } of page.changes) this.#add(copies, recordOf(location, change, now))
+    const records: ReplicatedRecord[] = []
+    for (const { location, change } of page.changes) this.#add(records, recordOf(location, change, now))
     this.#options.repair.served(from, tokens, { isFirst: cursor === undefined, isLast: page.cursor === undefined })
-    return { type: 'copies', copies, ...this.#pageEnd(tokens, page.cursor) }
+    return { type: 'records', records, ...this.#pageEnd(tokens, page.cursor) }
   }
 
   /**
@@ -180,19 +180,19 @@ export class PeerRequestHandler {
    */
   #fetch(references: readonly KeyReference[]): PeerReply {
     const { store, now, settings } = this.#context
-    const copies: ReplicatedRecord[] = []
+    const records: ReplicatedRecord[] = []
     let bytes = 0
     for (const [at, reference] of references.entries()) {
-      if (bytes >= pulledPageFactor * settings.pageBytesMax || copies.length >= changesMax)
-        return { type: 'copies', copies, cursor: at }
+      if (bytes >= pulledPageFactor * settings.pageBytesMax || records.length >= changesMax)
+        return { type: 'records', records, cursor: at }
       const location = this.#locationOf(reference)
       const change = store.change(location, now)
       bytes += this.#add(
-        copies,
+        records,
         change === undefined ? this.#floorExchange.tombstoneFor(location) : recordOf(location, change, now),
       )
     }
-    return { type: 'copies', copies, cursor: undefined }
+    return { type: 'records', records, cursor: undefined }
   }
 
   /**
@@ -215,12 +215,12 @@ export class PeerRequestHandler {
         if (change?.type === 'tombstone') this.#add(tombstones, recordOf(location, change, now))
       }
     }
-    return tombstones.length === 0 ? { type: 'noted' } : { type: 'copies', copies: tombstones, cursor: undefined }
+    return tombstones.length === 0 ? { type: 'noted' } : { type: 'records', records: tombstones, cursor: undefined }
   }
 
-  #add(copies: ReplicatedRecord[], record: ReplicatedRecord | undefined): number {
+  #add(records: ReplicatedRecord[], record: ReplicatedRecord | undefined): number {
     if (record === undefined) return 0
-    copies.push(record)
+    records.push(record)
     const bytes = recordBytes(record)
     this.#options.repair.bytesSent += bytes
     return bytes

@@ -32,7 +32,7 @@ const batchMax = 256
 const slowestBytesPerMs = 2_048
 
 interface Hint {
-  readonly place: KeyLocation
+  readonly location: KeyLocation
   readonly version: Version
   readonly idempotencyKey: IdempotencyKey | undefined
   readonly at: number
@@ -62,7 +62,7 @@ export interface HintedHandoffOptions {
  */
 export function idempotencyKeyIn(
   change: Change,
-  { version, idempotencyKey }: Omit<Hint, 'place' | 'at'>,
+  { version, idempotencyKey }: Omit<Hint, 'location' | 'at'>,
 ): IdempotencyKey | undefined {
   const isIncluded =
     change.version === version || (change.version > version && idempotencyKey?.savedReply?.type === 'counted')
@@ -99,7 +99,7 @@ export class HintedHandoff {
   get tokens(): TokenSet {
     const tokens = new TokenSet()
     for (const [owner, { hints }] of this.#backlogs) {
-      for (const token of TokenSet.of(hints.map(({ place }) => place.token))) {
+      for (const token of TokenSet.of(hints.map(({ location }) => location.token))) {
         if (this.#context.ring.owners(token).includes(owner)) tokens.add(token)
       }
     }
@@ -111,7 +111,7 @@ export class HintedHandoff {
    * repair.
    */
   add(owner: string, write: Write): void {
-    const { token, cache, key } = write.place
+    const { token, cache, key } = write.location
     const backlog = this.#backlog(owner)
     const bytes = key.length + overheadBytes
     if (backlog.bytes + bytes > this.#context.settings.hintBytesMax) {
@@ -119,13 +119,13 @@ export class HintedHandoff {
       return
     }
     // Copy the key, because it is a view that would keep the whole receive buffer alive.
-    const place = { token, cache, key: new Uint8Array(key) }
+    const location = { token, cache, key: new Uint8Array(key) }
     // Drop the saved reply of a `take` (read and delete) and keep only its idempotency key. The reply contains the
     // value, and hints must stay small.
     const { client, sequence } = write
     const savedReply = write.savedReply?.type === 'hit' ? undefined : write.savedReply
     const idempotencyKey = sequence === 0 ? undefined : { client, sequence, savedReply }
-    backlog.hints.push({ place, version: write.change.version, idempotencyKey, at: this.#context.now })
+    backlog.hints.push({ location, version: write.change.version, idempotencyKey, at: this.#context.now })
     backlog.bytes += bytes
     this.#size++
     this.#progress.setHasHints(owner, true)
@@ -143,7 +143,7 @@ export class HintedHandoff {
     const backlog = this.#backlogs.get(owner)
     if (backlog === undefined || backlog.inFlight > 0 || this.#peers.isAway(owner)) return
     const records: ReplicatedRecord[] = []
-    const places: KeyLocation[] = []
+    const locations: KeyLocation[] = []
     let bytes = 0
     while (records.length + 1 < batchMax && bytes < this.#context.settings.pageBytesMax) {
       const hint = backlog.hints[backlog.inFlight]
@@ -152,7 +152,7 @@ export class HintedHandoff {
       const record = this.#recordFor(hint)
       if (record === undefined) continue
       records.push(record)
-      places.push(hint.place)
+      locations.push(hint.location)
       bytes += record.type === 'entry' ? record.value.length : 0
     }
     if (records.length === 0) {
@@ -160,7 +160,7 @@ export class HintedHandoff {
       return
     }
     const timeoutMs = this.#context.settings.replicaTimeoutMs + Math.floor(bytes / slowestBytesPerMs)
-    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { places, outcome })
+    const onResult = (outcome: RpcResult) => this.#replayCompleted(owner, backlog, { locations, outcome })
     this.#rpc.request(owner, { type: 'apply', records: encodeRecords(records) }, onResult, timeoutMs)
   }
 
@@ -186,7 +186,7 @@ export class HintedHandoff {
     const since = this.#context.now - this.#context.settings.hintMs
     let old = 0
     for (let hint = backlog.hints[0]; hint !== undefined && hint.at < since; hint = backlog.hints[++old]) {
-      this.leaveToRepair(owner, hint.place)
+      this.leaveToRepair(owner, hint.location)
     }
     this.#drop(owner, backlog, old)
   }
@@ -194,7 +194,7 @@ export class HintedHandoff {
   #replayCompleted(
     owner: string,
     backlog: HintBacklog,
-    { places, outcome }: { places: KeyLocation[]; outcome: RpcResult },
+    { locations, outcome }: { locations: KeyLocation[]; outcome: RpcResult },
   ): void {
     if (this.#backlogs.get(owner) !== backlog) return
     if (outcome.type !== 'reply' || outcome.reply.type !== 'applied') {
@@ -202,7 +202,7 @@ export class HintedHandoff {
       return
     }
     const { results } = outcome.reply
-    for (const [at, place] of places.entries()) if (results[at] !== 'held') this.leaveToRepair(owner, place)
+    for (const [at, location] of locations.entries()) if (results[at] !== 'stored') this.leaveToRepair(owner, location)
     this.#delivered(owner, backlog)
   }
 
@@ -214,20 +214,20 @@ export class HintedHandoff {
   }
 
   #drop(owner: string, backlog: HintBacklog, count: number): void {
-    for (const { place } of backlog.hints.splice(0, count)) backlog.bytes -= place.key.length + overheadBytes
+    for (const { location } of backlog.hints.splice(0, count)) backlog.bytes -= location.key.length + overheadBytes
     this.#size -= count
     if (backlog.hints.length > 0) return
     this.#backlogs.delete(owner)
     this.#progress.setHasHints(owner, false)
   }
 
-  #recordFor({ place, version, idempotencyKey }: Hint): ReplicatedRecord | undefined {
+  #recordFor({ location, version, idempotencyKey }: Hint): ReplicatedRecord | undefined {
     const { store, now } = this.#context
-    const change = store.change(place, now)
+    const change = store.change(location, now)
     // The key was deleted, expired or evicted here after the hint was stored. Send a tombstone, because the replica may
     // still hold an older version.
-    if (change === undefined) return this.#floorExchange.tombstoneFor(place)
-    return recordOf(place, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
+    if (change === undefined) return this.#floorExchange.tombstoneFor(location)
+    return recordOf(location, change, now, idempotencyKeyIn(change, { version, idempotencyKey }))
   }
 
   #backlog(owner: string): HintBacklog {

@@ -6,8 +6,8 @@ import { isSameKey } from '../record.ts'
 import type { CommandCallback } from './command-result.ts'
 import type { DerivedWrite } from './derive.ts'
 
-/** Called once per replica, when it replies to a write or times out. `isHeld` says whether it stored the write. */
-export type ReplicaCallback = (write: Write, isHeld: boolean) => void
+/** Called once per replica, when it replies to a write or times out. `isStored` says whether it stored the write. */
+export type ReplicaCallback = (write: Write, isStored: boolean) => void
 
 /** The result of applying a write to the local store. */
 export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
@@ -17,7 +17,7 @@ export type Applied = 'created' | 'replaced' | 'deleted' | 'absent'
  * the command's buffer, which the caller may reuse, and then into the replication log (see replicas.ts).
  */
 export class Write implements IdempotencyKey {
-  readonly place: KeyView
+  readonly location: KeyView
   readonly change: Change
   /** Called once per replica, when it replies or times out. */
   readonly onReplicaResult: ReplicaCallback
@@ -53,15 +53,15 @@ export class Write implements IdempotencyKey {
   largeRecord: HandedOver | undefined = undefined
 
   constructor({ token, cache, bytes, from, to, client }: CommandView, change: Change, onResult: ReplicaCallback) {
-    this.place = new KeyView(cache, bytes, from, to)
-    this.place.token = token
+    this.location = new KeyView(cache, bytes, from, to)
+    this.location.token = token
     this.client = client
     this.change = change
     this.onReplicaResult = onResult
   }
 
   /** The write's idempotency key, or undefined if it has none. */
-  get identity(): IdempotencyKey | undefined {
+  get idempotencyKey(): IdempotencyKey | undefined {
     return this.sequence === 0 ? undefined : this
   }
 }
@@ -102,8 +102,8 @@ export class PipelinedIncrements {
   last(command: CommandView, slot: number, inFlight: number): Entry | undefined {
     const run = this.#runs.get(slot)
     if (run?.size !== inFlight) return undefined
-    const { place, change } = run.last
-    return isSameKey(place, command) && change.type === 'entry' ? change : undefined
+    const { location, change } = run.last
+    return isSameKey(location, command) && change.type === 'entry' ? change : undefined
   }
 }
 

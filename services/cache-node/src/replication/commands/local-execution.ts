@@ -80,15 +80,15 @@ export class LocalExecution {
     sink?: HitSink,
   ): CommandResult | typeof HIT_IN_SINK | 'must-wait' | undefined {
     if (command.type === 'get') return this.#writes.mustReadWait(command) ? 'must-wait' : this.#read(command, sink)
-    const hasKey = isDeduplicated(command)
-    const number = hasKey ? this.#dedup.find(command) : 0
+    const hasIdempotencyKey = isDeduplicated(command)
+    const number = hasIdempotencyKey ? this.#dedup.find(command) : 0
     if (this.#writes.mustWait(command, number !== 0)) return 'must-wait'
     const known = number === 0 ? undefined : this.#retries.firstOutcome(number, command)
     if (known !== undefined) {
       const outcome = this.#retries.confirm(command, known, done)
       return outcome && { outcome, by: this.#context.self }
     }
-    if (hasKey && number === 0) this.#retries.checkIsNew(command)
+    if (hasIdempotencyKey && number === 0) this.#retries.checkIsNew(command)
     if (command.type === 'lease') return this.#lease(command, done)
     return this.#writes.begin(command, done)
   }

@@ -116,17 +116,17 @@ export class ReplicaLogs {
    * is being skipped as unresponsive gets a hint instead. A write that has already expired is not sent.
    */
   send(write: Write, replicas: readonly Replica[]): void {
-    const { place, change, identity } = write
+    const { location, change, idempotencyKey } = write
     const ttlMs = ttlMsOf(change, this.#context.now)
     if (ttlMs !== undefined && ttlMs <= 0) return
-    const bytes = encodedBytes(place, change, identity)
+    const bytes = encodedBytes(location, change, idempotencyKey)
     for (const replica of replicas) {
       if (!this.#peers.admitsWrite(replica.peer)) {
         this.#hints.add(replica.name, write)
         continue
       }
       write.pendingReplicas++
-      this.bytesSent += place.to - place.from + (change.type === 'entry' ? change.value.length : 0)
+      this.bytesSent += location.to - location.from + (change.type === 'entry' ? change.value.length : 0)
       if (bytes < largeRecordBytes) this.#append(replica, write, bytes, ttlMs)
       else this.#sendLarge(replica, write, bytes, ttlMs)
     }
@@ -164,7 +164,7 @@ export class ReplicaLogs {
   #append(replica: Replica, write: Write, bytes: number, ttlMs: number | undefined): void {
     const { log, writes } = replica
     const keyAt = encode(log, write, bytes, ttlMs)
-    write.place.moveTo(log.buffer, keyAt)
+    write.location.moveTo(log.buffer, keyAt)
     if (writes.length === 0) this.#pending.push(replica)
     this.buffered++
     if (writes.push(write) >= batchMax || log.length >= this.#context.settings.pageBytesMax) this.#flush(replica)
@@ -175,7 +175,7 @@ export class ReplicaLogs {
       encode(this.#largeWriter, write, bytes, ttlMs)
       write.largeRecord = this.#largeWriter.handOver()
       // The key may be needed after the buffer has returned to the pool.
-      write.place.detach()
+      write.location.detach()
     }
     // Send the earlier writes first, to keep the order.
     this.#flush(replica)
@@ -200,12 +200,12 @@ export class ReplicaLogs {
     for (let at = 0; at < writes.length; at++) {
       if (at % keysAheadMax === 0) this.#prefetch(writes, at)
       const write = writes[at] as Write
-      const isHeld = results?.[at] === 'held'
+      const isStored = results?.[at] === 'stored'
       if (results === undefined) this.#hints.add(replica.name, write)
-      else if (!isHeld) this.#hints.leaveToRepair(replica.name, write.place)
-      if (isHeld) write.copies++
+      else if (!isStored) this.#hints.leaveToRepair(replica.name, write.location)
+      if (isStored) write.copies++
       write.pendingReplicas--
-      write.onReplicaResult(write, isHeld)
+      write.onReplicaResult(write, isStored)
       if (write.largeRecord !== undefined && write.pendingReplicas === 0) this.#memory.give(write.largeRecord.buffer)
     }
   }
@@ -216,8 +216,8 @@ export class ReplicaLogs {
     const to = Math.min(writes.length, from + keysAheadMax)
     if (to - from < 2) return
     for (let at = from; at < to; at++) {
-      const { place } = writes[at] as Write
-      store.queuePrefetch(place.token, place, true)
+      const { location } = writes[at] as Write
+      store.queuePrefetch(location.token, location, true)
     }
     store.prefetch()
   }
@@ -228,9 +228,9 @@ export class ReplicaLogs {
  * read-modify-write command owns its value already.
  */
 function encode(writer: FrameWriter, write: Write, bytes: number, ttlMs: number | undefined): number {
-  const { place, change, identity, derived } = write
+  const { location, change, idempotencyKey, derived } = write
   writer.reserve(bytes)
-  const keyAt = writeRecord(writer, place, change, ttlMs, identity)
+  const keyAt = writeRecord(writer, location, change, ttlMs, idempotencyKey)
   if (change.type === 'entry' && derived === undefined) {
     const entry: { value: Uint8Array } = change
     entry.value = writer.buffer.subarray(writer.length - entry.value.length, writer.length)

@@ -26,7 +26,7 @@ export interface ReplicaWritesOptions {
   readonly leases: Leases
   readonly watches: Watches
   readonly ownership: Pick<Ownership, 'state'>
-  readonly claims: Pick<Claims, 'handleReclaim'>
+  readonly claims: Pick<Claims, 'handleAnnouncement'>
   readonly limits: Limits
 }
 
@@ -65,7 +65,7 @@ export class ReplicaWrites {
     }
     // The sender replicated writes for ring tokens that this node coordinates, so it must have taken them over in a
     // failover. Take the tokens back.
-    if (this.#contested !== undefined) this.#options.claims.handleReclaim(this.#contested, from)
+    if (this.#contested !== undefined) this.#options.claims.handleAnnouncement(this.#contested, from)
     return results
   }
 
@@ -75,14 +75,14 @@ export class ReplicaWrites {
     const views = this.#views
     let count = 0
     for (; count < views.length && this.#reader.next(views[count] as RecordView); count++) {
-      const { place } = views[count] as RecordView
-      place.token = ring.tokenOfRange(place)
+      const { location } = views[count] as RecordView
+      location.token = ring.tokenOfRange(location)
     }
     // Prefetching helps by overlapping the cache misses of several keys, so a single record gains nothing.
     if (count < 2) return count
     for (let at = 0; at < count; at++) {
-      const { place } = views[at] as RecordView
-      store.queuePrefetch(place.token, place, true)
+      const { location } = views[at] as RecordView
+      store.queuePrefetch(location.token, location, true)
     }
     store.prefetch()
     return count
@@ -90,35 +90,35 @@ export class ReplicaWrites {
 
   #applyRecord(record: RecordView): RecordResult {
     const context = this.#context
-    const { place, version } = record
-    const { token } = place
+    const { location, version } = record
+    const { token } = location
     context.observeVersion(version)
     // This write arrived so late that a tombstone for it may have been dropped, so refuse it. If the entry still
     // exists, anti-entropy repair will deliver it later.
-    if (this.#floorExchange.isTooLate(place, record)) return 'full'
+    if (this.#floorExchange.isTooLate(location, record)) return 'full'
     const change = changeOf(record, context.now)
     let type: OutcomeType = 'replaced'
     let applied: ApplyResult | WriteResult
     if (change.type === 'entry') {
-      applied = context.store.writeIfNewer(token, place, change, context.now)
+      applied = context.store.writeIfNewer(token, location, change, context.now)
       if (applied === 'created') type = applied
     } else {
-      type = context.currentVersion(place) === undefined ? 'absent' : 'deleted'
-      applied = context.store.apply(place, change, context.now)
+      type = context.currentVersion(location) === undefined ? 'absent' : 'deleted'
+      applied = context.store.apply(location, change, context.now)
     }
     if (applied === 'too-large' || applied === 'full') return applied
     // This node has reached its limit on caches. The coordinator accepted the cache name, so report this replica as
     // full.
     if (applied === 'caches') return 'full'
     // Hinted handoff or a retry can deliver the same write twice. Keep the outcome of the first delivery.
-    const isNew = record.hasIdentity && (applied !== 'stale' || this.#dedup.find(record) === 0)
+    const isNew = record.hasIdempotencyKey && (applied !== 'stale' || this.#dedup.find(record) === 0)
     if (isNew) this.#dedup.add(record, token, version, type)
     if (applied !== 'stale' && this.#options.ownership.state(token) === 'held') {
-      this.#leases.changed(place)
-      this.#watches.changed(place)
+      this.#leases.changed(location)
+      this.#watches.changed(location)
       this.#contested ??= new TokenSet()
       this.#contested.add(token)
     }
-    return 'held'
+    return 'stored'
   }
 }

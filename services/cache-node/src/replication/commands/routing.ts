@@ -106,15 +106,15 @@ export class Routing {
     const decision = decide({ self, readiness: readiness(now), origin, state: ownership.state(token), owners })
     if (decision.type === 'refuse') throw this.#refusal(decision)
     // Start again from the first owner, because a node that was unreachable may have restarted and taken the token.
-    if (decision.type !== 'pass-on') pending.rank = 0
-    if (decision.type === 'here' && this.#options.permits.isFenced(token)) {
+    if (decision.type !== 'forward') pending.rank = 0
+    if (decision.type === 'execute' && this.#options.permits.isFenced(token)) {
       pending.waitReason = 'the node has stalled, and is asking its replicas whether they have taken over'
       this.#options.waiting.park(pending)
       return undefined
     }
-    if (decision.type === 'here') return this.#fetch(pending) ? execution.run(pending) : undefined
+    if (decision.type === 'execute') return this.#fetch(pending) ? execution.run(pending) : undefined
     pending.isFetched = false
-    if (decision.type === 'pass-on') return this.#forward(pending, owners)
+    if (decision.type === 'forward') return this.#forward(pending, owners)
     this.#awaitClaim(pending)
     return undefined
   }

@@ -178,7 +178,7 @@ export class Writes {
     const { ack } = command
     if (write.pendingReplicas === 0) {
       const outcome = this.#applyNow(write)
-      if (replicas.length === 0) this.#options.evictions.notifyOverwrite(write.place, write.change.version)
+      if (replicas.length === 0) this.#options.evictions.notifyOverwrite(write.location, write.change.version)
       return this.#resultOf(ack === 'none' ? accepted : outcome)
     }
     this.#trackInFlight(write)
@@ -301,20 +301,20 @@ export class Writes {
       const clientSlot = clientSlotOf(slot, client)
       this.#unapplied[clientSlot] = (this.#unapplied[clientSlot] as number) + 1
     }
-    this.#options.ownership.writeBegan(write.place.token)
+    this.#options.ownership.writeBegan(write.location.token)
   }
 
   /**
    * Handles a replica's reply to a write, or its timeout. Applies the write locally once the first replica has stored
    * it, and acknowledges it to the client once every replica has replied or timed out.
    */
-  readonly #onReplicaResult = (write: Write, isHeld: boolean): void => {
-    if (isHeld || write.pendingReplicas === 0) this.#apply(write)
+  readonly #onReplicaResult = (write: Write, isStored: boolean): void => {
+    if (isStored || write.pendingReplicas === 0) this.#apply(write)
     if (write.pendingReplicas > 0) return
     this.#reply(write)
     // Tell the key's former owners to evict its old value, but only if a replica holds the new one.
     if (write.copies > 1 && write.error === undefined) {
-      this.#options.evictions.notifyOverwrite(write.place, write.change.version)
+      this.#options.evictions.notifyOverwrite(write.location, write.change.version)
     }
     this.#untrack(write)
   }
@@ -324,7 +324,7 @@ export class Writes {
     if (done === undefined) return
     const { ownership, readiness, permits } = this.#options
     const { self, now } = this.#context
-    if (permits.isBlocked(write.place.token)) permits.afterReply(() => this.#reply(write))
+    if (permits.isBlocked(write.location.token)) permits.afterReply(() => this.#reply(write))
     else if (epoch !== ownership.epoch || readiness(now) === 'fenced') {
       const detail = `${self} was paused or partitioned while the write was in flight, so its outcome is unknown`
       done.fail(new RingholdError('RINGHOLD_OWNER_TIMEOUT', { detail, node: self }))
@@ -335,11 +335,11 @@ export class Writes {
   }
 
   #untrack(write: Write): void {
-    const { slot, place } = write
+    const { slot, location } = write
     this.#size--
     this.#inFlight[slot] = (this.#inFlight[slot] as number) - 1
     if (write.derived?.isIncrement) this.#increments.ended(write)
-    this.#options.ownership.writeEnded(place.token)
+    this.#options.ownership.writeEnded(location.token)
     if (this.#inFlight[slot] === 0 && this.#applied.size > 0) this.#applied.delete(slot)
     const queue = this.#inFlight[slot] === 0 && this.#queues.size > 0 ? this.#queues.get(slot) : undefined
     if (queue === undefined) return
@@ -357,11 +357,11 @@ export class Writes {
   /** Applies a write to the local store, unless that has been tried already. A refusal is recorded in `write.error`. */
   #apply(write: Write): void {
     if (write.applied !== undefined || write.error !== undefined) return
-    const { place, change } = write
+    const { location, change } = write
     try {
-      if (change.type === 'tombstone') write.applied = this.#writeTombstone(place, change)
+      if (change.type === 'tombstone') write.applied = this.#writeTombstone(location, change)
       else if (this.#isSuperseded(write) || this.#isInvalidated(write)) write.applied = this.#stored('stale')
-      else write.applied = this.#put(place.token, place, change)
+      else write.applied = this.#put(location.token, location, change)
     } catch (error) {
       // A replica may have applied a write that was sent to it, so the outcome of such a write is unknown.
       write.error =
@@ -370,7 +370,7 @@ export class Writes {
     this.#dedup.complete(write.dedupNumber, write.applied)
     if (write.isTracked && write.client !== 0) this.#resumeClientReads(write)
     if (write.error !== undefined) return
-    this.#keyChanged(place)
+    this.#keyChanged(location)
     this.#noteApplied(write)
   }
 
@@ -389,14 +389,14 @@ export class Writes {
     const { slot, isTracked } = write
     const otherWrites = (this.#inFlight[slot] as number) - (isTracked ? 1 : 0)
     if (otherWrites === 0 || this.#hasNewerApplied(slot, write)) return
-    if (!isTracked) write.place.detach()
+    if (!isTracked) write.location.detach()
     this.#applied.set(slot, write)
   }
 
   /** Returns whether a newer version of the write's key was applied while the write was in flight. */
-  #hasNewerApplied(slot: number, { change, place }: Write): boolean {
+  #hasNewerApplied(slot: number, { change, location }: Write): boolean {
     const last = this.#applied.get(slot)
-    return last !== undefined && last.change.version > change.version && isSameKey(last.place, place)
+    return last !== undefined && last.change.version > change.version && isSameKey(last.location, location)
   }
 
   /**
@@ -408,10 +408,10 @@ export class Writes {
   }
 
   /** Returns whether a read-modify-write is based on a value that was invalidated while the write was in flight. */
-  #isInvalidated({ derived, place, change }: Write): boolean {
+  #isInvalidated({ derived, location, change }: Write): boolean {
     const { store } = this.#context
     if (derived === undefined || change.type !== 'entry' || change.tags === undefined) return false
-    return store.floors.mayBeInvalidated(place.cache, change.version)
+    return store.floors.mayBeInvalidated(location.cache, change.version)
   }
 
   #put(token: number, key: KeyRange, entry: Entry): Applied {
@@ -426,10 +426,10 @@ export class Writes {
     return type
   }
 
-  #writeTombstone(place: KeyLocation, tombstone: Change & { type: 'tombstone' }): Applied {
+  #writeTombstone(location: KeyLocation, tombstone: Change & { type: 'tombstone' }): Applied {
     const { store, now } = this.#context
-    const type = this.#context.currentVersion(place) === undefined ? 'absent' : 'deleted'
-    const applied = store.apply(place, tombstone, now)
+    const type = this.#context.currentVersion(location) === undefined ? 'absent' : 'deleted'
+    const applied = store.apply(location, tombstone, now)
     if (applied !== 'applied' && applied !== 'stale') throw refusal(applied)
     if (type === 'deleted') this.#options.counters.deletes++
     return type

@@ -101,12 +101,12 @@ export class Broadcasts {
     // A joining member's acknowledgement counts even if its ring differs from this node's. Such a member has handed no
     // entries to other nodes, and may not know the whole ring yet.
     const checked = view.get(name)?.status !== 'joining' ? { ring: ring.checksum } : {}
-    this.#rpc.request(name, { type: 'cut', cuts: broadcast.invalidations, ...checked }, (outcome) =>
-      this.#answered(broadcast, name, outcome),
+    this.#rpc.request(name, { type: 'invalidate', invalidations: broadcast.invalidations, ...checked }, (outcome) =>
+      this.#onResult(broadcast, name, outcome),
     )
   }
 
-  #answered(broadcast: Broadcast, name: string, outcome: RpcResult): void {
+  #onResult(broadcast: Broadcast, name: string, outcome: RpcResult): void {
     if (!this.#open.has(broadcast) || !broadcast.pending.has(name)) return
     const { now, settings, effects } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined

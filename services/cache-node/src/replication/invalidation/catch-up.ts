@@ -99,11 +99,16 @@ export class CatchUp {
    * Returns a page of this node's tag invalidation log for a peer. Without `isWholeLog`, the page has only the
    * invalidations that some member missed.
    */
-  serve({ from, isWholeLog }: PeerRequest & { type: 'missed-cuts' }): PeerReply {
+  serve({ from, isWholeLog }: PeerRequest & { type: 'missed-invalidations' }): PeerReply {
     const { store, now } = this.#context
-    const { cuts, position } = store.missedInvalidations(from, invalidationsPerPage, isWholeLog)
-    const sent = cuts.map(({ cache, tag, version, keptUntil }) => ({ cache, tag, version, ttlMs: keptUntil - now }))
-    return { type: 'cuts', cuts: sent, position }
+    const { invalidations, position } = store.missedInvalidations(from, invalidationsPerPage, isWholeLog)
+    const sent = invalidations.map(({ cache, tag, version, keptUntil }) => ({
+      cache,
+      tag,
+      version,
+      ttlMs: keptUntil - now,
+    }))
+    return { type: 'invalidations', invalidations: sent, position }
   }
 
   #hasEntries(): boolean {
@@ -117,16 +122,16 @@ export class CatchUp {
       if (!this.#context.view.has(peer)) this.#wholeLogs.delete(peer)
       if (reader.retryAt > this.#context.now || !this.#peers.live.includes(peer) || this.#peers.isAway(peer)) continue
       reader.retryAt = Number.POSITIVE_INFINITY
-      this.#rpc.request(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: true }, (outcome) => {
+      this.#rpc.request(peer, { type: 'missed-invalidations', from: reader.position, isWholeLog: true }, (outcome) => {
         if (this.#wholeLogs.get(peer) !== reader) return
         const reply = outcome.type === 'reply' ? outcome.reply : undefined
         reader.retryAt = this.#context.now + this.#context.settings.claimRetryMs
-        if (reply?.type !== 'cuts') return
+        if (reply?.type !== 'invalidations') return
         // Mark the invalidations as delivered, so that this node does not pass them on. Other nodes that missed them
         // read the peer's log directly.
-        this.#apply(reply.cuts.map((invalidation) => ({ ...invalidation, isDelivered: true })))
+        this.#apply(reply.invalidations.map((invalidation) => ({ ...invalidation, isDelivered: true })))
         reader.position = reply.position
-        if (reply.cuts.length < invalidationsPerPage) this.#wholeLogs.delete(peer)
+        if (reply.invalidations.length < invalidationsPerPage) this.#wholeLogs.delete(peer)
       })
     }
   }
@@ -149,7 +154,7 @@ export class CatchUp {
     if (reader.isInFlight) return
     reader.isInFlight = true
     const under = this.#incarnations(peer)
-    this.#rpc.request(peer, { type: 'missed-cuts', from: reader.position, isWholeLog: false }, (outcome) => {
+    this.#rpc.request(peer, { type: 'missed-invalidations', from: reader.position, isWholeLog: false }, (outcome) => {
       reader.isInFlight = false
       if (this.#readers.get(peer) === reader) this.#received(peer, reader, { outcome, under })
     })
@@ -158,14 +163,14 @@ export class CatchUp {
   #received(peer: string, reader: LogReader, { outcome, under }: { outcome: RpcResult; under: string }): void {
     const { now, settings } = this.#context
     const reply = outcome.type === 'reply' ? outcome.reply : undefined
-    if (reply?.type !== 'cuts') {
+    if (reply?.type !== 'invalidations') {
       reader.retryAt = now + settings.claimRetryMs
       this.#isDue = true
       return
     }
-    this.#apply(reply.cuts)
+    this.#apply(reply.invalidations)
     reader.position = reply.position
-    const isLast = reply.cuts.length < invalidationsPerPage
+    const isLast = reply.invalidations.length < invalidationsPerPage
     if (isLast) reader.readUnder = under
     const ready = reader.waiters.filter(({ end }) => end <= reply.position)
     reader.waiters = reader.waiters.filter(({ end }) => end > reply.position)

@@ -104,15 +104,15 @@ export class Invalidator {
   }
 
   /** Deletes everything in a cache, or all entries with a tag, on all nodes; `done` is called once. */
-  cut(request: InvalidationRequest, done: InvalidationCallback): void {
+  invalidate(request: InvalidationRequest, done: InvalidationCallback): void {
     this.#queue.push({ ...request, dueAt: this.#context.now + broadcastMsMax, done })
     this.#beginRounds()
   }
 
   /** Handles a peer's request to apply invalidations, or to read those that it missed. */
-  serve(request: Extract<PeerRequest, { type: 'cut' | 'missed-cuts' }>): PeerReply {
-    if (request.type === 'missed-cuts') return this.#catchUp.serve(request)
-    this.#applyPhase(request.cuts)
+  serve(request: Extract<PeerRequest, { type: 'invalidate' | 'missed-invalidations' }>): PeerReply {
+    if (request.type === 'missed-invalidations') return this.#catchUp.serve(request)
+    this.#applyPhase(request.invalidations)
     const { checksum } = this.#context.ring
     return (request.ring ?? checksum) === checksum ? { type: 'noted' } : { type: 'other-ring', ring: checksum }
   }
@@ -121,10 +121,10 @@ export class Invalidator {
    * Returns the invalidation fields of the reply to a peer that is taking over ring tokens. The fields are a list of
    * invalidations and the end position of this node's invalidation log.
    */
-  forClaim(): Pick<PeerReply & { type: 'released' }, 'cuts' | 'missedCutsEnd'> {
+  forClaim(): Pick<PeerReply & { type: 'released' }, 'invalidations' | 'invalidationLogEnd'> {
     const clears = this.#clearsSince(Number.NEGATIVE_INFINITY)
     const end = this.#context.store.missedInvalidationsEnd
-    return end === 0 ? { cuts: clears } : { cuts: clears, missedCutsEnd: end }
+    return end === 0 ? { invalidations: clears } : { invalidations: clears, invalidationLogEnd: end }
   }
 
   /**
@@ -133,11 +133,11 @@ export class Invalidator {
    */
   fromClaim(
     peer: string,
-    { cuts: invalidations = [], missedCutsEnd = 0 }: PeerReply & { type: 'released' },
+    { invalidations = [], invalidationLogEnd = 0 }: PeerReply & { type: 'released' },
     done: () => void,
   ): void {
     this.#applyMissed(invalidations)
-    this.#catchUp.until(peer, missedCutsEnd, done)
+    this.#catchUp.until(peer, invalidationLogEnd, done)
   }
 
   viewChanged(): void {
@@ -161,7 +161,7 @@ export class Invalidator {
     const invalidations = this.#clearsSince(now - gossipedMs)
     const peer = peers[Math.floor(random() * peers.length)]
     if (peer !== undefined && invalidations.length > 0)
-      this.#rpc.request(peer, { type: 'cut', cuts: invalidations }, () => {})
+      this.#rpc.request(peer, { type: 'invalidate', invalidations }, () => {})
   }
 
   #beginRounds(): void {
@@ -192,7 +192,7 @@ export class Invalidator {
       for (const { done } of requests) done(error)
       this.#beginRounds()
     }
-    this.#runPhase(requests, { isComing: true }, (error, isComplete) => {
+    this.#runPhase(requests, { isFirstPhase: true }, (error, isComplete) => {
       if (error !== undefined) return end(error)
       this.#runPhase(requests, { isDelivered: isComplete && !this.#peers.isAnyAbsent }, end)
     })
@@ -200,15 +200,15 @@ export class Invalidator {
 
   #runPhase(
     requests: readonly InvalidationRequest[],
-    phase: Pick<ReplicatedInvalidation, 'isComing' | 'isDelivered'>,
+    phase: Pick<ReplicatedInvalidation, 'isFirstPhase' | 'isDelivered'>,
     done: (error: RingholdError | undefined, isComplete: boolean) => void,
   ): void {
     const { clock, wallMs, settings } = this.#context
     const version = clock.next(wallMs)
     const ttlMs = settings.tombstoneGraceMs
-    const { isComing = false, isDelivered = false } = phase
+    const { isFirstPhase = false, isDelivered = false } = phase
     const invalidations = requests.flatMap(({ cache, tags = [undefined] }) =>
-      tags.map((tag): ReplicatedInvalidation => ({ cache, tag, version, ttlMs, isComing, isDelivered })),
+      tags.map((tag): ReplicatedInvalidation => ({ cache, tag, version, ttlMs, isFirstPhase, isDelivered })),
     )
     this.#applyPhase(invalidations)
     this.#broadcasts.toAll(invalidations, done)
@@ -217,7 +217,7 @@ export class Invalidator {
   /** Applies one phase of a two-phase invalidation, and records whether the second phase is still to come. */
   #applyPhase(invalidations: readonly ReplicatedInvalidation[]): void {
     const { clock, now } = this.#context
-    const isLateDuplicate = invalidations.every((each) => each.isComing && this.#isFinished(each))
+    const isLateDuplicate = invalidations.every((each) => each.isFirstPhase && this.#isFinished(each))
     if (!isLateDuplicate) this.#openRounds.note(invalidations, clock.last, now)
     this.#apply(invalidations)
   }
@@ -230,7 +230,7 @@ export class Invalidator {
    * entries count as deleted. That must not happen before the other side's writes have arrived.
    */
   #applyMissed(invalidations: readonly ReplicatedInvalidation[]): void {
-    this.#apply(this.#peers.isMerging ? invalidations.map((cut) => ({ ...cut, isDelivered: true })) : invalidations)
+    this.#apply(this.#peers.isMerging ? invalidations.map((each) => ({ ...each, isDelivered: true })) : invalidations)
   }
 
   #apply(invalidations: readonly ReplicatedInvalidation[]): void {
@@ -238,15 +238,15 @@ export class Invalidator {
     const clearedCaches = new Set<string>()
     const tagsByCache = new Map<string, number[]>()
     for (const invalidation of invalidations) {
-      const { cache, tag, ttlMs, isComing = false } = invalidation
-      if (ttlMs <= 0 || (isComing && this.#isFinished(invalidation))) continue
-      const version = isComing ? firstPhaseVersion(invalidation, clock.last) : invalidation.version
+      const { cache, tag, ttlMs, isFirstPhase = false } = invalidation
+      if (ttlMs <= 0 || (isFirstPhase && this.#isFinished(invalidation))) continue
+      const version = isFirstPhase ? firstPhaseVersion(invalidation, clock.last) : invalidation.version
       if (tag === undefined && version <= (this.#clears.get(cache)?.version ?? 0)) continue
       this.#context.observeVersion(version)
       const keptUntil = now + ttlMs
       if (
         !store.invalidate(
-          { cache, tag, version, keptUntil, isComing, isMissed: !isComing && !invalidation.isDelivered },
+          { cache, tag, version, keptUntil, isFirstPhase, isMissed: !isFirstPhase && !invalidation.isDelivered },
           now,
         )
       )
@@ -260,7 +260,7 @@ export class Invalidator {
       if (tag === undefined) clearedCaches.add(cache)
       else if (tagsByCache.has(cache)) tagsByCache.get(cache)?.push(tag)
       else tagsByCache.set(cache, [tag])
-      if (!isComing) effects.push({ type: 'cut', cache, isOfTag: tag !== undefined })
+      if (!isFirstPhase) effects.push({ type: 'invalidated', cache, isOfTag: tag !== undefined })
     }
     for (const cache of clearedCaches) this.#watches.cleared(cache)
     for (const [cache, tags] of tagsByCache) this.#watches.cleared(cache, tags)
@@ -274,9 +274,9 @@ export class Invalidator {
     const { store } = this.#context
     const known =
       tag === undefined
-        ? { version: store.clearedVersion(cache), isComing: false }
+        ? { version: store.clearedVersion(cache), isFirstPhase: false }
         : store.tagInvalidationOf(cache, tag)
-    if (known === undefined || known.isComing || known.version < version) return false
+    if (known === undefined || known.isFirstPhase || known.version < version) return false
     // The lowest bits of a version identify the node that issued it.
     return known.version % nodeIdsMax === version % nodeIdsMax
   }

@@ -30,7 +30,7 @@ export class OpenRounds {
     const [first] = invalidations
     if (first === undefined) return
     const { version } = first
-    if (!first.isComing) {
+    if (!first.isFirstPhase) {
       const at = this.#rounds.findIndex((round) => isEndedBy(round, invalidations, version))
       if (at >= 0) this.#rounds.splice(at, 1)
     } else if (!this.#rounds.some((round) => round.version === version)) {

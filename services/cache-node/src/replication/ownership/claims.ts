@@ -260,7 +260,7 @@ export class Claims {
    * request would delay commands again. Skipping is safe because the peer repeats its report for as long as it
    * coordinates the tokens.
    */
-  handleReclaim(tokens: TokenSet, by: string): void {
+  handleAnnouncement(tokens: TokenSet, by: string): void {
     const { ring, now, settings } = this.#context
     const [asOwner, asNonOwner] = [new TokenSet(), new TokenSet()]
     for (const token of tokens) {
@@ -293,7 +293,7 @@ export class Claims {
       tokensOf.set(coordinator, tokens)
     }
     this.#idleScan = tokensOf.size === 0 ? { ring, changes } : undefined
-    for (const [coordinator, tokens] of tokensOf) this.#rpc.request(coordinator, { type: 'reclaim', tokens }, () => {})
+    for (const [coordinator, tokens] of tokensOf) this.#rpc.request(coordinator, { type: 'announce', tokens }, () => {})
   }
 
   /**
@@ -313,12 +313,12 @@ export class Claims {
       // This node has released the ring tokens, and the deletes that were in flight at that time have now been applied.
       // Record that the local copy is complete up to the last of those deletes.
       for (const token of held) if (!this.#ownership.holds(token)) this.#completeness.markCompleteNow(token)
-      const outcomes = this.#dedup.exportFor(claim.tokens)
+      const dedupEntries = this.#dedup.exportFor(claim.tokens)
       reply({
         type: 'released',
         held,
         digests: this.#digests(claim.tokens),
-        outcomes,
+        dedupEntries,
         ...this.#invalidator.forClaim(),
       })
     })
@@ -421,7 +421,7 @@ export class Claims {
       if (!isOpen()) return
       const reply = result.type === 'reply' ? result.reply : undefined
       if (reply?.type === 'released') {
-        this.#dedup.importEntries(reply.outcomes ?? [])
+        this.#dedup.importEntries(reply.dedupEntries ?? [])
         // Apply the peer's cache and tag invalidations before this node coordinates any of the ring tokens that it is
         // taking over.
         this.#invalidator.fromClaim(name, reply, () => onReleased(reply))
@@ -431,7 +431,7 @@ export class Claims {
     // request, so its replies to retries no longer say which tokens it held.
     this.#rpc.request(
       name,
-      { type: 'claim', ring: ring.checksum, tokens, fetchesMissedCuts: true },
+      { type: 'claim', ring: ring.checksum, tokens, readsInvalidationLog: true },
       onResult,
       settings.requestTimeoutMs * claimTimeoutFactor,
     )
@@ -512,7 +512,7 @@ export class Claims {
       }
     }
     for (const [owner, announced] of tokensOf)
-      this.#rpc.request(owner, { type: 'reclaim', tokens: announced }, () => {})
+      this.#rpc.request(owner, { type: 'announce', tokens: announced }, () => {})
   }
 }
 

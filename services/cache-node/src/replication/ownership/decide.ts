@@ -29,9 +29,9 @@ export type Origin = 'plain' | 'direct' | 'forwarded' | 'failover' | 'hedge'
 export type Readiness = 'yes' | 'joining' | 'fenced'
 
 export type Decision =
-  | { readonly type: 'here' }
+  | { readonly type: 'execute' }
   | { readonly type: 'wait' }
-  | { readonly type: 'pass-on' }
+  | { readonly type: 'forward' }
   | { readonly type: 'refuse'; readonly code: ErrorCode; readonly detail: string; readonly owner?: string }
 
 export interface RoutingInput {
@@ -43,9 +43,9 @@ export interface RoutingInput {
   readonly owners: readonly string[]
 }
 
-const execute: Decision = { type: 'here' }
+const execute: Decision = { type: 'execute' }
 const wait: Decision = { type: 'wait' }
-const forward: Decision = { type: 'pass-on' }
+const forward: Decision = { type: 'forward' }
 const joining = notReady('the node is still joining its fleet')
 const fenced = notReady('the node was paused or disconnected and has not reached a peer since')
 const emptyRing = notReady('the ring has no members')

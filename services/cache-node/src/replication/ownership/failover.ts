@@ -7,7 +7,7 @@
  * may still be serving the token: the coordinator may not have taken ownership yet, or may have died before this node
  * became a replica.
  *
- * The peer requests 'reclaim' and 'compare' serve as announcements, because both name only tokens that their sender
+ * The peer requests 'announce' and 'compare' serve as announcements, because both name only tokens that their sender
  * currently coordinates.
  */
 import type { Ring } from '@ringhold/sdk/ring'

@@ -64,7 +64,7 @@ export interface BatchHost {
   /** Returns whether to fetch the record for a key and version that the peer listed. */
   readonly shouldFetch: (location: KeyLocation, keyVersion: KeyVersion, pull: Pull) => boolean
   /** Returns whether a received record may be applied to the store. */
-  readonly accepts: (location: KeyLocation, copy: ReplicatedRecord, pull: Pull) => boolean
+  readonly accepts: (location: KeyLocation, record: ReplicatedRecord, pull: Pull) => boolean
   readonly ended: (batch: PullBatch, endReason: 'pulled' | 'lost') => void
 }
 
@@ -218,16 +218,16 @@ export class PullBatch implements Pull {
       if (this.#isLast) this.#addUnlisted()
       return true
     }
-    if (reply.type !== 'copies') return false
+    if (reply.type !== 'records') return false
     if (references > 0) {
       const processed = reply.cursor ?? references
       if (!(processed > 0)) return false
       this.#references = this.#references.slice(processed)
     } else if (this.by === 'pages') this.#advanceCursor(reply)
     else return false
-    this.entriesLeft = Math.max(0, this.entriesLeft - reply.copies.length)
+    this.entriesLeft = Math.max(0, this.entriesLeft - reply.records.length)
     const { throttle, applier, accepts } = this.#host
-    throttle.spend(applier.apply(reply.copies, (location, copy) => accepts(location, copy, this)))
+    throttle.spend(applier.apply(reply.records, (location, record) => accepts(location, record, this)))
     return true
   }
 

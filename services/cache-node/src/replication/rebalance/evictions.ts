@@ -183,16 +183,16 @@ export class EvictionNotices {
       this.#rpc.request(peer, { type: 'evict', keyVersions }, (result) => {
         outbox.inFlight--
         if (result.type !== 'reply') this.#requeue(outbox, keyVersions)
-        else if (result.reply.type === 'copies') this.#applyTombstones(result.reply.copies)
+        else if (result.reply.type === 'records') this.#applyTombstones(result.reply.records)
       })
     }
     if (outbox.keyVersions.length === 0 && outbox.inFlight === 0) this.#outboxes.delete(peer)
   }
 
   /** Applies the tombstones that a peer returned for keys that it was told to evict. */
-  #applyTombstones(copies: readonly ReplicatedRecord[]): void {
+  #applyTombstones(records: readonly ReplicatedRecord[]): void {
     const { store, now, ring } = this.#context
-    for (const record of copies) {
+    for (const record of records) {
       if (record.type !== 'tombstone') continue
       const { cache, key, version } = record
       this.#context.observeVersion(version)

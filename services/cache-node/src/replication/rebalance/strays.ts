@@ -392,9 +392,9 @@ export class StrayRound {
     }
     const references = unlisted.map(({ keyVersion }) => keyVersion)
     this.#rpc.request(this.#options.owners[rank] as string, { type: 'fetch', references }, (result) => {
-      const reply = this.#replyOf(result, 'copies')
+      const reply = this.#replyOf(result, 'records')
       if (reply === undefined) return
-      for (const record of reply.copies) {
+      for (const record of reply.records) {
         const candidate = this.#candidates.get(keyReferenceText(record))
         if (candidate?.covers === rank && record.version >= candidate.keyVersion.version - 1) candidate.covers++
       }

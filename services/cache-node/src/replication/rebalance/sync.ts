@@ -476,8 +476,8 @@ export class Fetches {
   #onResult(source: string, batch: Fetch[], result: RpcResult): void {
     const queue = this.#queues.get(source) as FetchQueue
     queue.isInFlight = false
-    const reply = result.type === 'reply' && result.reply.type === 'copies' ? result.reply : undefined
-    if (reply !== undefined) this.#applier.apply(reply.copies, this.#accepts)
+    const reply = result.type === 'reply' && result.reply.type === 'records' ? result.reply : undefined
+    if (reply !== undefined) this.#applier.apply(reply.records, this.#accepts)
     // If the reply reached its size limit, its cursor is the number of requested keys that the peer processed.
     const processed = reply === undefined ? batch.length : Math.max(1, reply.cursor ?? batch.length)
     queue.waiting.unshift(...batch.slice(processed))

@@ -86,9 +86,9 @@ export function writeSavedReply(writer: FrameWriter, savedReply: Outcome): void 
   inner.clear()
 }
 
-export function writeDedupEntries(writer: FrameWriter, outcomes: readonly DedupEntry[]): void {
-  writer.u32(outcomes.length)
-  for (const entry of outcomes) {
+export function writeDedupEntries(writer: FrameWriter, dedupEntries: readonly DedupEntry[]): void {
+  writer.u32(dedupEntries.length)
+  for (const entry of dedupEntries) {
     writeIdempotencyKey(writer, entry)
     writer.u53(entry.version)
     writer.u16(entry.token)
@@ -119,12 +119,12 @@ export function invalidationsBytes(invalidations: readonly ReplicatedInvalidatio
 }
 
 export function writeInvalidations(writer: FrameWriter, invalidations: readonly ReplicatedInvalidation[]): void {
-  for (const { cache, tag, version, ttlMs, isComing, isDelivered } of invalidations) {
+  for (const { cache, tag, version, ttlMs, isFirstPhase, isDelivered } of invalidations) {
     writer.u8(cache.length)
     writer.latin1(cache)
     writer.u8(
       (tag === undefined ? 0 : invalidationFlags.tag) |
-        (isComing ? invalidationFlags.coming : 0) |
+        (isFirstPhase ? invalidationFlags.firstPhase : 0) |
         (isDelivered ? invalidationFlags.delivered : 0),
     )
     writer.u32(tag ?? 0)
@@ -253,7 +253,7 @@ export class FieldReader {
       version: this.number(),
       ttlMs: this.number(),
     }
-    if (flags & invalidationFlags.coming) return { ...invalidation, isComing: true }
+    if (flags & invalidationFlags.firstPhase) return { ...invalidation, isFirstPhase: true }
     return flags & invalidationFlags.delivered ? { ...invalidation, isDelivered: true } : invalidation
   }
 

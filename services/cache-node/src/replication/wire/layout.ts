@@ -7,10 +7,10 @@
  *      command           [client u53] · a complete client frame (flags: failover, hedge). Its send time holds the
  *                        envelope's clock minus the write's reserved version, or 0 if no version was reserved
  *      answer            the complete frame of the command's outcome or error
- *      apply, copies     [cursor u53] · record …
+ *      apply, records    [cursor u53] · record …
  *      fetch, evict,
  *      keyVersions       [cursor u53] · key version …              a fetch sends version 0
- *      claim, reclaim    [checksum chars u8 · checksum] · token set
+ *      claim, announce   [checksum chars u8 · checksum] · token set
  *      list, pull        [cursor u53] · max bytes u32 · token set
  *      compare           digest …
  *      compared          differing u16 · digest … · digest …       the differing digests, then the known ones
@@ -22,9 +22,10 @@
  *      scan              checksum chars u8 · checksum · token u16 · max keys u32 · cache chars u8 · cache ·
  *                        prefix bytes u16 · prefix · after bytes u16 · after      empty after: the token's first key
  *      scanned           to token u16 · (key bytes u16 · key) …
- *      cut               [checksum chars u8 · checksum] · invalidation …
- *      missed-cuts       position u53 · whole log u53
- *      cuts              position u53 · invalidation …
+ *      invalidate        [checksum chars u8 · checksum] · invalidation …
+ *      missed-invalidations
+ *                        position u53 · whole log u53
+ *      invalidations     position u53 · invalidation …
  *      permit            checksum chars u8 · checksum · incarnation u53 · number u53 · short token set
  *      permitted         accepted u8 · short token set
  *
@@ -58,15 +59,15 @@ export const peerFrames = {
   command: 64,
   apply: 65,
   claim: 66,
-  reclaim: 67,
+  announce: 67,
   compare: 68,
   list: 69,
   pull: 70,
   fetch: 71,
   evict: 72,
   scan: 74,
-  cut: 75,
-  'missed-cuts': 76,
+  invalidate: 75,
+  'missed-invalidations': 76,
   permit: 77,
   answer: 96,
   applied: 97,
@@ -74,10 +75,10 @@ export const peerFrames = {
   'other-ring': 99,
   compared: 100,
   keyVersions: 101,
-  copies: 102,
+  records: 102,
   noted: 103,
   scanned: 105,
-  cuts: 106,
+  invalidations: 106,
   permitted: 107,
 } as const
 
@@ -104,7 +105,7 @@ export const frameFlags = {
 export const recordFlags = { tombstone: 1, ttl: 2, idempotencyKey: 4, savedReply: 8, tags: 16 } as const
 
 /** The flag bits of an encoded invalidation. */
-export const invalidationFlags = { tag: 1, coming: 2, delivered: 4 } as const
+export const invalidationFlags = { tag: 1, firstPhase: 2, delivered: 4 } as const
 
 /**
  * The bit that marks a key as deleted (a tombstone) in a list of keys and versions sent to a peer. It is the top bit of
@@ -113,7 +114,7 @@ export const invalidationFlags = { tag: 1, coming: 2, delivered: 4 } as const
 export const tombstoneBit = 0x8000
 
 /** The results of applying a replicated record, indexed by their number on the wire. */
-export const applyResults = ['held', 'too-large', 'full'] as const
+export const applyResults = ['stored', 'too-large', 'full'] as const
 
 /** The sizes in bytes of the fixed-length parts of peer messages. */
 export const invalidationBytes = 22

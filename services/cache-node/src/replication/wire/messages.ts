@@ -17,7 +17,7 @@ export interface KeyReference {
 export type ReplicatedRecord = KeyReference & {
   readonly version: Version
   /** The idempotency key of the write that produced this record. It is set only for recent writes that have one. */
-  readonly identity?: IdempotencyKey | undefined
+  readonly idempotencyKey?: IdempotencyKey | undefined
 } & (
     | {
         readonly type: 'entry'
@@ -79,7 +79,7 @@ export interface ReplicatedInvalidation extends Pick<StoreInvalidation, 'cache' 
    * matching entries that it holds now. The second phase follows shortly, with the final version up to which entries
    * are invalid.
    */
-  readonly isComing?: boolean
+  readonly isFirstPhase?: boolean
   /**
    * Whether every member acknowledged the first phase of this two-phase invalidation, so that no member will have to
    * fetch the invalidation later.
@@ -134,14 +134,14 @@ export type PeerRequest =
       readonly ring: string
       readonly tokens: TokenSet
       /** Always set. Without it, a peer of version 0.2.0 puts its whole invalidation log into the reply. */
-      readonly fetchesMissedCuts?: boolean
+      readonly readsInvalidationLog?: boolean
     }
   /**
    * Announces that the sender coordinates these ring tokens. To the tokens' regular coordinator, this means that the
    * sender has failed over and that the tokens should be taken back. To any other receiver, it grants permission to
    * fail over if the sender becomes unreachable.
    */
-  | { readonly type: 'reclaim'; readonly tokens: TokenSet }
+  | { readonly type: 'announce'; readonly tokens: TokenSet }
   /**
    * Sends the digests of some ring tokens for anti-entropy repair. The receiver reports the tokens whose digests differ
    * from its own, and pulls their entries from the sender.
@@ -169,8 +169,8 @@ export type PeerRequest =
    * ('noted'), whose header carries its hybrid logical clock.
    */
   | {
-      readonly type: 'cut'
-      readonly cuts: readonly ReplicatedInvalidation[]
+      readonly type: 'invalidate'
+      readonly invalidations: readonly ReplicatedInvalidation[]
       /**
        * The checksum of the sender's ring. A receiver with a different ring still applies the invalidations, but
        * replies with 'other-ring'.
@@ -181,7 +181,7 @@ export type PeerRequest =
    * Requests a page of the receiver's tag invalidation log, starting at position `from`. Without `isWholeLog`, only
    * invalidations that some member missed are returned.
    */
-  | { readonly type: 'missed-cuts'; readonly from: number; readonly isWholeLog: boolean }
+  | { readonly type: 'missed-invalidations'; readonly from: number; readonly isWholeLog: boolean }
   /**
    * Requests a cache's next keys after a scan position, from the tokens that the receiver coordinates under the ring
    * with this checksum.
@@ -212,33 +212,37 @@ export interface PageEnd {
 export type PeerReply =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
   /**
-   * The reply to 'apply', with one result per record, in order. 'held' means that the receiver now has that version or
+   * The reply to 'apply', with one result per record, in order. 'stored' means that the receiver now has that version or
    * a newer one.
    */
-  | { readonly type: 'applied'; readonly results: readonly ('held' | 'too-large' | 'full')[] }
+  | { readonly type: 'applied'; readonly results: readonly ('stored' | 'too-large' | 'full')[] }
   /**
    * The reply to a peer's request to take over ring tokens (a claim), when both nodes have the same ring. `held` lists
    * the tokens that the replying node coordinated and has now released. `digests` covers the requested tokens in which
-   * the replying node has data. `cuts` lists the cache clears that the replying node remembers.
+   * the replying node has data. `invalidations` lists the cache clears that the replying node remembers.
    */
   | {
       readonly type: 'released'
       readonly held: TokenSet
       readonly digests: readonly TokenDigest[]
       /** Deduplication entries for recent writes to these tokens, which clients may still retry. */
-      readonly outcomes?: readonly DedupEntry[]
-      readonly cuts?: readonly ReplicatedInvalidation[]
+      readonly dedupEntries?: readonly DedupEntry[]
+      readonly invalidations?: readonly ReplicatedInvalidation[]
       /**
        * The end position of the replying node's log of tag invalidations that some member missed. The requester must
        * read the log up to this position before it takes over the ring tokens.
        */
-      readonly missedCutsEnd?: number
+      readonly invalidationLogEnd?: number
     }
   /**
-   * The reply to a 'missed-cuts' request: a page of the tag invalidation log, and the position at which the next page
+   * The reply to a 'missed-invalidations' request: a page of the tag invalidation log, and the position at which the next page
    * begins.
    */
-  | { readonly type: 'cuts'; readonly cuts: readonly ReplicatedInvalidation[]; readonly position: number }
+  | {
+      readonly type: 'invalidations'
+      readonly invalidations: readonly ReplicatedInvalidation[]
+      readonly position: number
+    }
   /**
    * The reply to a request whose ring checksum differs from the receiver's. The two nodes exchange membership views,
    * and the requester then retries.
@@ -259,7 +263,7 @@ export type PeerReply =
    * cursor. It omits a key that the replying node does not hold, unless the key counts as deleted under that node's
    * version floor. The floor is a threshold that replaces dropped tombstones.
    */
-  | ({ readonly type: 'copies'; readonly copies: readonly ReplicatedRecord[] } & PageEnd)
+  | ({ readonly type: 'records'; readonly records: readonly ReplicatedRecord[] } & PageEnd)
   /**
    * The reply to 'scan', with keys in scan order. It is complete for all tokens below `to`, and token `to` may have
    * more keys. If the rings differ, the reply is 'other-ring' instead.

@@ -49,7 +49,7 @@ const requestsWithKeys: ReadonlySet<number> = new Set([
   peerFrames.scan,
 ])
 /** The reply types that are fully processed on arrival, so their bytes need not be retained. */
-const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.copies])
+const transientReplies: ReadonlySet<number> = new Set([peerFrames.applied, peerFrames.records])
 
 export class PeerReader extends FrameReader {
   readonly #fields: FieldReader
@@ -119,10 +119,10 @@ export class PeerReader extends FrameReader {
           type: 'claim',
           ring: fields.text(),
           tokens: fields.tokenSet(),
-          ...(this.#has(frameFlags.missedInvalidations) && { fetchesMissedCuts: true }),
+          ...(this.#has(frameFlags.missedInvalidations) && { readsInvalidationLog: true }),
         }
-      case peerFrames.reclaim:
-        return { type: 'reclaim', tokens: fields.tokenSet() }
+      case peerFrames.announce:
+        return { type: 'announce', tokens: fields.tokenSet() }
       case peerFrames.compare:
         return { type: 'compare', digests: fields.digests(this.#floors()) }
       case peerFrames.list:
@@ -133,12 +133,12 @@ export class PeerReader extends FrameReader {
         return { type: 'fetch', references: this.#keyVersions().map(({ cache, key }) => ({ cache, key })) }
       case peerFrames.evict:
         return { type: 'evict', keyVersions: this.#keyVersions() }
-      case peerFrames.cut: {
+      case peerFrames.invalidate: {
         const ring = this.#has(frameFlags.ring) && { ring: fields.text() }
-        return { type: 'cut', cuts: this.#invalidations(), ...ring }
+        return { type: 'invalidate', invalidations: this.#invalidations(), ...ring }
       }
-      case peerFrames['missed-cuts']:
-        return { type: 'missed-cuts', from: fields.number(), isWholeLog: fields.number() === 1 }
+      case peerFrames['missed-invalidations']:
+        return { type: 'missed-invalidations', from: fields.number(), isWholeLog: fields.number() === 1 }
       case peerFrames.scan:
         return this.#scan()
       default:
@@ -163,12 +163,12 @@ export class PeerReader extends FrameReader {
         const end = this.#pageEnd()
         return { type: 'keyVersions', keyVersions: this.#keyVersions(), ...end }
       }
-      case peerFrames.copies: {
+      case peerFrames.records: {
         const end = this.#pageEnd()
-        return { type: 'copies', copies: this.#records(), ...end }
+        return { type: 'records', records: this.#records(), ...end }
       }
-      case peerFrames.cuts:
-        return { type: 'cuts', position: fields.number(), cuts: this.#invalidations() }
+      case peerFrames.invalidations:
+        return { type: 'invalidations', position: fields.number(), invalidations: this.#invalidations() }
       case peerFrames.scanned:
         return this.#scanned()
       case peerFrames.permitted:
@@ -194,13 +194,13 @@ export class PeerReader extends FrameReader {
   #released(): PeerReply {
     const fields = this.#fields
     const floors = this.#floors()
-    const missed = this.#has(frameFlags.missedInvalidations) && { missedCutsEnd: fields.number() }
-    const cuts = this.#has(frameFlags.invalidations) && {
-      cuts: Array.from({ length: this.u16() }, () => fields.invalidation()),
+    const missed = this.#has(frameFlags.missedInvalidations) && { invalidationLogEnd: fields.number() }
+    const invalidations = this.#has(frameFlags.invalidations) && {
+      invalidations: Array.from({ length: this.u16() }, () => fields.invalidation()),
     }
     const held = fields.tokenSet()
-    const dedup = this.#has(frameFlags.idempotencyKey) && { outcomes: fields.dedupEntries() }
-    return { type: 'released', held, digests: fields.digests(floors), ...dedup, ...cuts, ...missed }
+    const dedup = this.#has(frameFlags.idempotencyKey) && { dedupEntries: fields.dedupEntries() }
+    return { type: 'released', held, digests: fields.digests(floors), ...dedup, ...invalidations, ...missed }
   }
 
   #answer(): PeerReply {
@@ -288,9 +288,9 @@ export class PeerReader extends FrameReader {
   }
 
   #invalidations(): ReplicatedInvalidation[] {
-    const cuts: ReplicatedInvalidation[] = []
-    while (this.#fields.more) cuts.push(this.#fields.invalidation())
-    return cuts
+    const invalidations: ReplicatedInvalidation[] = []
+    while (this.#fields.more) invalidations.push(this.#fields.invalidation())
+    return invalidations
   }
 
   #floors(): TokenFloor[] | undefined {

@@ -68,7 +68,7 @@ export class PeerWriter extends FrameWriter {
   /** Encodes the client frames that are nested in peer frames. */
   readonly #inner = new FrameWriter()
   /** The capability bits of the peer (see capabilities.ts). A field that needs a new bit must check them. */
-  knows = 0
+  peerCapabilities = 0
   /** The request id and sender header (envelope) of the message being encoded. */
   #id = 0
   #envelope = noEnvelope
@@ -97,8 +97,8 @@ export class PeerWriter extends FrameWriter {
         return this.#permit(request)
       case 'claim':
         return this.#claim(request)
-      case 'reclaim':
-        return this.#reclaim(request.tokens)
+      case 'announce':
+        return this.#announce(request.tokens)
       case 'compare':
         return this.#digests('compare', request.digests)
       case 'list':
@@ -108,9 +108,9 @@ export class PeerWriter extends FrameWriter {
         return this.#keyVersions('fetch', request.references)
       case 'evict':
         return this.#keyVersions('evict', request.keyVersions)
-      case 'cut':
+      case 'invalidate':
         return this.#invalidate(request)
-      case 'missed-cuts':
+      case 'missed-invalidations':
         return this.#missedInvalidations(request)
       case 'scan':
         return this.#scan(request)
@@ -141,9 +141,9 @@ export class PeerWriter extends FrameWriter {
         return this.#compared(reply.differing, reply.known)
       case 'keyVersions':
         return this.#keyVersions('keyVersions', reply.keyVersions, reply)
-      case 'copies':
-        return this.#records(reply.copies, reply)
-      case 'cuts':
+      case 'records':
+        return this.#records(reply.records, reply)
+      case 'invalidations':
         return this.#invalidations(reply)
       case 'scanned':
         return this.#scanned(reply)
@@ -188,7 +188,7 @@ export class PeerWriter extends FrameWriter {
   }
 
   #records(records: readonly ReplicatedRecord[], extras: Extras): boolean {
-    if (!this.#begin('copies', recordsBytes(records), extras)) return false
+    if (!this.#begin('records', recordsBytes(records), extras)) return false
     writeRecords(this, records)
     return this.#end()
   }
@@ -204,15 +204,15 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #reclaim(tokens: TokenSet): boolean {
-    if (!this.#begin('reclaim', tokenSetBytes)) return false
+  #announce(tokens: TokenSet): boolean {
+    if (!this.#begin('announce', tokenSetBytes)) return false
     this.raw(tokens.bits)
     return this.#end()
   }
 
   /** Encodes the reply to a claim. Drops the oldest deduplication entries if the frame would be too long. */
   #released(reply: Extract<PeerReply, { type: 'released' }>): boolean {
-    const { held, digests, outcomes: entries = [], cuts: invalidations = [], missedCutsEnd } = reply
+    const { held, digests, dedupEntries: entries = [], invalidations = [], invalidationLogEnd } = reply
     const entriesBytes = entries.reduce(
       (sum, entry) => sum + dedupEntryBytes + savedReplyBytes(entry),
       entries.length > 0 ? 4 : 0,
@@ -221,12 +221,12 @@ export class PeerWriter extends FrameWriter {
       tokenSetBytes + digestsBytes(digests) + entriesBytes + countBytes + invalidationsBytes(invalidations) + u53Bytes
     const flags =
       (entries.length > 0 ? frameFlags.idempotencyKey : 0) | (invalidations.length > 0 ? frameFlags.invalidations : 0)
-    const missed = missedCutsEnd === undefined ? 0 : frameFlags.missedInvalidations
+    const missed = invalidationLogEnd === undefined ? 0 : frameFlags.missedInvalidations
     if (!this.#begin('released', bytes, { flags: flags | missed, floors: floorsIn(digests) })) {
       const newer = halved(entries)
-      return entries.length > 0 && this.#released({ ...reply, outcomes: newer })
+      return entries.length > 0 && this.#released({ ...reply, dedupEntries: newer })
     }
-    if (missedCutsEnd !== undefined) this.u53(missedCutsEnd)
+    if (invalidationLogEnd !== undefined) this.u53(invalidationLogEnd)
     if (invalidations.length > 0) {
       this.u16(invalidations.length)
       writeInvalidations(this, invalidations)
@@ -237,24 +237,24 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #invalidate({ cuts: invalidations, ring }: Extract<PeerRequest, { type: 'cut' }>): boolean {
+  #invalidate({ invalidations, ring }: Extract<PeerRequest, { type: 'invalidate' }>): boolean {
     const hasRing = ring !== undefined
     const bytes = invalidationsBytes(invalidations) + (hasRing ? 1 + ring.length : 0)
-    if (!this.#begin('cut', bytes, { flags: hasRing ? frameFlags.ring : 0 })) return false
+    if (!this.#begin('invalidate', bytes, { flags: hasRing ? frameFlags.ring : 0 })) return false
     if (hasRing) this.#text(ring)
     writeInvalidations(this, invalidations)
     return this.#end()
   }
 
-  #missedInvalidations({ from, isWholeLog }: Extract<PeerRequest, { type: 'missed-cuts' }>): boolean {
-    if (!this.#begin('missed-cuts', 2 * u53Bytes)) return false
+  #missedInvalidations({ from, isWholeLog }: Extract<PeerRequest, { type: 'missed-invalidations' }>): boolean {
+    if (!this.#begin('missed-invalidations', 2 * u53Bytes)) return false
     this.u53(from)
     this.u53(Number(isWholeLog))
     return this.#end()
   }
 
-  #invalidations({ cuts: invalidations, position }: Extract<PeerReply, { type: 'cuts' }>): boolean {
-    if (!this.#begin('cuts', u53Bytes + invalidationsBytes(invalidations))) return false
+  #invalidations({ invalidations, position }: Extract<PeerReply, { type: 'invalidations' }>): boolean {
+    if (!this.#begin('invalidations', u53Bytes + invalidationsBytes(invalidations))) return false
     this.u53(position)
     writeInvalidations(this, invalidations)
     return this.#end()
@@ -279,8 +279,8 @@ export class PeerWriter extends FrameWriter {
     return this.#end()
   }
 
-  #claim({ ring, tokens, fetchesMissedCuts }: Extract<PeerRequest, { type: 'claim' }>): boolean {
-    const flags = fetchesMissedCuts ? frameFlags.missedInvalidations : 0
+  #claim({ ring, tokens, readsInvalidationLog }: Extract<PeerRequest, { type: 'claim' }>): boolean {
+    const flags = readsInvalidationLog ? frameFlags.missedInvalidations : 0
     if (!this.#begin('claim', 1 + ring.length + tokenSetBytes, { flags })) return false
     this.#text(ring)
     this.raw(tokens.bits)

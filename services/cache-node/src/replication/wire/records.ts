@@ -26,10 +26,12 @@ const noBytes = new Uint8Array(0)
 const valueLengthAt = 5
 
 /** Returns an upper bound on the encoded size of a record. */
-export function encodedBytes(key: KeyRange, content: Content, identity: IdempotencyKey | undefined): number {
+export function encodedBytes(key: KeyRange, content: Content, idempotencyKey: IdempotencyKey | undefined): number {
   const head = recordHeadBytes + u53Bytes + idempotencyKeyBytes + key.cache.length + key.to - key.from
-  if (content.type === 'tombstone') return head + savedReplyBytes(identity)
-  return head + content.contentType.length + content.value.length + tagsBytes(content.tags) + savedReplyBytes(identity)
+  if (content.type === 'tombstone') return head + savedReplyBytes(idempotencyKey)
+  return (
+    head + content.contentType.length + content.value.length + tagsBytes(content.tags) + savedReplyBytes(idempotencyKey)
+  )
 }
 
 /**
@@ -41,15 +43,15 @@ export function writeRecord(
   key: KeyRange,
   content: Content,
   ttlMs: number | undefined,
-  identity: IdempotencyKey | undefined,
+  idempotencyKey: IdempotencyKey | undefined,
 ): number {
   const entry = content.type === 'entry' ? content : undefined
-  const savedReply = identity?.savedReply
+  const savedReply = idempotencyKey?.savedReply
   const { cache, bytes, from, to } = key
   writer.u8(
     (entry === undefined ? recordFlags.tombstone : 0) |
       (ttlMs === undefined ? 0 : recordFlags.ttl) |
-      (identity === undefined ? 0 : recordFlags.idempotencyKey) |
+      (idempotencyKey === undefined ? 0 : recordFlags.idempotencyKey) |
       (savedReply === undefined ? 0 : recordFlags.savedReply) |
       (entry?.tags === undefined ? 0 : recordFlags.tags),
   )
@@ -60,7 +62,7 @@ export function writeRecord(
   writer.u53(content.version)
   // Round the TTL up to whole milliseconds, so that the entry never expires early.
   if (ttlMs !== undefined) writer.u53(Math.max(0, Math.ceil(ttlMs)))
-  if (identity !== undefined) writeIdempotencyKey(writer, identity)
+  if (idempotencyKey !== undefined) writeIdempotencyKey(writer, idempotencyKey)
   if (savedReply !== undefined) writeSavedReply(writer, savedReply)
   if (entry?.tags !== undefined) writeTags(writer, entry.tags)
   writer.latin1(cache)
@@ -77,12 +79,12 @@ export function writeRecord(
 
 /** Returns an upper bound on the encoded size of a list of records. */
 export function recordsBytes(records: readonly ReplicatedRecord[]): number {
-  return records.reduce((bytes, record) => bytes + encodedBytes(rangeOf(record), record, record.identity), 0)
+  return records.reduce((bytes, record) => bytes + encodedBytes(rangeOf(record), record, record.idempotencyKey), 0)
 }
 
 /** Appends records, for which the caller has reserved `recordsBytes`. */
 export function writeRecords(writer: FrameWriter, records: readonly ReplicatedRecord[]): void {
-  for (const record of records) writeRecord(writer, rangeOf(record), record, record.ttlMs, record.identity)
+  for (const record of records) writeRecord(writer, rangeOf(record), record, record.ttlMs, record.idempotencyKey)
 }
 
 /** Returns the records in the form in which an 'apply' request carries them. */
@@ -101,7 +103,7 @@ export function estimateCount(records: Uint8Array): number {
 
 /** A reusable, mutable record whose key, value and tags point into the receive buffer. */
 export class RecordView implements IdempotencyKey {
-  readonly place = new KeyView('', noBytes, 0, 0)
+  readonly location = new KeyView('', noBytes, 0, 0)
   type: ReplicatedRecord['type'] = 'entry'
   version = 0
   ttlMs: number | undefined = undefined
@@ -109,7 +111,7 @@ export class RecordView implements IdempotencyKey {
   contentType = ''
   tags: Uint8Array | undefined = undefined
   /** Whether the record has an idempotency key. If not, the next three fields are left over from an earlier record. */
-  hasIdentity = false
+  hasIdempotencyKey = false
   client = 0
   sequence = 0
   savedReply: Outcome | undefined = undefined
@@ -117,11 +119,12 @@ export class RecordView implements IdempotencyKey {
   /** Returns the record as a plain object, which stays valid for as long as the receive buffer does. */
   toRecord(): ReplicatedRecord {
     const { version, ttlMs, value, contentType, tags, client, sequence, savedReply } = this
-    const { cache, key } = this.place
-    const bareKey = this.hasIdentity ? { client, sequence } : undefined
-    const identity = bareKey && savedReply ? { ...bareKey, savedReply } : bareKey
-    if (this.type === 'tombstone') return { type: 'tombstone', cache, key, version, ttlMs: ttlMs as number, identity }
-    return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, identity }
+    const { cache, key } = this.location
+    const bareKey = this.hasIdempotencyKey ? { client, sequence } : undefined
+    const idempotencyKey = bareKey && savedReply ? { ...bareKey, savedReply } : bareKey
+    if (this.type === 'tombstone')
+      return { type: 'tombstone', cache, key, version, ttlMs: ttlMs as number, idempotencyKey }
+    return { type: 'entry', cache, key, version, value, contentType, tags, ttlMs, idempotencyKey }
   }
 }
 
@@ -173,29 +176,29 @@ export class RecordReader {
     view.version = fields.number()
     view.ttlMs = (flags & recordFlags.ttl) === 0 ? undefined : fields.number()
     if (view.type === 'tombstone' && view.ttlMs === undefined) throw reader.bad('a tombstone has no TTL')
-    view.hasIdentity = (flags & recordFlags.idempotencyKey) !== 0
-    if (view.hasIdentity) {
+    view.hasIdempotencyKey = (flags & recordFlags.idempotencyKey) !== 0
+    if (view.hasIdempotencyKey) {
       view.client = fields.number()
       view.sequence = reader.u32()
     }
     view.savedReply = (flags & recordFlags.savedReply) === 0 ? undefined : fields.savedReply()
     view.tags = (flags & recordFlags.tags) === 0 ? undefined : reader.view(reader.u16())
-    this.#readKey(view.place, cacheChars, keyBytes)
+    this.#readKey(view.location, cacheChars, keyBytes)
     view.contentType = this.#contentTypes.read(reader, contentTypeChars)
     // This also throws if the key runs past the end of the frame.
     view.value = reader.view(valueBytes)
     return true
   }
 
-  #readKey(place: KeyView, cacheChars: number, keyBytes: number): void {
+  #readKey(location: KeyView, cacheChars: number, keyBytes: number): void {
     const reader = this.#reader
-    place.cache = this.#fields.cache(cacheChars)
+    location.cache = this.#fields.cache(cacheChars)
     this.#fields.checkKeyLength(keyBytes)
     // Skip redundant assignments: storing a new array in a long-lived object triggers V8's write barrier.
-    if (place.bytes !== reader.bytes) place.bytes = reader.bytes
-    place.from = reader.at
-    place.to = reader.at + keyBytes
-    place.ticket = -1
-    reader.at = place.to
+    if (location.bytes !== reader.bytes) location.bytes = reader.bytes
+    location.from = reader.at
+    location.to = reader.at + keyBytes
+    location.ticket = -1
+    reader.at = location.to
   }
 }

@@ -236,10 +236,10 @@ export class SimulatedCache {
     return this.bytes / this.#items.size
   }
 
-  #evictToFit(room: number): boolean {
+  #evictToFit(capacity: number): boolean {
     let wasFull = false
-    if (this.bytes < room * fullUntilShare) this.#isFull = false
-    while (this.bytes > room && this.#items.size > 0) {
+    if (this.bytes < capacity * fullUntilShare) this.#isFull = false
+    while (this.bytes > capacity && this.#items.size > 0) {
       wasFull = true
       this.#evict()
     }

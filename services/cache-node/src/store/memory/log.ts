@@ -62,7 +62,7 @@ export class Log {
    */
   append(bytes: number, front: number): number {
     const { used, live, start, spill, bytes: capacity } = this.#segments
-    let segment = this.#withRoom(this.#head, front)
+    let segment = this.#withSpace(this.#head, front)
     const offset = used[segment] as number
     const address = this.#segments.addressOf(segment, offset)
     const here = Math.min(bytes, capacity - offset)
@@ -95,7 +95,7 @@ export class Log {
     const first = segments.segmentOf(address)
     let from = first
     let offset = segments.offsetOf(address)
-    let to = this.#withRoom(after, this.#fields.headerLength(address) + this.#fields.keyLength(address))
+    let to = this.#withSpace(after, this.#fields.headerLength(address) + this.#fields.keyLength(address))
     const target = segments.addressOf(to, used[to] as number)
     for (let left = size; left > 0; ) {
       if (offset === capacity) {
@@ -214,7 +214,7 @@ export class Log {
    * Returns the given segment if an entry's header and key (`front` bytes) still fit into it. Otherwise inserts a new
    * segment after it and returns the new one.
    */
-  #withRoom(segment: number, front: number): number {
+  #withSpace(segment: number, front: number): number {
     const { used, bytes: capacity } = this.#segments
     return segment !== 0 && capacity - (used[segment] as number) >= front ? segment : this.insertAfter(segment)
   }

@@ -18,14 +18,14 @@ export class SegmentCopier {
   write(address: number, skip: number, from: Uint8Array, start = 0, end = from.length): void {
     const segments = this.#segments
     const at = segments.byteIn(address) + skip
-    const room = segments.bytes - segments.offsetOf(address) - skip
+    const bytesLeft = segments.bytes - segments.offsetOf(address) - skip
     const bytes = segments.bytesOf(address)
     const length = end - start
-    if (length <= loopBytesMax && length <= room) {
+    if (length <= loopBytesMax && length <= bytesLeft) {
       for (let index = 0; index < length; index++) bytes[at + index] = from[start + index] as number
       return
     }
-    if (length <= room) {
+    if (length <= bytesLeft) {
       bytes.set(length === from.length ? from : from.subarray(start, end), at)
       return
     }
@@ -80,20 +80,20 @@ export class SegmentCopier {
     const segments = this.#segments
     let pieceAddress = address
     let at = segments.byteIn(pieceAddress) + skip
-    let room = segments.bytes - segments.offsetOf(pieceAddress) - skip
+    let bytesLeft = segments.bytes - segments.offsetOf(pieceAddress) - skip
     // The range may start in a later segment than the entry does.
-    for (; room < 0; room += segments.bytes) {
+    for (; bytesLeft < 0; bytesLeft += segments.bytes) {
       pieceAddress = this.#nextPiece(pieceAddress)
-      at = segments.byteIn(pieceAddress) - room
+      at = segments.byteIn(pieceAddress) - bytesLeft
     }
     for (let done = 0; done < length; ) {
-      const count = Math.min(room, length - done)
+      const count = Math.min(bytesLeft, length - done)
       if (count > 0) visit(segments.bytesOf(pieceAddress), at, done, count)
       done += count
       if (done === length) break
       pieceAddress = this.#nextPiece(pieceAddress)
       at = segments.byteIn(pieceAddress)
-      room = segments.bytes
+      bytesLeft = segments.bytes
     }
   }
 }

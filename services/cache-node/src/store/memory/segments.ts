@@ -122,7 +122,7 @@ export class Segments {
    * The number of memory segments that can still be allocated within the limit. It is negative while the store uses the
    * small reserve of segments above the limit.
    */
-  get room(): number {
+  get available(): number {
     return this.#limit - this.#taken
   }
 

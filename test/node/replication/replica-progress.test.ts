@@ -1,0 +1,31 @@
+import { test } from 'tap'
+import type { ReplicaState } from '#node/replication/replica-progress.js'
+import { TokenSet } from '#node/replication/token-set.js'
+import { Peers } from './peers.ts'
+
+test('a replica gets a permit only after its digest has matched, and until it misses a write', async (t) => {
+  const { progress, ownership } = new Peers({ names: ['a', 'b'] }).node('a').parts
+  const token = ownership.coordinated[0] as number
+  const pull = () => progress.pageSent('b', TokenSet.of([token]), { isFirst: true, isLast: true })
+  const differ = () => progress.digestsDiffered(token, 'b')
+  const match = () => progress.digestsMatched(token, 'b')
+  const miss = () => progress.missedWrite(token, 'b')
+  const steps: [what: string, events: (() => unknown)[], state: ReplicaState, isPermitted: boolean][] = [
+    ['at first', [], 'behind', false],
+    ['a write is missed after a pull', [pull, miss, differ], 'behind', false],
+    ['all pages were sent', [pull, differ], 'filled', false],
+    ['the digests match', [match], 'in-sync', true],
+    ['a hint is stored', [() => progress.setHasHints('b', true)], 'in-sync', false],
+    ['the hint is delivered', [() => progress.setHasHints('b', false)], 'in-sync', true],
+    ['the digests keep differing', [differ], 'differing', true],
+    ['a write is missed', [miss], 'behind', false],
+    ['the replica restarts', [match, () => progress.lost('b')], 'behind', false],
+    ['the token is claimed again', [match, () => progress.claimed(token)], 'behind', false],
+  ]
+  for (const [what, events, state, isPermitted] of steps) {
+    for (const happen of events) happen()
+    const permitted = progress.permittedTokens('b')?.has(token) ?? false
+    t.strictSame([progress.stateOf(token, 'b'), permitted], [state, isPermitted], what)
+  }
+  t.equal(progress.stateOf(token, 'a'), undefined, 'the coordinator is not a replica')
+})
