@@ -22,9 +22,6 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     'tombstones beyond their budget replace the oldest ones, and neither evict entries nor block writes': [
       'store/version-floors#tombstonesShareMax',
     ],
-    'tombstones may use half of the memory while a peer does not support version floors': [
-      'store/version-floors#legacyTombstonesShareMax',
-    ],
     'invalidations that overflow the tag log delete the entries with their tags and no others': [
       'store/version-floors#tagLogShareMax',
     ],
@@ -207,7 +204,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'membership/settings#exchangesMax',
     ],
     'a request for an indirect probe beyond the limit immediately gets the outcome unknown': [
-      'membership/settings#relaysMax',
+      'membership/settings#indirectProbesMax',
     ],
     'a seed name with too many addresses uses a random sample of them': ['membership/seeds#addressesMax'],
   },
@@ -398,7 +395,7 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'membership/probe': ['deadlineMsMax'],
   'membership/ring-of-view': ['ringsMax'],
   'membership/seeds': ['parallelMax', 'extraSeedsMax'],
-  'membership/settings': ['healthMax', 'investigationsMax'],
+  'membership/settings': ['healthMax', 'probeRoundsMax'],
   'node-process': ['stopMsMax'],
   'peers/gossiper': ['announceMsMax'],
   'store/hybrid-clock': ['acceptedMax', 'nodeIdsMax'],

@@ -219,7 +219,7 @@ test('the constructor throws for a member record that peers would reject', async
 })
 
 test('for arbitrary input, each request gets exactly one response and the state stays bounded', async (t) => {
-  const settings = { membersMax: 12, exchangesMax: 20, relaysMax: 4 }
+  const settings = { membersMax: 12, exchangesMax: 20, indirectProbesMax: 4 }
   const input = fc.oneof(
     { weight: 4, arbitrary: anyMessage.map((message) => ({ type: 'receive' as const, message: ours(message) })) },
     {
@@ -309,11 +309,11 @@ test('a request for an indirect probe beyond the limit immediately gets the outc
     deadlineMs: 1_000,
     target: { name: 'b', peer: target.urls.peer },
   } as const
-  const { relaysMax } = defaultSettings
-  const effects = Array.from({ length: relaysMax + 1 }, (_, id) => membership.receive(id, probe, 10)).flat()
+  const { indirectProbesMax } = defaultSettings
+  const effects = Array.from({ length: indirectProbesMax + 1 }, (_, id) => membership.receive(id, probe, 10)).flat()
   const answers = only(effects, 'reply')
   t.equal(answers.length, 1)
-  t.match(answers, [{ requestId: relaysMax, message: { type: 'probed', outcome: 'unknown' } }])
+  t.match(answers, [{ requestId: indirectProbesMax, message: { type: 'probed', outcome: 'unknown' } }])
 })
 
 test('a seed name with too many addresses uses a random sample of them', async (t) => {

@@ -164,7 +164,7 @@ export class Detector {
   #startProbeRound(name: string, cause?: ProbeFailure): void {
     const { memberList, self, settings, suspicions } = this.#core
     const member = memberList.livePeer(name)
-    if (!member || this.#probeRounds.has(name) || this.#probeRounds.size >= settings.investigationsMax) return
+    if (!member || this.#probeRounds.has(name) || this.#probeRounds.size >= settings.probeRoundsMax) return
     if (suspicions.get(name)?.accusers.includes(self.name)) return
     const round = new ProbeRound(member, settings.missesMin)
     this.#probeRounds.set(name, round)

@@ -110,7 +110,7 @@ export class IndirectProber {
    */
   handle(requestId: number, { target, deadlineMs }: Probe): void {
     const member = this.#core.memberList.get(target.name)
-    if (member?.urls.peer !== target.peer || this.#inFlight >= this.#core.settings.relaysMax) {
+    if (member?.urls.peer !== target.peer || this.#inFlight >= this.#core.settings.indirectProbesMax) {
       this.#answer(requestId, { outcome: 'unknown' })
       return
     }

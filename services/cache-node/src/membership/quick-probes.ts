@@ -35,7 +35,7 @@ export class QuickProbes {
   begin(name: string): void {
     const { memberList, settings, health, random, now, self, liveCount, deadlineMs } = this.#core
     const member = memberList.livePeer(name)
-    if (!member || health.multiplier > 1 || this.#running.has(name) || this.#running.size >= settings.investigationsMax)
+    if (!member || health.multiplier > 1 || this.#running.has(name) || this.#running.size >= settings.probeRoundsMax)
       return
     const probe: QuickProbe = { name, since: now, pending: 0, witnessesNeeded: liveCount > 2 ? 1 : 0 }
     this.#running.set(name, probe)

@@ -138,9 +138,9 @@ export interface MembershipSettings {
    */
   readonly exchangesMax: number
   /** The maximum number of members that this node probes concurrently. */
-  readonly investigationsMax: number
+  readonly probeRoundsMax: number
   /** The maximum number of concurrent indirect probes that this node runs on behalf of other nodes. */
-  readonly relaysMax: number
+  readonly indirectProbesMax: number
 }
 
 export const defaultSettings: MembershipSettings = {
@@ -171,8 +171,8 @@ export const defaultSettings: MembershipSettings = {
   hintGapMs: 1_000,
   membersMax: 4_096,
   exchangesMax: 256,
-  investigationsMax: 32,
-  relaysMax: 64,
+  probeRoundsMax: 32,
+  indirectProbesMax: 64,
 }
 
 /** Returns the given settings with defaults filled in. Throws a TypeError if they contradict each other. */

@@ -217,7 +217,10 @@ export class ByteStore implements ReplicatedStore {
     return this.#engine.invalidations.add(invalidation, this.#engine.now)
   }
 
-  tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isFirstPhase'> | undefined {
+  tagInvalidationOf(
+    cache: string,
+    tag: number,
+  ): Pick<Required<StoreInvalidation>, 'version' | 'isFirstPhase'> | undefined {
     return this.#engine.invalidations.recordOf(cache, tag)
   }
 

@@ -331,7 +331,10 @@ export interface ReplicatedStore extends Store {
    */
   invalidate(invalidation: StoreInvalidation, now: number): boolean
   /** Returns the last invalidation of a tag, if the store still has its record. */
-  tagInvalidationOf(cache: string, tag: number): Pick<Required<StoreInvalidation>, 'version' | 'isFirstPhase'> | undefined
+  tagInvalidationOf(
+    cache: string,
+    tag: number,
+  ): Pick<Required<StoreInvalidation>, 'version' | 'isFirstPhase'> | undefined
   /**
    * Returns whether an entry that is not stored here counts as deleted, because its cache or one of its tags was
    * invalidated at or after the entry's version.

@@ -231,9 +231,6 @@ class BatchExecution {
     const { cache, ack, includesTags, execute } = this.#options
     try {
       const view = commandOf({ cache, key: Buffer.from(command.key) }, fieldsOf(command), ack)
-      // A coordinator of an older version ignores the value size limit, so the reply may already be over its limit. The
-      // values received so far are returned, but further take and get-and-touch commands are rejected.
-      if (valueBytesMax < 0 && isReadAndWrite(command)) return tooMuch()
       view.valueBytesMax = valueBytesMax
       view.isWhole = includesTags && command.type === 'get'
       const outcome = await executeWithAnyCondition(view, execute)
