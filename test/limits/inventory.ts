@@ -5,7 +5,7 @@
 
 /** The limits that each test crosses, by test file and test name. */
 export const crossings: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
-  'node/replication/invalidations': {
+  'node/replication/invalidation/invalidations': {
     'an invalidation times out if a member neither responds nor is declared dead': [
       'replication/invalidation/broadcasts#broadcastMsMax',
     ],
@@ -13,7 +13,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/invalidation/invalidations#invalidationRoundsMax',
     ],
   },
-  'node/replication/hedging': {
+  'node/replication/hedging/hedging': {
     'a replica declines a large value, and a key that it has evicted': [
       'replication/hedging/replica-reads#hedgedValueBytesMax',
     ],
@@ -159,7 +159,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
     ],
     'the statistics list the largest caches, and any other cache by name': ['http/admin/stats-route#listedMax'],
     'reads of ever new cache names keep the read counts bounded, and keep those of a busy cache': [
-      'replication/commands/execution#countedCachesMax',
+      'replication/commands/local-execution#countedCachesMax',
     ],
   },
   'node/http/admin/topology-feed': {
@@ -176,22 +176,22 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'net/listener#paramCharsMax',
     ],
   },
-  'node/replication/leases': {
+  'node/leases/leases': {
     'a client that fills the lease table loses its own leases, not those of other clients or caches': [
-      'replication/commands/leases#leasesMax',
+      'leases/leases#leasesMax',
     ],
     'at the limits, the oldest lease is dropped and an additional waiter must retry': [
-      'replication/commands/leases#waitersMax',
+      'leases/leases#waitersMax',
     ],
     'dropping old invalidations rejects only older loads of tagged values in the same cache': [
-      'replication/commands/leases#invalidatedTagsMax',
+      'leases/leases#invalidatedTagsMax',
     ],
     'load records are dropped, oldest first, when there are too many or their keys are too large': [
-      'replication/commands/leases#loadKeyBytesMax',
+      'leases/leases#loadKeyBytesMax',
     ],
     'the lease duration and the wait time are capped at their limits': [
-      'replication/commands/leases#ttlMsMax',
-      'replication/commands/leases#waitMsMax',
+      'leases/leases#ttlMsMax',
+      'leases/leases#waitMsMax',
     ],
   },
   'node/membership/dissemination': {
@@ -270,12 +270,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
   'node/peers/mac': {
     'an invalid segment length is rejected before a buffer is allocated for it': ['peers/mac#segmentBytesMax'],
   },
-  'node/replication/derive': {
+  'node/replication/commands/derive': {
     'a retried take whose saved value was dropped fails, and does not take the new value': [
       'replication/settings#dedupValueBytesMax',
     ],
   },
-  'node/replication/evictions': {
+  'node/replication/rebalance/evictions': {
     'if the list of evictions overflows, replicas evict the unlisted entries after the next repair': [
       'store/engine#listedMax',
     ],
@@ -297,17 +297,17 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/rebalance/evictions#queuedNoticesMax',
     ],
   },
-  'node/replication/dedup-table': {
+  'node/replication/dedup/dedup-table': {
     'deduplication entries expire by elapsed time, however far versions jump': ['replication/settings#dedupWindowMs'],
     'a sequence floor lasts one to two generations, which end by time or by the number of clients': [
       'replication/dedup/sequence-floors#floorClientsMax',
       'replication/dedup/sequence-floors#floorKeptMs',
     ],
   },
-  'node/replication/ownership': {
+  'node/replication/ownership/ownership': {
     'waiting commands are limited in number and time out': ['replication/settings#waitingMax'],
   },
-  'node/replication/retries': {
+  'node/replication/commands/retries': {
     'a retry that is no longer in the deduplication table is rejected by the coordinator and by the replica': [
       'replication/settings#dedupWritesMax',
     ],
@@ -321,7 +321,7 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'replication/wire/layout#messageBytesMax',
     ],
   },
-  'node/replication/writes': {
+  'node/replication/commands/writes': {
     'hints are limited in size and age, and dropped hints are left to repair': [
       'replication/settings#hintBytesMax',
       'replication/settings#hintMs',
@@ -366,12 +366,12 @@ export const crossings: Readonly<Record<string, Readonly<Record<string, readonly
       'store/engine#listedMax',
     ],
   },
-  'node/replication/watches': {
+  'node/watches/watches': {
     'a stream that watches more caches than the limit gets the messages of all caches, each once': [
-      'replication/commands/watches#watchedCachesMax',
+      'watches/watches#watchedCachesMax',
     ],
     'a tag invalidation is reported as a clear if it has too many tags, or the client is too old': [
-      'replication/commands/watches#tagsPerMessageMax',
+      'watches/watches#tagsPerMessageMax',
     ],
     'messages for a slow stream are dropped, and the gap in sequence numbers reveals the loss': [
       'session/session#outputBytes',
@@ -406,17 +406,17 @@ export const tuningConstants: Readonly<Record<string, readonly string[]>> = {
   'replication/wire/fields': ['replyHeadBytesMax'],
   'replication/engine': ['bufferedRecordsMax'],
   'replication/ownership/claims': ['otherRingBackoffMsMax'],
-  'replication/anti-entropy/confirmations': ['ranksMax'],
+  'replication/replica-flags': ['ranksMax'],
   'replication/anti-entropy/peer-request-handler': ['changesMax'],
   'replication/anti-entropy/repair': ['digestsMax'],
-  'replication/anti-entropy/strays': ['candidatesMax', 'entriesMax', 'leavingBackoffMsMax', 'tokensMax'],
-  'replication/commands/scan': ['entriesMax'],
+  'replication/rebalance/strays': ['candidatesMax', 'entriesMax', 'leavingBackoffMsMax', 'tokensMax'],
+  'scans/scan': ['entriesMax'],
   'replication/rebalance/evictions': ['inFlightMax'],
   'replication/rebalance/sync': ['requestBytesMax'],
   'replication/rebalance/pull-queue': ['entriesMax', 'tokensMax'],
   'replication/rebalance/pulls': ['batchesMax', 'deferForClaimsMsMax'],
   'replication/commands/hinted-handoff': ['batchMax'],
-  'replication/commands/replicas': ['batchMax'],
+  'replication/commands/replica-logs': ['batchMax'],
   'replication/commands/routing': ['behindMax'],
   'replication/commands/waiting': ['backoffMsMax'],
   'observability/hot-keys': ['countersMax', 'samplesPerTickMax'],

@@ -148,7 +148,7 @@ test('a malformed request gets a coded error and closes only its own connection'
       text += chunk.toString('latin1')
     })
     socket.on('close', () => resolve(text))
-    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: 511\r\n\r\n`)
+    socket.write(`GET /v1/peer/stream HTTP/1.1\r\nHost: b\r\n${headers}Ringhold-Knows: 16383\r\n\r\n`)
   })
   t.match(received, /101 Switching Protocols/)
   t.match(received, /RINGHOLD_BAD_REQUEST/)
